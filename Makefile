@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-PYTHON ?= python3
+PYTHON ?= $(shell python3 environment.py choose /usr/bin/python3)
 VENV   := .venv
 BIN    := $(VENV)/bin
 SYSTEM := $(VENV)/.system-packages

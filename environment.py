@@ -1,9 +1,10 @@
 """Makes the virtual environment of this checkout, for `make`. It needs only the standard library.
 
+    python3 environment.py choose PYTHON      prints the better one of this Python and the system's
     python3 environment.py create FOLDER      like `python3 -m venv FOLDER`
     python environment.py install LOCK        like `python -m pip install --no-deps -r LOCK`
 
-The result is the same, in a quarter of the time:
+The last two give the same result in a quarter of the time:
 
 - ensurepip compiles all modules of pip and setuptools. `create` unpacks pip from the same wheel.
 - An index offers up to 15,000 files of one package, and pip judges each one. `install` shows it those of the
@@ -17,6 +18,7 @@ from __future__ import annotations
 import contextlib
 import re
 import runpy
+import shlex
 import shutil
 import subprocess
 import sys
@@ -31,6 +33,27 @@ SITE = Path(sysconfig.get_path("purelib"))
 # The package with Kubernetes' OpenAPI documents.
 DOCUMENTS = "kubernetes-validate"
 SCRIPT = '#!/bin/sh\nexec "$(dirname "$0")/python" -m pip "$@"\n'
+FIT = "import ensurepip, ssl, sys, venv; assert sys.version_info >= (3, 11)"
+
+
+def is_fit(python: str | Path) -> bool:
+    """True if this interpreter exists and can have our environment."""
+    try:
+        subprocess.run([python, "-I", "-c", FIT], capture_output=True, timeout=60, check=True)
+    except (OSError, subprocess.SubprocessError):
+        return False
+    return True
+
+
+def choose(system: Path) -> int:
+    """Print the interpreter for the environment: this one if it is optimised, or else the system's.
+
+    Distributions build Python with profile-guided optimisation. pyenv and a plain `./configure` do not.
+    """
+    optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
+    keep = (optimised and is_fit(sys.executable)) or not is_fit(system)
+    print(shlex.quote(sys.executable if keep else str(system)))
+    return 0
 
 
 def bundled_pip() -> Path | None:
@@ -156,5 +179,5 @@ def install(lock: Path) -> int:
 
 if __name__ == "__main__":
     command, argument = sys.argv[1:]
-    commands = {"create": create, "install": install, "documents": unpack_documents}
+    commands = {"choose": choose, "create": create, "install": install, "documents": unpack_documents}
     sys.exit(commands[command](Path(argument)))
