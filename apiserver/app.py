@@ -476,7 +476,13 @@ async def run(values: Any) -> None:
     gc.set_threshold(10_000, 20, 20)  # a request makes hundreds of objects that it soon drops without help
     async with (
         _signer(values) as signer,
-        EtcdClient(values.etcd_servers, ca=credentials[0], cert=credentials[1], key=credentials[2]) as client,
+        EtcdClient(
+            values.etcd_servers,
+            ca=credentials[0],
+            cert=credentials[1],
+            key=credentials[2],
+            follow_leader=True,
+        ) as client,
     ):
         server = Server(values, EtcdStore(client, key_transformer(transformers)), signer=signer)
         async with server.running():

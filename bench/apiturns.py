@@ -2,8 +2,9 @@
 
 They take turns. Each side has three stores and one apiserver. Each measure goes from one side to the other
 every `BENCH_TURN` seconds (1), `BENCH_CYCLES` times (5). Rates are medians. The ratio is the median of the
-ratios of neighbouring turns. The CPU time is that of the apiserver, for one call. A creation with watchers
-ends when all of them have its event.
+ratios of neighbouring turns. The CPU time is that of the apiserver, for one call. The rate of "create
+to event" is one over the median time. A turn with watchers ends when all of them have all events.
+`BENCH_PYTHON` is the interpreter of the older side, as for `turns`.
 """
 
 from __future__ import annotations
@@ -11,24 +12,28 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import os
 import statistics
 import subprocess
 import sys
 import time
-from collections import Counter, deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections import Counter
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 
 import uvloop
 
 from bench import plane, turns
 from bench.api import SPACE, caller, config, pod
+from bench.audience import watching
 from bench.load import calls
 from kubeclient.resources import CONFIGMAPS, PODS
 from kubeclient.rest import RestClient
 
 STORED = 1_000
 MANY = 100
+# The member that leads. The apiserver is given member 0 first, which is a follower two times out of three.
+LEADER = int(os.environ.get("BENCH_LEADER", "1"))
 Call = Callable[[RestClient, int], Awaitable[object]]
 
 
@@ -64,53 +69,8 @@ MEASURES: dict[str, tuple[Call, int, int]] = {
     "patch": (_patch, 1, 0),
     "create to event": (_create, 1, 1),
     f"event to {MANY}": (_create, 16, MANY),
+    f"event to {MANY}, 1 client": (_create, 1, MANY),
 }
-
-
-class Audience:
-    """Watchers of the created objects. They count events, without decoding them."""
-
-    def __init__(self, client: RestClient) -> None:
-        self._client = client
-        self._seen = self._expected = 0
-        self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
-
-    async def _follow(self, since: str, begun: asyncio.Semaphore) -> None:
-        query = f"watch=1&resourceVersion={since}&timeoutSeconds=600"
-        request = self._client._request("GET", f"{CONFIGMAPS.path(SPACE)}?{query}")
-        request.stream, request.timeout = True, 600.0
-        answer = await self._client._send(request)
-        assert answer.stream is not None
-        begun.release()
-        try:
-            async for chunk in answer.stream:
-                self._seen += chunk.count(b'"type":"ADDED"')
-                while self._waiting and self._waiting[0][0] <= self._seen:
-                    self._waiting.popleft()[1].set_result(None)
-        finally:
-            await answer.stream.aclose()
-
-    async def all_see(self, watchers: int) -> None:
-        """Wait until `watchers` more events have arrived."""
-        self._expected += watchers
-        if self._seen < self._expected:
-            arrived: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            self._waiting.append((self._expected, arrived))
-            await arrived
-
-    @contextlib.asynccontextmanager
-    async def watching(self, watchers: int) -> AsyncIterator[None]:
-        page = await self._client.list(CONFIGMAPS, SPACE, limit=1)
-        begun = asyncio.Semaphore(0)
-        async with asyncio.TaskGroup() as group:
-            since = page["metadata"]["resourceVersion"]
-            tasks = []
-            for _ in range(watchers):
-                tasks.append(group.create_task(self._follow(since, begun)))
-                await begun.acquire()
-            yield
-            for task in tasks:
-                task.cancel()
 
 
 @dataclass(slots=True)
@@ -132,19 +92,24 @@ class Side:
     async def turn(self, name: str) -> None:
         """Load the API for one turn."""
         call, clients, watchers = MEASURES[name]
-        audience = Audience(self.client)
-        async with audience.watching(watchers):
+        since = (await self.client.list(CONFIGMAPS, SPACE, limit=1))["metadata"]["resourceVersion"]
+        async with watching(self.running, CONFIGMAPS.path(SPACE), since, watchers) as audience:
             count, cpu, began = 0, self.running.cpu()["apiserver"], time.perf_counter()
+            delays: list[float] = []
 
             async def one() -> None:
                 nonlocal count
-                while time.perf_counter() < began + turns.TURN:
+                while (sent := time.perf_counter()) < began + turns.TURN:
                     await call(self.client, next(self.numbers))
-                    await audience.all_see(watchers)
                     count += 1
+                    if watchers == 1:
+                        await audience.has_seen(count)
+                        delays.append(audience.last_arrival - sent)
 
             await asyncio.gather(*(one() for _ in range(clients)))
-            self.rates.setdefault(name, []).append(count / (time.perf_counter() - began))
+            await audience.has_seen(count * watchers)
+            rate = 1 / statistics.median(delays) if delays else count / (time.perf_counter() - began)
+            self.rates.setdefault(name, []).append(rate)
             self.count[name] += count
             self.cpu[name] += int(1e6 * (self.running.cpu()["apiserver"] - cpu))
 
@@ -153,6 +118,7 @@ async def _take_turns(planes: Sequence[plane.Plane], names: Sequence[str]) -> No
     async with contextlib.AsyncExitStack() as stack:
         old, new = [Side(each, await stack.enter_async_context(caller(each))) for each in planes]
         for side in (old, new):
+            await side.running.lead_from(LEADER)
             await side.fill()
         for name in names:
             for cycle in range(turns.CYCLES):
@@ -165,7 +131,7 @@ def _row(name: str, old: Side, new: Side) -> str:
     ratio = statistics.median(n / o for o, n in zip(old.rates[name], new.rates[name], strict=True))
     rates = [statistics.median(side.rates[name]) for side in (old, new)]
     costs = [side.cpu[name] / side.count[name] for side in (old, new)]
-    return f"{name:20}{rates[0]:10.0f}{rates[1]:10.0f}{ratio:8.2f}{costs[0]:12.0f}{costs[1]:10.0f}"
+    return f"{name:24}{rates[0]:10.0f}{rates[1]:10.0f}{ratio:8.2f}{costs[0]:12.0f}{costs[1]:10.0f}"
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -181,8 +147,9 @@ def main(arguments: Sequence[str]) -> int:
         except subprocess.CalledProcessError as error:
             print(f"bench apiturns: no source of {revision}: {error}", file=sys.stderr)
             return 1
-        planes = [stack.enter_context(plane.running(tree=each)) for each in (tree, plane.ROOT)]
-        print(f"{'':20}{'calls/s':>10}{'':10}{'ratio':>8}{'CPU us/call':>12}")
-        print(f"{'':20}{revision[:9]:>10}{'here':>10}{'':8}{revision[:9]:>12}{'here':>10}", flush=True)
+        sides = (plane.running(tree=tree, python=turns.OLD_PYTHON), plane.running())
+        planes = [stack.enter_context(each) for each in sides]
+        print(f"{'':24}{'calls/s':>10}{'':10}{'ratio':>8}{'CPU us/call':>12}")
+        print(f"{'':24}{revision[:9]:>10}{'here':>10}{'':8}{revision[:9]:>12}{'here':>10}", flush=True)
         uvloop.run(_take_turns(planes, chosen))
     return 0

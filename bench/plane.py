@@ -18,6 +18,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from bench.processes import cpu_seconds, pss
+from etcdlite.client.endpoints import Endpoint, read_credentials
+from etcdlite.pb import rpc_pb2 as rpc
 from kubeclient.rest import ConnectionFailed, RestClient
 from pki.layout import ClusterNames, Inventory, generate
 from tests.ports import free_port
@@ -42,6 +44,7 @@ class Plane:
     port: int
     sampled: frozenset[str] = frozenset()
     tree: Path = ROOT  # the source of the daemons
+    python: str = sys.executable
     processes: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
     restarts: int = 0
     _started: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
@@ -67,7 +70,7 @@ class Plane:
     def start(self, name: str, package: str, flags: dict[str, str]) -> subprocess.Popen[bytes]:
         """Start a daemon. Its log is a file in the directory, with its name."""
         run = ["bench.sampled", str(self.profile(name)), package] if name in self.sampled else [package]
-        argv = [sys.executable, "-m", *run, *(f"--{flag}={value}" for flag, value in flags.items())]
+        argv = [self.python, "-m", *run, *(f"--{flag}={value}" for flag, value in flags.items())]
         with (self.directory / f"{name}.log").open("ab") as log:
             # In a session of its own, so that the terminal's Ctrl-C does not reach it before `stop` does.
             process = subprocess.Popen(argv, cwd=self.tree, stdout=log, stderr=log, start_new_session=True)
@@ -125,6 +128,21 @@ class Plane:
                 **_dashed(flags),
             },
         )
+
+    async def lead_from(self, member: int) -> None:
+        """Make this member of the store the leader. Raises RpcError."""
+        tls = read_credentials(
+            *(self.flag("apiserver", f"etcd-{name}file") for name in ("ca", "cert", "key"))
+        )
+        members = [Endpoint(url, tls) for url in self.flag("apiserver", "etcd-servers").split(",")]
+        async with asyncio.timeout(START_SECONDS):
+            while not all([await each.probe() for each in members]):  # noqa: ASYNC110 -- another process
+                await asyncio.sleep(0.1)
+        move = rpc.MoveLeaderRequest(targetID=members[member].status.header.member_id).SerializeToString()
+        for each in members:
+            if each.leads:
+                await each.unary("/etcdserverpb.Maintenance/MoveLeader", move, timeout=START_SECONDS)
+            await each.shut()
 
     def cpu(self) -> dict[str, float]:
         """CPU seconds of each process so far."""
@@ -239,7 +257,10 @@ async def _ready(plane: Plane) -> None:
 
 @contextlib.contextmanager
 def running(
-    sampled: Iterable[str] = (), tree: Path = ROOT, apiserver: Mapping[str, str] | None = None
+    sampled: Iterable[str] = (),
+    tree: Path = ROOT,
+    apiserver: Mapping[str, str] | None = None,
+    python: str = sys.executable,
 ) -> Iterator[Plane]:
     """A plane with stores and apiserver that is ready. All its processes end with the context.
 
@@ -247,7 +268,7 @@ def running(
     """
     with tempfile.TemporaryDirectory(prefix="hardway-bench-") as folder:
         directory, port = Path(folder), free_port()
-        plane = Plane(directory, generate(directory, _names(port)), port, frozenset(sampled), tree)
+        plane = Plane(directory, generate(directory, _names(port)), port, frozenset(sampled), tree, python)
         try:
             _start_apiserver(plane, _start_stores(plane), apiserver or {})
             asyncio.run(_ready(plane))

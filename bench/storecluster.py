@@ -54,7 +54,10 @@ def _free_ports(count: int) -> list[int]:
 class Cluster:
     """Members of one kind, with their CPU time and memory. `tree` is the source of etcdlite."""
 
-    def __init__(self, kind: str, folder: Path, pki: Path, tree: Path | None = None) -> None:
+    def __init__(
+        self, kind: str, folder: Path, pki: Path, tree: Path | None = None, python: str = sys.executable
+    ) -> None:
+        self._python = python
         self.kind, self.pki, self._folder, self._tree = kind, pki, folder, tree
         ports = _free_ports(2 * SIZE)
         self.ports = ports[:SIZE]
@@ -64,7 +67,7 @@ class Cluster:
 
     def _command(self, number: int) -> list[str]:
         pair = (self.pki / "member.pem", self.pki / "member-key.pem", self.pki / "ca.pem")
-        ours = [sys.executable, "-m", *_module(number)]
+        ours = [self._python, "-m", *_module(number)]
         program = ours if self.kind == "etcdlite" else ["etcd"]
         flags = {
             "name": f"m{number}",
@@ -150,13 +153,13 @@ def _listens(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def raised(kind: str, tree: Path | None = None) -> Iterator[Cluster]:
+def raised(kind: str, tree: Path | None = None, python: str = sys.executable) -> Iterator[Cluster]:
     """A running, empty cluster, by default of this checkout."""
     with tempfile.TemporaryDirectory(prefix="hardway-store-") as name:
         folder = Path(name)
         (folder / "pki").mkdir()
         make_pki(folder / "pki")
-        cluster = Cluster(kind, folder, folder / "pki", tree)
+        cluster = Cluster(kind, folder, folder / "pki", tree, python)
         try:
             cluster.start()
             yield cluster

@@ -4,6 +4,8 @@ The speed of a machine can change by two times within minutes. So the stores of 
 each measure goes from one to the other every `BENCH_TURN` seconds (1), `BENCH_CYCLES` times (5). Rates are
 medians, and the ratio is the median of the ratios of neighbouring turns. The CPU time is that of all members,
 for one call. `REVISION` is anything that git knows, or `etcd` for the installed etcd.
+
+Both sides run on this interpreter, unless `BENCH_PYTHON` names that of another environment for the older one.
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from etcdlite.pb import rpc_pb2 as rpc
 
 CYCLES = int(os.environ.get("BENCH_CYCLES", "5"))
 TURN = float(os.environ.get("BENCH_TURN", "1"))
+OLD_PYTHON = os.environ.get("BENCH_PYTHON") or sys.executable
 _STATUS = "/etcdserverpb.Maintenance/Status"
 _GENERATE = "import pathlib, hatch_build; hatch_build.generate(pathlib.Path.cwd())"
 
@@ -55,6 +58,7 @@ MEASURES = (
     Measure("get-follower", KV + "Range", _GET, at_leader=False),
     Measure("put-64", KV + "Put", _PUT, at_leader=None, clients=64),
     Measure("get-64", KV + "Range", _GET, at_leader=None, clients=64),
+    Measure("put-256", KV + "Put", _PUT, at_leader=None, clients=256),
 )
 
 
@@ -154,7 +158,7 @@ def main(arguments: Sequence[str]) -> int:
             except subprocess.CalledProcessError as error:
                 print(f"bench turns: no source of {revision}: {error}", file=sys.stderr)
                 return 1
-            old = stack.enter_context(raised("etcdlite", tree))
+            old = stack.enter_context(raised("etcdlite", tree, OLD_PYTHON))
         new = stack.enter_context(raised("etcdlite"))
         print(f"{'':14}{'calls/s':>10}{'':10}{'ratio':>8}{'CPU us/call':>12}")
         print(f"{'':14}{revision[:9]:>10}{'here':>10}{'':8}{revision[:9]:>12}{'here':>10}", flush=True)

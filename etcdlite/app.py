@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import faulthandler
+import gc
 import os
 import ssl
 import sys
@@ -279,6 +280,7 @@ def main(argv: Sequence[str]) -> int:
     log.setup("etcdlite", verbosity=4 if given.log_level == "debug" else 0)
     faulthandler.enable()  # an unreadable page of the mapped database kills the process: print where
 
+    gc.set_threshold(10_000, 20, 20)  # log and index grow all the time, and hold no cycles
     refused = False
 
     async def serve() -> None:

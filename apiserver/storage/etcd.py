@@ -105,18 +105,25 @@ class EtcdStore:
         return await self._swap(key, expected, etcd.op_delete(key.encode()), None)
 
     async def watch(self, start: int) -> AsyncIterator[Batch]:
-        try:
-            async with self._client.watch(ALL_KEYS, ALL_KEYS, start_revision=start, prev_kv=False) as batches:
-                async for batch in batches:
-                    if batch.compacted:
-                        raise Compacted(batch.compacted)
-                    # The revision in the header may be ahead of the events delivered so far;
-                    # that of the events is not.
-                    if batch.events:
-                        changes = [self._change(event) for event in batch.events]
-                        yield Batch(changes[-1].revision, changes)
-        except etcd.EtcdError as error:
-            raise translate(error) from error
+        while True:
+            try:
+                async with self._client.watch(
+                    ALL_KEYS, ALL_KEYS, start_revision=start, prev_kv=False
+                ) as batches:
+                    async for batch in batches:
+                        if batch.compacted:
+                            raise Compacted(batch.compacted)
+                        # The revision in the header may be ahead of the events delivered so far;
+                        # that of the events is not.
+                        if batch.events:
+                            changes = [self._change(event) for event in batch.events]
+                            start = changes[-1].revision + 1
+                            yield Batch(changes[-1].revision, changes)
+                return
+            except etcd.WatchMoved:
+                continue
+            except etcd.EtcdError as error:
+                raise translate(error) from error
 
     async def compact(self, revision: int) -> None:
         """Compact the history up to `revision`. It is no error if that has already happened."""

@@ -95,7 +95,7 @@ class _Dialled(asyncio.Protocol):
         self._watchdog.heard(self.loop.time())
         core = self.core
         core.receive(data)
-        if core.settled:
+        if core.settled and not self._greeted.done():
             self._on_greeting()
         if core.out:
             self.flush()
@@ -194,7 +194,8 @@ class _UnaryCall:
         self.answer = message
 
     def on_end(self) -> None:
-        self.on_reset(RpcError(Code.INTERNAL, "the answer ended without a status"))
+        if not self.future.done():
+            self.on_reset(RpcError(Code.INTERNAL, "the answer ended without a status"))
 
     def on_reset(self, error: RpcError) -> None:
         if not self.future.done():
@@ -358,6 +359,11 @@ class Channel:
     def connected(self) -> bool:
         """True if there is a connection for new calls."""
         return self._connection is not None and self._connection.usable
+
+    @property
+    def busy(self) -> bool:
+        """True if a call is under way."""
+        return self._connection is not None and bool(self._connection.core.streams)
 
     async def connect(self, timeout: float) -> None:
         """Connect now, not only with the first call. Raises RpcError."""

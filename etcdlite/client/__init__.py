@@ -10,6 +10,7 @@ from etcdlite.client.errors import (
     RequestFailed,
     Unavailable,
     WatchBroken,
+    WatchMoved,
 )
 from etcdlite.client.ops import (
     compare_create,
@@ -36,6 +37,7 @@ __all__ = [
     "Watch",
     "WatchBatch",
     "WatchBroken",
+    "WatchMoved",
     "compare_create",
     "compare_mod",
     "compare_value",

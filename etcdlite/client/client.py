@@ -7,7 +7,7 @@ started. If its response is lost, OutcomeUnknown is raised.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
@@ -35,6 +35,8 @@ class EtcdClient:
     `ca`, `cert` and `key` are PEM files. Without `ca` the endpoints must be plain text. `timeout` (seconds)
     bounds every call, retries included; each method can override it. Any method may raise Unavailable and
     RequestFailed; writes may also raise OutcomeUnknown.
+
+    With `follow_leader`, calls go to the leader while it can be reached, and watches may raise WatchMoved.
     """
 
     def __init__(
@@ -45,7 +47,9 @@ class EtcdClient:
         cert: str | Path | None = None,
         key: str | Path | None = None,
         timeout: float = 5.0,
+        follow_leader: bool = False,
     ) -> None:
+        self._follows = follow_leader and len(endpoints) > 1
         self._urls = list(endpoints)
         self._files = (ca, cert, key)
         self._timeout = timeout
@@ -56,7 +60,8 @@ class EtcdClient:
     async def __aenter__(self) -> Self:
         self._endpoints = EndpointSet(self._urls, read_credentials(*self._files))
         self._tasks = await asyncio.TaskGroup().__aenter__()
-        self._watcher = self._tasks.create_task(self._endpoints.watch_over(), name="etcd-endpoints")
+        probe = self._endpoints.follow_leader if self._follows else self._endpoints.watch_over
+        self._watcher = self._tasks.create_task(probe(), name="etcd-endpoints")
         return self
 
     async def __aexit__(
@@ -241,25 +246,23 @@ class EtcdClient:
 
     # -- the two ways to call ----------------------------------------------------------------------
 
-    async def _read(
+    def _read(
         self, method: str, request: _Message, response: type[ResponseT], timeout: float | None
-    ) -> ResponseT:
-        answer: ResponseT = await self._call(method, request, response, timeout, repeatable=True)
-        return answer
+    ) -> Awaitable[ResponseT]:
+        return self._call(method, request, response, timeout, repeatable=True)
 
-    async def _write(
+    def _write(
         self, method: str, request: _Message, response: type[ResponseT], timeout: float | None
-    ) -> ResponseT:
-        answer: ResponseT = await self._call(method, request, response, timeout, repeatable=False)
-        return answer
+    ) -> Awaitable[ResponseT]:
+        return self._call(method, request, response, timeout, repeatable=False)
 
     async def _call(
         self, method: str, request: _Message, response: Any, timeout: float | None, *, repeatable: bool
     ) -> Any:
         encoded, path = request.SerializeToString(), f"/etcdserverpb.{method}"
 
-        async def once(endpoint: Endpoint, remaining: float) -> bytes:
-            return await endpoint.unary(path, encoded, timeout=remaining)
+        def once(endpoint: Endpoint, remaining: float) -> Awaitable[bytes]:
+            return endpoint.unary(path, encoded, timeout=remaining)
 
         return response.FromString(await self._attempts(once, timeout, repeatable=repeatable))
 

@@ -3,6 +3,9 @@
 A frozen member accepts connections and answers nothing. HTTP/2 pings do not help: etcd closes connections
 that ping more often than every 5 s. So each member is probed with a call. A member that does not answer
 within PROBE_TIMEOUT loses its connection, all calls on it fail, and the client uses the next member.
+
+A client can follow the leader. That saves each call the way from a follower to the leader and back. The
+answers to the probes tell who leads.
 """
 
 from __future__ import annotations
@@ -10,13 +13,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from componentbase import tlsutil
+from componentbase.backoff import Backoff
 from componentbase.grpcwire.client import Channel, ClientStream
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.tasks import until_one_ends
 from etcdlite.pb import rpc_pb2
 
 log = logging.getLogger(__name__)
@@ -24,6 +29,8 @@ log = logging.getLogger(__name__)
 PROBE_INTERVAL = 1.0
 PROBE_TIMEOUT = 2.0
 _HELD_UP = 0.5  # a timeout this much late means that this process was suspended, not the member
+_SILENCE = 0.25  # seconds without an answer to a probe, after which the others are asked if they lead
+_LONGEST_PAUSE = 30.0  # between two searches for a leader that cannot be reached
 _CONNECT_SECONDS = 2.0
 _USER_AGENT = "etcdlite-client"
 
@@ -68,6 +75,18 @@ class Endpoint:
         )
         # Coroutine that sends and returns encoded messages. Raises RpcError.
         self.unary = self._channel.unary
+        self.status = rpc_pb2.StatusResponse()  # the last answer to a probe
+        self.on_left: set[Callable[[], None]] = set()  # called when the client changes to the leader
+
+    @property
+    def leads(self) -> bool:
+        """True if the member led when it last answered a probe."""
+        return 0 != self.status.leader == self.status.header.member_id
+
+    @property
+    def busy(self) -> bool:
+        """True if a call is under way."""
+        return self._channel.busy
 
     @property
     def open(self) -> bool:
@@ -90,10 +109,11 @@ class Endpoint:
         """True if the member answers anything within PROBE_TIMEOUT."""
         loop = asyncio.get_running_loop()
         begun = loop.time()
-        request = rpc_pb2.StatusRequest().SerializeToString()
         try:
-            await self.unary("/etcdserverpb.Maintenance/Status", request, timeout=PROBE_TIMEOUT)
+            answer = await self.unary("/etcdserverpb.Maintenance/Status", b"", timeout=PROBE_TIMEOUT)
+            self.status = rpc_pb2.StatusResponse.FromString(answer)
         except RpcError as error:
+            self.status = rpc_pb2.StatusResponse()
             if error.code is Code.DEADLINE_EXCEEDED:
                 return loop.time() - begun > PROBE_TIMEOUT + _HELD_UP
             return error.code is not Code.UNAVAILABLE
@@ -137,12 +157,61 @@ class EndpointSet:
         """Probe every member with an open connection, until cancelled."""
         while True:
             await asyncio.sleep(PROBE_INTERVAL)
-            used = [endpoint for endpoint in self._endpoints if endpoint.open]
-            answers = await asyncio.gather(*(endpoint.probe() for endpoint in used))
-            for endpoint, alive in zip(used, answers, strict=True):
-                if not alive:
-                    self.failed(endpoint)
-                    endpoint.close()
+            await asyncio.gather(*(self._check(each) for each in self._endpoints if each.open))
+
+    async def _check(self, endpoint: Endpoint) -> None:
+        if not await endpoint.probe():
+            self.failed(endpoint)
+            endpoint.close()
+
+    async def follow_leader(self) -> None:
+        """Like `watch_over`, and change to the leader whenever another member is in use."""
+        now = asyncio.get_running_loop().time
+        pauses, next_search, sought = Backoff(PROBE_INTERVAL, _LONGEST_PAUSE), 0.0, 0
+        while True:
+            used = self.current()
+            if used.open:
+                await until_one_ends(self._check(used), self._replace_if_silent(used))
+            if used.leads or used.status.leader != sought:
+                pauses.reset()
+                next_search, sought = 0.0, used.status.leader
+            if used.open and not used.leads and now() >= next_search:
+                next_search = now() + pauses.next()
+                await self._search(used, stuck=not used.status.leader)
+            await self._release_others()
+            await asyncio.sleep(PROBE_INTERVAL)
+
+    async def _replace_if_silent(self, used: Endpoint) -> None:
+        """Leave a frozen leader as soon as there is a new one. This runs while a probe waits."""
+        while True:
+            await asyncio.sleep(_SILENCE)
+            if used.leads:
+                await self._search(used, stuck=True)
+
+    async def _search(self, used: Endpoint, *, stuck: bool) -> None:
+        """Change to the member that leads, if one answers. If `used` is `stuck`, its calls end then."""
+
+        async def ask(other: Endpoint) -> None:
+            await other.probe()
+            if other.leads and other.status.raftTerm >= used.status.raftTerm and used is self.current():
+                log.info("etcd endpoint %s leads, now using it", other.url)
+                self._favourite = self._endpoints.index(other)
+                for leave in list(used.on_left):
+                    leave()
+                if stuck:
+                    used.close()
+
+        await asyncio.gather(*(ask(other) for other in self._endpoints if other is not used))
+
+    async def _release_others(self) -> None:
+        """Close the connections to members that are not in use, once their calls have ended."""
+        for endpoint in self._endpoints:
+            if endpoint is self.current():
+                continue
+            if endpoint.busy:
+                await self._check(endpoint)
+            else:
+                endpoint.close()
 
     async def close(self) -> None:
         """Close all connections."""

@@ -31,6 +31,10 @@ class WatchBroken(EtcdError):
     """The watch's stream ended, and the caller did not end it. No event before that was skipped."""
 
 
+class WatchMoved(WatchBroken):
+    """The client has changed to the leader. The watch can be resumed there at once."""
+
+
 class RequestFailed(EtcdError):
     """The store answered with an error."""
 

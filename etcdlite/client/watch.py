@@ -15,7 +15,7 @@ from typing import Self
 from componentbase.grpcwire.client import ClientStream
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.client.endpoints import Endpoint, EndpointSet
-from etcdlite.client.errors import WatchBroken, refused
+from etcdlite.client.errors import WatchBroken, WatchMoved, refused
 from etcdlite.pb import kv_pb2
 from etcdlite.pb import rpc_pb2 as rpc
 
@@ -23,7 +23,7 @@ from etcdlite.pb import rpc_pb2 as rpc
 _REQUIRE_LEADER = (("hasleader", "true"),)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class WatchBatch:
     """Content of one response.
 
@@ -47,7 +47,7 @@ class Watch:
         self._created_within = created_within
         self._endpoint: Endpoint | None = None
         self._call: ClientStream | None = None
-        self._done = False
+        self._done = self._moved = False
 
     async def __aenter__(self) -> Self:
         await self.open()
@@ -80,6 +80,12 @@ class Watch:
         if first.canceled and not first.compact_revision:
             await self.aclose()
             raise refused(Code.INVALID_ARGUMENT, first.cancel_reason)
+        self._endpoint.on_left.add(self._move)
+
+    def _move(self) -> None:
+        assert self._call is not None
+        self._moved = True
+        self._call.cancel()
 
     def __aiter__(self) -> Self:
         return self
@@ -87,7 +93,8 @@ class Watch:
     async def __anext__(self) -> WatchBatch:
         if self._done:
             raise StopAsyncIteration
-        await self.open()
+        if self._call is None:
+            await self.open()
         response = await self._read_joined()
         if response.canceled:
             return self._ended(response)
@@ -104,9 +111,7 @@ class Watch:
 
     async def aclose(self) -> None:
         """End the watch. Safe to repeat."""
-        self._done = True
-        if self._call is not None:
-            self._call.cancel()
+        self._broken(endpoint_failed=False)
 
     def _ended(self, response: rpc.WatchResponse) -> WatchBatch:
         self._broken(endpoint_failed=False)
@@ -141,12 +146,14 @@ class Watch:
 
     def _failure(self, text: str) -> WatchBroken:
         where = self._endpoint.url if self._endpoint else "?"
-        self._broken()
-        return WatchBroken(f"{where}: {text}")
+        self._broken(endpoint_failed=not self._moved)
+        return WatchMoved(f"{where} does not lead") if self._moved else WatchBroken(f"{where}: {text}")
 
     def _broken(self, *, endpoint_failed: bool = True) -> None:
         self._done = True
         if self._call is not None:
             self._call.cancel()
+        if self._endpoint is not None:
+            self._endpoint.on_left.discard(self._move)
         if endpoint_failed and self._endpoint is not None:
             self._endpoints.failed(self._endpoint)

@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
+import random
 import ssl
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+
+from etcdlite.consensus.engine import EngineConfig
+from etcdlite.consensus.membership import Membership
+from etcdlite.consensus.timers import LEASE, microseconds
+from etcdlite.raft.state import RaftConfig
+from etcdlite.raft.types import NodeId
+from etcdlite.wal.codec import Metadata
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,3 +43,23 @@ class ConsensusConfig:
     wal_segment_bytes: int = 16 << 20  # a start reads each segment whole into memory
     pre_vote: bool = True
     lease_reads: bool = True  # a leader may answer reads without asking the others (raft/lease.py)
+
+    def of_engine(self, ids: Metadata, founders: Membership | None) -> EngineConfig:
+        """The settings of the member's engine. `founders` is None unless it founds a cluster."""
+        return EngineConfig(
+            metadata=ids,
+            raft=RaftConfig(
+                id=NodeId(ids.member_id),
+                random=random.Random().randrange,
+                election_ticks=max(2, round(self.election_timeout / self.heartbeat_interval)),
+                pre_vote=self.pre_vote,
+                clock=microseconds,
+                lease=round(LEASE * 1e6),
+                lease_reads=self.lease_reads,
+            ),
+            bootstrap=founders,
+            force_new=self.force_new_cluster,
+            snapshot_count=self.snapshot_count,
+            catch_up_entries=self.catch_up_entries,
+            segment_bytes=self.wal_segment_bytes,
+        )

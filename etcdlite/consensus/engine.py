@@ -174,22 +174,20 @@ class Engine:
         """Process all inputs so far. Call it after inputs and after `complete`."""
         effects = Effects()
         while True:
-            self._make_proposals()
-            while ready := self.node.ready(may_write=self._job is None and effects.job is None):
+            if self._proposals.waiting:
+                self._make_proposals()
+            while self.node.has_ready(may_write=self._job is None):
+                ready = self.node.ready(may_write=self._job is None)
                 effects.messages += ready.messages
                 effects.reads += ready.reads
                 if ready.write is not None:
-                    effects.job = DiskJob(self.wal, ready.write, None)
-                self._apply(ready.committed)
+                    effects.job = self._job = DiskJob(self.wal, ready.write, None)
+                if ready.committed:
+                    self._apply(ready.committed)
             if not self._proposals.passed(self._applied_term):
                 break
-        if effects.job is None and self._job is None:
-            marker = self._compaction()
-            if marker is not None:
-                effects.job = DiskJob(self.wal, None, marker)
-        if effects.job is not None:
-            assert self._job is None, "one job at a time"
-            self._job = effects.job
+        if self._job is None and (marker := self._compaction()) is not None:
+            effects.job = self._job = DiskJob(self.wal, None, marker)
         return effects
 
     def complete(self, job: DiskJob) -> None:
@@ -256,8 +254,6 @@ class Engine:
                 return
 
     def _apply(self, entries: Sequence[Entry]) -> None:
-        if not entries:
-            return
         normal = EntryKind.NORMAL
         for entry in entries:
             if entry.kind is not normal:

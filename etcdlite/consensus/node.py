@@ -13,7 +13,6 @@ import heapq
 import itertools
 import logging
 import random
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -38,25 +37,19 @@ from etcdlite.consensus.pace import Pace
 from etcdlite.consensus.reading import Reads
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.consensus.status import ConsensusStatus
+from etcdlite.consensus.timers import DEFERRAL, Ticker, Timer
 from etcdlite.consensus.transport import REMOVED, TcpTransport, Transport
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
 from etcdlite.raft.node import ProposalRefused
-from etcdlite.raft.state import RaftConfig
 from etcdlite.raft.types import NOBODY, EntryKind, NodeId, Role, Term
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import Disk, PosixDisk
 from etcdlite.wal.log import FULL, NoRoom, Wal
 
-LEASE = 0.05  # seconds; the same on all members of all versions
 _ROOM_SECONDS = 1.0  # between two attempts to write to a full disk
 
 log = logging.getLogger(__name__)
-
-
-def _microseconds() -> int:
-    """The time of a clock that cannot be set and that continues while the machine sleeps, in microseconds."""
-    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000
 
 
 class Consensus:
@@ -83,6 +76,7 @@ class Consensus:
         )
         self._engine: Engine | None = None
         self._turning = False  # a turn is on its way
+        self._tick_due = False
         self._failed = False  # a turn has failed: none may follow
         self._inbox: list[m.Message] = []
         self._stopped: ConsensusError | None = None
@@ -117,18 +111,21 @@ class Consensus:
         errors come in an exception group.
         """
         await self._open()
-        worker = threads(1, "wal")
+        worker, self._loop = threads(1, "wal"), asyncio.get_running_loop()
+        self._ticker = Ticker(self._loop, self.config.heartbeat_interval, self._tick)
+        self._deferral = Timer(self._loop, self._catch_up)
         try:
             async with asyncio.TaskGroup() as tasks:
                 self._tasks, self._pace = tasks, Pace(worker)
                 tasks.create_task(self._transport.run(self), name="peer transport")
-                tasks.create_task(self._tick(), name="raft clock")
                 tasks.create_task(self._publish(), name="publish attributes")
                 self._wake()
                 if self.member_id in self._opened.membership.removed:
                     self._on_membership(self._opened.membership)
         finally:
             self._tasks = None
+            self._ticker.stop()
+            self._deferral.stop()
             self._fail_waiters(self._stopped or Stopped("the member is shutting down"))
             worker.shutdown(wait=True)  # waits for the current write, which takes milliseconds
             if self._engine is not None:
@@ -139,26 +136,10 @@ class Consensus:
         owner = Wal.owner(self._disk, WAL_FOLDER)
         place = await joining.find(config, owner)
         self._identity = self._transport.identity = place.identity
-        election_ticks = max(2, round(config.election_timeout / config.heartbeat_interval))
         founding = owner is None and config.initial_cluster_state == "new"
-        engine_config = EngineConfig(
-            metadata=Metadata(self.cluster_id, self.member_id),
-            raft=RaftConfig(
-                id=self.member_id,
-                random=random.Random().randrange,
-                election_ticks=election_ticks,
-                pre_vote=config.pre_vote,
-                clock=_microseconds,
-                lease=round(LEASE * 1e6),
-                lease_reads=config.lease_reads,
-            ),
-            bootstrap=place.told if founding else None,
-            force_new=config.force_new_cluster,
-            snapshot_count=config.snapshot_count,
-            catch_up_entries=config.catch_up_entries,
-            segment_bytes=config.wal_segment_bytes,
+        engine = await self._open_engine(
+            config.of_engine(Metadata(self.cluster_id, self.member_id), place.told if founding else None)
         )
-        engine = await self._open_engine(engine_config)
         joining.check_log(config, engine, place.identity)
         self._told = engine.foreseen
         if not self._told.members:  # a joining member that has received no log yet
@@ -195,20 +176,20 @@ class Consensus:
         if self._no_room:
             raise WaitsForRoom(self._no_room)
 
-    async def _tick(self) -> None:
-        """Raft's clock. Time during which the process was suspended does not count."""
-        engine = self._opened
-        while True:
-            await asyncio.sleep(self.config.heartbeat_interval)
-            engine.node.tick()
-            self._reads.tick()
-            self._wake()
+    def _tick(self) -> None:
+        self._tick_due = True
+        self._turn()
+
+    def _catch_up(self) -> None:
+        assert self._engine is not None
+        self._engine.node.catch_up()
+        self._turn()
 
     def _wake(self) -> None:
         """Let a turn follow. It takes all inputs that come before it."""
         if not self._turning and self._tasks is not None:
             self._turning = True
-            asyncio.get_running_loop().call_soon(self._turn)
+            self._loop.call_soon(self._turn)
 
     def _turn(self) -> None:
         engine, self._turning = self._engine, False
@@ -217,11 +198,12 @@ class Consensus:
         try:
             self._take_inputs(engine)
             effects = engine.advance()
-            self._send(effects.messages)
-            if self._reads.answer(effects.reads):
+            if effects.messages:
+                self._send(effects.messages)
+            if effects.reads and self._reads.answer(effects.reads):
                 self._wake()
             if effects.job is not None:
-                self._pace.start(effects.job, self._finish_job)
+                self._pace.start(effects.job, self._finish_job, resting=engine.node.raft.resting)
             self._after_advance(engine)
         except Exception as reason:
             self._failed = True
@@ -265,13 +247,19 @@ class Consensus:
         inbox, self._inbox = self._inbox, []
         for message in inbox:
             engine.node.step(message)
+            if type(message) is m.HeartbeatRequest and message.sender == engine.node.raft.leader:
+                self._tick_due |= self._ticker.heard_leader()
+        if self._tick_due:
+            self._tick_due = False
+            engine.node.tick()
+            self._reads.tick()
         self._reads.ask(engine.node)
 
     def _send(self, messages: list[m.Message]) -> None:
-        if not messages:
-            return
         ordinary = [x for x in messages if type(x) is not m.InstallSnapshot]
         dropped = self._transport.send(ordinary)
+        if not dropped and len(ordinary) == len(messages):
+            return
         for node in dropped:
             self._opened.node.report_unreachable(node)
         for message in messages:
@@ -301,12 +289,13 @@ class Consensus:
         self._wake()
 
     def _after_advance(self, engine: Engine) -> None:
-        applied = self._machine.applied_index
-        while self._applied_waiters and self._applied_waiters[0][0] <= applied:
+        while self._applied_waiters and self._applied_waiters[0][0] <= self._machine.applied_index:
             _, _, future = heapq.heappop(self._applied_waiters)
             if not future.done():
                 future.set_result(None)
         raft = engine.node.raft
+        if raft.deferred:
+            self._deferral.start(DEFERRAL)
         shown = raft.leader, raft.role, raft.term
         if shown != self._shown:
             if raft.leader != self._shown[0]:
@@ -404,6 +393,8 @@ class Consensus:
     def _leader_lost(self, node: NodeId) -> None:
         if self._engine is not None and node == self._engine.node.raft.leader:
             self._engine.node.leader_lost()
+            if self._tasks is not None:  # the last heartbeat has put the next tick off
+                self._ticker.restart(random.random())
 
     def on_removed(self) -> None:
         """End `run`. The log may not show the removal, since peers send nothing to a removed member."""
@@ -460,6 +451,11 @@ class Consensus:
             members=engine.membership.members,
             is_learner=own is not None and own.is_learner,
         )
+
+    def rest(self, resting: bool) -> None:
+        """Say if this member is without clients. Then its leader may defer messages (raft/deferral.py)."""
+        if self._engine is not None:
+            self._engine.node.rest(resting)
 
     def reachable(self) -> frozenset[int]:
         """Ids of the members that this one is connected to, and its own."""

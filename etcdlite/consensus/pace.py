@@ -30,21 +30,22 @@ class Pace:
         self._worker, self._clock = worker, clock
         self._average = 10 * FAST  # nothing is known of the disk yet
 
-    def start(self, job: DiskJob, finish: Finish) -> None:
+    def start(self, job: DiskJob, finish: Finish, *, resting: bool = False) -> None:
         """Run a job soon, and call `finish` on the loop with the job and a function that raises its error."""
         loop = asyncio.get_running_loop()
-        if self.may_block(job):  # not at once, so that the messages of this turn leave first
+        if self.may_block(job, resting=resting):  # not at once: the messages of this turn leave first
             loop.call_soon(finish, job, functools.partial(self._run, job))
             return
         done = loop.run_in_executor(self._worker, self._run, job)
         done.add_done_callback(lambda future: None if future.cancelled() else finish(job, future.result))
 
-    def may_block(self, job: DiskJob) -> bool:
-        """True if the loop can wait for this job."""
+    def may_block(self, job: DiskJob, *, resting: bool = False) -> bool:
+        """True if the loop can wait for this job. A `resting` member has no clients that would wait."""
         write = job.write
         if self._average > FAST or job.marker is not None or write is None or write.snapshot is not None:
             return False
-        return len(write.entries) <= _ENTRIES and sum(len(each.data) for each in write.entries) <= _BYTES
+        few = resting or len(write.entries) <= _ENTRIES
+        return few and sum(len(each.data) for each in write.entries) <= _BYTES
 
     def _run(self, job: DiskJob) -> None:
         began = self._clock()

@@ -37,7 +37,7 @@ class Proposals:
     """Proposals that wait to be made, and proposals that were made and have no known outcome."""
 
     def __init__(self) -> None:
-        self._waiting: list[Proposal] = []
+        self.waiting: list[Proposal] = []
         self._waiting_bytes = 0
         self._made: list[Proposal] = []
         self._prune_at = _FEW
@@ -45,18 +45,18 @@ class Proposals:
 
     def add(self, proposal: Proposal) -> None:
         """Queue a proposal. Raises ProposalDropped when too many bytes wait already."""
-        if self._waiting and self._waiting_bytes + len(proposal.data) > WAITING_BYTES:
+        if self.waiting and self._waiting_bytes + len(proposal.data) > WAITING_BYTES:
             raise ProposalDropped("too many proposals wait for a leader")
-        self._waiting.append(proposal)
+        self.waiting.append(proposal)
         self._waiting_bytes += len(proposal.data)
 
     def take(self, term: int) -> list[Proposal]:
         """The next waiting proposals, in order, to be made now in `term`. Empty if none wait."""
         batch: list[Proposal] = []
-        if not self._waiting:
+        if not self.waiting:
             return batch
         size = count = 0
-        for proposal in self._waiting:
+        for proposal in self.waiting:
             if size and size + len(proposal.data) > BATCH_BYTES:
                 break
             count += 1
@@ -65,7 +65,7 @@ class Proposals:
                 size += len(proposal.data)
                 proposal.term = term
                 batch.append(proposal)
-        del self._waiting[:count]
+        del self.waiting[:count]
         self._made += batch
         if len(self._made) >= self._prune_at:
             self._made = [proposal for proposal in self._made if not proposal.settled()]
@@ -97,6 +97,6 @@ class Proposals:
         taken = {id(proposal) for proposal in proposals}
         self._made = [proposal for proposal in self._made if id(proposal) not in taken]
         again = [proposal for proposal in proposals if not proposal.settled()]
-        self._waiting[:0] = again
+        self.waiting[:0] = again
         self._waiting_bytes += sum(len(proposal.data) for proposal in again)
         return bool(again)

@@ -18,94 +18,94 @@ __all__ = ["DecodeError"]
 # -- messages ------------------------------------------------------------------------------------------------
 
 
-Fields = dict[str, Any]
+def _vote(body: pb.VoteRequest, x: m.PreVoteRequest | m.VoteRequest) -> None:
+    body.last_index, body.last_term, body.transfer = x.last_index, x.last_term, getattr(x, "transfer", False)
 
 
-def _vote(x: Any) -> Fields:
-    return {
-        "last_index": x.last_index,
-        "last_term": x.last_term,
-        "transfer": getattr(x, "transfer", False),
-    }
+def _append(body: pb.AppendRequest, x: m.AppendRequest) -> None:
+    body.prev_index, body.prev_term, body.commit = x.prev_index, x.prev_term, x.commit
+    body.quiet, body.apply_later = x.quiet, x.apply_later
+    if x.entries:
+        body.entries.extend(map(encode_entry, x.entries))
 
 
-def _append(x: m.AppendRequest) -> Fields:
-    return {
-        "prev_index": x.prev_index,
-        "prev_term": x.prev_term,
-        "commit": x.commit,
-        "entries": [encode_entry(entry) for entry in x.entries],
-        "quiet": x.quiet,
-    }
+def _append_reply(body: pb.AppendReply, x: m.AppendReply) -> None:
+    body.index = x.index
+    if x.rejected:
+        body.rejected, body.hint_index, body.hint_term = True, x.hint_index, x.hint_term
 
 
-def _append_reply(x: m.AppendReply) -> Fields:
-    if not x.rejected:
-        return {"index": x.index}
-    return {"index": x.index, "rejected": True, "hint_index": x.hint_index, "hint_term": x.hint_term}
+def _snapshot(body: pb.Snapshot, x: m.InstallSnapshot) -> None:
+    body.index, body.term, body.membership = x.snapshot.index, x.snapshot.term, x.snapshot.context
 
 
-def _snapshot(x: m.InstallSnapshot) -> Fields:
-    return {"index": x.snapshot.index, "term": x.snapshot.term, "membership": x.snapshot.context}
+def _proposal(body: pb.Proposal, x: m.Proposal) -> None:
+    body.kind = x.kind
+    body.data.extend(x.data)
 
 
-# The body of each kind of message, as fields: protobuf would copy a message that is put into another one.
-_ENCODERS: dict[type[m.Message], tuple[str, Callable[[Any], Fields]]] = {
+def _fields(*names: str) -> Callable[[Any, Any], None]:
+    """An encoder that copies these fields."""
+
+    def copy(body: Any, x: m.Message) -> None:
+        for name in names:
+            setattr(body, name, getattr(x, name))
+
+    return copy
+
+
+# The body of each kind of message is filled in place: protobuf would copy a message that is put into another.
+_ENCODERS: dict[type[m.Message], tuple[str, Callable[[Any, Any], None]]] = {
     m.PreVoteRequest: ("pre_vote_request", _vote),
-    m.PreVoteReply: ("pre_vote_reply", lambda x: {"rejected": x.rejected}),
+    m.PreVoteReply: ("pre_vote_reply", _fields("rejected")),
     m.VoteRequest: ("vote_request", _vote),
-    m.VoteReply: ("vote_reply", lambda x: {"rejected": x.rejected}),
+    m.VoteReply: ("vote_reply", _fields("rejected")),
     m.AppendRequest: ("append_request", _append),
     m.AppendReply: ("append_reply", _append_reply),
-    m.HeartbeatRequest: (
-        "heartbeat_request",
-        lambda x: {"commit": x.commit, "read_round": x.read_round, "lease": x.lease},
-    ),
-    m.HeartbeatReply: (
-        "heartbeat_reply",
-        lambda x: {"read_round": x.read_round, "lease": x.lease},
-    ),
+    m.HeartbeatRequest: ("heartbeat_request", _fields("commit", "read_round", "lease")),
+    m.HeartbeatReply: ("heartbeat_reply", _fields("read_round", "lease", "resting")),
     m.InstallSnapshot: ("install_snapshot", _snapshot),
-    m.TimeoutNow: ("timeout_now", lambda x: {}),
-    m.Proposal: ("proposal", lambda x: {"kind": x.kind, "data": x.data}),
-    m.ReadIndexRequest: ("read_index_request", lambda x: {"context": x.context}),
-    m.ReadIndexReply: ("read_index_reply", lambda x: {"context": x.context, "index": x.index}),
-    m.TransferRequest: ("transfer_request", lambda x: {"target": x.target}),
+    m.TimeoutNow: ("timeout_now", lambda body, x: body.SetInParent()),
+    m.Proposal: ("proposal", _proposal),
+    m.ReadIndexRequest: ("read_index_request", _fields("context")),
+    m.ReadIndexReply: ("read_index_reply", _fields("context", "index")),
+    m.TransferRequest: ("transfer_request", _fields("target")),
 }
 
 
 def encode_message(message: m.Message) -> bytes:
     field, encode = _ENCODERS[type(message)]
-    body = {field: encode(message)}
-    return pb.Message(sender=message.sender, to=message.to, term=message.term, **body).SerializeToString()
+    raw = pb.Message()
+    raw.sender, raw.to, raw.term = message.sender, message.to, message.term
+    encode(getattr(raw, field), message)
+    return raw.SerializeToString()
 
 
 Head = tuple[NodeId, NodeId, Term]
 
 _DECODERS: dict[str, Callable[[Head, Any], m.Message]] = {
-    "pre_vote_request": lambda h, x: m.PreVoteRequest(*h, Index(x.last_index), Term(x.last_term)),
+    "pre_vote_request": lambda h, x: m.PreVoteRequest(*h, x.last_index, x.last_term),
     "pre_vote_reply": lambda h, x: m.PreVoteReply(*h, x.rejected),
-    "vote_request": lambda h, x: m.VoteRequest(*h, Index(x.last_index), Term(x.last_term), x.transfer),
+    "vote_request": lambda h, x: m.VoteRequest(*h, x.last_index, x.last_term, x.transfer),
     "vote_reply": lambda h, x: m.VoteReply(*h, x.rejected),
     "append_request": lambda h, x: m.AppendRequest(
         *h,
-        Index(x.prev_index),
-        Term(x.prev_term),
-        Index(x.commit),
-        [decode_entry(e) for e in x.entries],
+        x.prev_index,
+        x.prev_term,
+        x.commit,
+        list(map(decode_entry, x.entries[:])),
         x.quiet,
+        x.apply_later,
     ),
-    "append_reply": lambda h, x: m.AppendReply(
-        *h, Index(x.index), x.rejected, Index(x.hint_index), Term(x.hint_term)
-    ),
-    "heartbeat_request": lambda h, x: m.HeartbeatRequest(*h, Index(x.commit), x.read_round, x.lease),
-    "heartbeat_reply": lambda h, x: m.HeartbeatReply(*h, x.read_round, x.lease),
+    "append_reply": lambda h, x: m.AppendReply(*h, x.index, x.rejected, x.hint_index, x.hint_term),
+    "heartbeat_request": lambda h, x: m.HeartbeatRequest(*h, x.commit, x.read_round, x.lease),
+    "heartbeat_reply": lambda h, x: m.HeartbeatReply(*h, x.read_round, x.lease, x.resting),
     "install_snapshot": lambda h, x: m.InstallSnapshot(*h, _snapshot_meta(x)),
     "timeout_now": lambda h, x: m.TimeoutNow(*h),
     "proposal": lambda h, x: m.Proposal(*h, EntryKind(x.kind), list(x.data)),
     "read_index_request": lambda h, x: m.ReadIndexRequest(*h, x.context),
-    "read_index_reply": lambda h, x: m.ReadIndexReply(*h, x.context, Index(x.index)),
-    "transfer_request": lambda h, x: m.TransferRequest(*h, NodeId(x.target)),
+    "read_index_reply": lambda h, x: m.ReadIndexReply(*h, x.context, x.index),
+    "transfer_request": lambda h, x: m.TransferRequest(*h, x.target),
 }
 
 

@@ -46,7 +46,7 @@ class Change(NamedTuple):
     is_delete: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Changes:
     """All changes of one main revision, in order."""
 

@@ -153,7 +153,7 @@ def apply_delete(write: Write, request: rpc.DeleteRangeRequest) -> bytes:
 # -- transactions
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Branch:
     """Result of a transaction's comparisons: the operations to run, also of nested transactions."""
 
@@ -165,7 +165,7 @@ class Branch:
 def decide(view: View, request: rpc.TxnRequest) -> Branch:
     """Evaluate all comparisons, including nested ones, on the state before the transaction."""
     succeeded = all(holds(view, compare) for compare in request.compare)
-    operations = request.success if succeeded else request.failure
+    operations = (request.success if succeeded else request.failure)[:]  # a list is faster to walk
     nested = [decide(view, op.request_txn) for op in operations if op.WhichOneof("request") == "request_txn"]
     return Branch(succeeded, operations, nested)
 
@@ -198,7 +198,7 @@ def check_branch(view: View, leases: Leases, branch: Branch) -> None:
 
     As in etcd, puts are checked before ranges.
     """
-    taken = list(_taken(branch))
+    taken = list(_taken(branch)) if branch.nested else branch.operations
     for op in taken:
         if op.WhichOneof("request") == "request_put":
             check_put(view, leases, op.request_put)
@@ -249,6 +249,15 @@ _COMPARISONS: dict[int, Callable[[Any, Any], bool]] = {
     rpc.Compare.GREATER: operator.gt,
     rpc.Compare.LESS: operator.lt,
 }
+_VALUE = rpc.Compare.VALUE
+# For each target: the field of the comparison, and the key's value for it.
+_TARGETS: dict[int, tuple[str, Callable[[View, Found], int | bytes]]] = {
+    rpc.Compare.VERSION: ("version", lambda view, key: key.version),
+    rpc.Compare.CREATE: ("create_revision", lambda view, key: key.created),
+    rpc.Compare.MOD: ("mod_revision", lambda view, key: main_of(key.modified)),
+    rpc.Compare.VALUE: ("value", lambda view, key: kv_pb2.KeyValue.FromString(view.value(key)).value),
+    rpc.Compare.LEASE: ("lease", lambda view, key: kv_pb2.KeyValue.FromString(view.value(key)).lease),
+}
 
 
 def holds(view: View, compare: rpc.Compare) -> bool:
@@ -259,30 +268,14 @@ def holds(view: View, compare: rpc.Compare) -> bool:
     Enums of proto3 are open, so any number can arrive. An unknown target compares as equal, and an unknown
     result is true (as in etcd's apply.go).
     """
-    found = list(view.scan(compare.key, compare.range_end))
+    found, target = list(view.scan(compare.key, compare.range_end)), compare.target
+    if not found and target == _VALUE:
+        return False
+    relation = _COMPARISONS.get(compare.result)
+    if relation is None or target not in _TARGETS:
+        return relation is None or relation(0, 0)
+    field, read = _TARGETS[target]
+    wanted = getattr(compare, field)
     if not found:
-        return compare.target != rpc.Compare.VALUE and _holds_for(compare, 0)
-    match compare.target:
-        case rpc.Compare.VERSION:
-            return all(_holds_for(compare, each.version) for each in found)
-        case rpc.Compare.CREATE:
-            return all(_holds_for(compare, each.created) for each in found)
-        case rpc.Compare.MOD:
-            return all(_holds_for(compare, main_of(each.modified)) for each in found)
-        case rpc.Compare.VALUE:
-            return all(_holds_for(compare, kv.value) for kv in _plain(view, found))
-        case rpc.Compare.LEASE:
-            return all(_holds_for(compare, kv.lease) for kv in _plain(view, found))
-    return _holds_for(compare, 0)
-
-
-def _holds_for(compare: rpc.Compare, actual: int | bytes) -> bool:
-    wanted = {
-        rpc.Compare.VERSION: compare.version,
-        rpc.Compare.CREATE: compare.create_revision,
-        rpc.Compare.MOD: compare.mod_revision,
-        rpc.Compare.VALUE: compare.value,
-        rpc.Compare.LEASE: compare.lease,
-    }.get(compare.target, actual)
-    holds_for = _COMPARISONS.get(compare.result)
-    return holds_for is None or holds_for(actual, wanted)
+        return relation(0, wanted)
+    return all(relation(read(view, each), wanted) for each in found)

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+_SHORT = [bytes((n,) if n < 0x80 else (n & 0x7F | 0x80, n >> 7)) for n in range(0x800)]  # tags, most lengths
+
 
 def varint(value: int) -> bytes:
     """An unsigned base-128 number. Negative int64 values are encoded as their 64-bit two's complement."""
-    if 0 <= value < 0x80:
-        return bytes((value,))
+    if 0 <= value < 0x800:
+        return _SHORT[value]
     value &= 0xFFFF_FFFF_FFFF_FFFF
     out = bytearray()
     while value > 0x7F:
@@ -29,17 +31,17 @@ def varint_bytes(data: bytes) -> int:
 
 def number(field: int, value: int) -> bytes:
     """A varint field. Zero gives no bytes, as in proto3."""
-    return varint(field << 3) + varint(value) if value else b""
+    return _SHORT[field << 3] + varint(value) if value else b""
 
 
 def chunk(field: int, content: bytes) -> bytes:
     """A bytes or message field, present even when empty."""
-    return b"".join((varint(field << 3 | 2), varint(len(content)), content))
+    return b"".join((_SHORT[field << 3 | 2], varint(len(content)), content))
 
 
 def chunks(field: int, contents: Iterable[bytes]) -> bytes:
     """A repeated bytes or message field."""
-    tag = varint(field << 3 | 2)
+    tag = _SHORT[field << 3 | 2]
     parts: list[bytes] = []
     for content in contents:
         parts += (tag, varint(len(content)), content)

@@ -160,6 +160,7 @@ def tick_follower(raft: Raft) -> None:
     A member that may not campaign goes on counting. Starting again at 0 would look as if it had heard the
     leader, and it would refuse its vote to a candidate that needs it.
     """
+    raft.apply_later = False  # the catch-up may have been lost
     raft.election_elapsed += 1
     if raft.election_elapsed >= raft.election_timeout:
         campaign(raft)

@@ -27,6 +27,7 @@ from etcdlite.raft.state import Raft
 from etcdlite.raft.types import NodeId
 
 _NEVER: Final = -(1 << 62)
+_VOTE_REQUESTS: Final = (m.PreVoteRequest, m.VoteRequest)
 
 
 def begin(raft: Raft) -> None:
@@ -72,7 +73,7 @@ def forbids(raft: Raft, message: m.Message) -> bool:
     A candidate that campaigns because its leader said so gets the vote. That leader has given up its lease,
     and those of earlier leaders ended before it was elected.
     """
-    if not isinstance(message, m.PreVoteRequest | m.VoteRequest):
+    if not isinstance(message, _VOTE_REQUESTS):
         return False
     return bound(raft) and not (isinstance(message, m.VoteRequest) and message.transfer)
 

@@ -5,6 +5,7 @@ Invariants (checked by the simulation after every step):
     base <= applied <= handed <= committed <= last        base <= stable <= last        handed <= stable
 
 * `base` is the last compacted entry. Its term is kept, since the first append after it is checked against it.
+* `last` is the last entry, or `base` if there is none.
 * `bytes` is the approximate memory of the entries.
 * `stable` is the last entry on this member's disk. Only stable entries are handed to the state machine, so
   the state machine on disk is never ahead of the log on disk.
@@ -20,7 +21,10 @@ _ENTRY_BYTES = 150  # memory of an entry besides its data
 
 
 def _size(entries: list[Entry]) -> int:
-    return sum(len(entry.data) for entry in entries) + _ENTRY_BYTES * len(entries)
+    size = 0
+    for entry in entries:
+        size += len(entry.data) + _ENTRY_BYTES
+    return size
 
 
 class LogInvariant(AssertionError):
@@ -30,7 +34,7 @@ class LogInvariant(AssertionError):
 class Log:
     """The log that the module describes."""
 
-    __slots__ = ("_entries", "applied", "base", "base_term", "bytes", "committed", "handed", "stable")
+    __slots__ = ("_entries", "applied", "base", "base_term", "bytes", "committed", "handed", "last", "stable")
 
     def __init__(self, base: Index, base_term: Term, entries: list[Entry], committed: Index, applied: Index):
         if entries and (entries[0].index != base + 1 or entries[-1].index != base + len(entries)):
@@ -40,14 +44,9 @@ class Log:
         self.bytes = _size(entries)
         self.committed = max(committed, applied)
         self.applied = self.handed = applied
-        self.stable = self.last
+        self.stable = self.last = Index(base + len(entries))
         if not base <= applied <= self.committed <= self.last:
             raise LogInvariant(f"base {base}, applied {applied}, committed {committed}, last {self.last}")
-
-    @property
-    def last(self) -> Index:
-        """Index of the last entry, or of the compacted prefix."""
-        return Index(self.base + len(self._entries))
 
     @property
     def last_term(self) -> Term:
@@ -66,7 +65,7 @@ class Log:
         if low <= self.base:
             raise LogInvariant(f"entry {low} is compacted (base {self.base})")
         found = self._entries[low - self.base - 1 : high - self.base]
-        if max_bytes is None:
+        if max_bytes is None or len(found) < 2:
             return found
         size = 0
         for count, entry in enumerate(found):
@@ -91,6 +90,7 @@ class Log:
             del self._entries[first - self.base - 1 :]
             self.stable = min(self.stable, Index(first - 1))
         self._entries.extend(entries)
+        self.last = entries[-1].index
         self.bytes += _size(entries)
 
     def maybe_append(self, prev_index: Index, prev_term: Term, entries: list[Entry]) -> Index | None:
@@ -180,4 +180,4 @@ class Log:
         """Replace the whole log by a snapshot."""
         self._entries, self.bytes = [], 0
         self.base, self.base_term = index, term
-        self.committed = self.applied = self.handed = self.stable = index
+        self.committed = self.applied = self.handed = self.stable = self.last = index

@@ -60,6 +60,7 @@ class AppendRequest(Message):
     """AppendEntries (Figure 3.1). `commit` is the leader's commit index.
 
     A `quiet` one has no entries, and its success would tell the leader nothing new.
+    With `apply_later`, a resting follower applies nothing until the next catch-up, and answers sooner.
     """
 
     prev_index: Index
@@ -67,6 +68,7 @@ class AppendRequest(Message):
     commit: Index
     entries: list[Entry] = field(default_factory=list)
     quiet: bool = False
+    apply_later: bool = False
 
 
 @dataclass(slots=True)
@@ -104,11 +106,12 @@ class HeartbeatRequest(Message):
 class HeartbeatReply(Message):
     """Echoes the read round. It proves that the sender still followed this leader after the round began.
 
-    It also echoes `lease` if the sender has made the promise.
+    It also echoes `lease` if the sender has made the promise. A `resting` sender has no clients.
     """
 
     read_round: int
     lease: int = 0
+    resting: bool = False
 
 
 @dataclass(slots=True)

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from etcdlite.raft import election, lease, reads, replication
+from etcdlite.raft import deferral, election, lease, reads, replication
 from etcdlite.raft import messages as m
 from etcdlite.raft.log import Log
 from etcdlite.raft.state import Raft, RaftConfig, ReadState
@@ -43,7 +43,7 @@ class ProposalRefused(Exception):
     """The proposal was neither appended here nor forwarded to a leader."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Write:
     """Data for the disk, in this order: snapshot marker, entries, hard state; one fsync at the end.
 
@@ -134,7 +134,7 @@ class RawNode:
             self._step_proposal(message)
         elif isinstance(message, m.TransferRequest):
             election.transfer(self.raft, message.target)
-        elif isinstance(message, _REPLIES) and message.sender not in self.raft.conf.nodes():
+        elif isinstance(message, _REPLIES) and message.sender not in self.raft.conf:
             return
         elif message.term == 0 or self._accept_term(message):
             self._dispatch(message)
@@ -206,6 +206,14 @@ class RawNode:
         if self.raft.role is Role.LEADER:
             self.raft.heartbeat_wanted = True
 
+    def rest(self, resting: bool) -> None:
+        """Say if this member is without clients. The leader learns it from the next reply to a heartbeat."""
+        self.raft.resting = resting
+
+    def catch_up(self) -> None:
+        """Send everything that was deferred. Call this soon after `raft.deferred` has become True."""
+        deferral.catch_up(self.raft)
+
     def report_unreachable(self, node: NodeId) -> None:
         """Messages to `node` are being lost: send it one append at a time until it answers."""
         progress = self.raft.progress.get(node)
@@ -221,6 +229,15 @@ class RawNode:
 
     # -- outputs ---------------------------------------------------------------------------------------------
 
+    def has_ready(self, *, may_write: bool = True) -> bool:
+        """False if `ready` would do nothing."""
+        raft, log = self.raft, self.raft.log
+        if raft.outbox or raft.append_wanted or raft.heartbeat_wanted or raft.read_states:
+            return True
+        if log.handed < log.committed and log.handed < log.stable and not raft.apply_later:
+            return True
+        return may_write and self._writing is None and (bool(raft.held) or self._has_unwritten())
+
     def ready(self, *, may_write: bool = True) -> Ready:
         """All work that can be done now. Nothing is returned twice.
 
@@ -234,7 +251,7 @@ class RawNode:
             self._send_wanted()
             write = self._next_write()  # this member's own vote may have been released
         messages, raft.outbox = raft.outbox, []
-        committed = raft.log.next_committed(raft.config.max_apply_bytes)
+        committed = [] if raft.apply_later else raft.log.next_committed(raft.config.max_apply_bytes)
         if committed and raft.uncommitted_bytes:
             raft.uncommitted_bytes = max(0, raft.uncommitted_bytes - sum(len(e.data) for e in committed))
         answers, raft.read_states = raft.read_states, []
@@ -331,6 +348,7 @@ class RawNode:
 
     def _step_proposal(self, message: m.Proposal) -> None:
         if self.raft.role is Role.LEADER and self.raft.term == message.term:
+            deferral.rouse(self.raft, message.sender)
             try:
                 self._append(message.kind, message.data)
             except ProposalRefused:
@@ -350,27 +368,29 @@ class RawNode:
 
     def _send_wanted(self) -> None:
         raft = self.raft
-        if raft.role is Role.LEADER:
-            if raft.append_wanted:
-                raft.append_wanted = False
-                replication.broadcast_append(raft)
-            if raft.heartbeat_wanted:
-                raft.heartbeat_wanted = False
-                replication.broadcast_heartbeat(raft)
+        if raft.append_wanted:  # only a leader sets these
+            raft.append_wanted = False
+            replication.broadcast_append(raft)
+        if raft.heartbeat_wanted:
+            raft.heartbeat_wanted = False
+            replication.broadcast_heartbeat(raft)
+
+    def _has_unwritten(self) -> bool:
+        """True if the disk lacks something. A new commit index alone is not written."""
+        raft = self.raft
+        return (
+            raft.log.stable < raft.log.last
+            or raft.term != raft.durable.term
+            or raft.vote != raft.durable.vote
+            or raft.pending_snapshot is not None
+        )
 
     def _next_write(self) -> Write | None:
-        """The next write, if there is data and no write is in progress.
-
-        A new commit index alone is not written.
-        """
+        """The next write, if there is data and no write is in progress."""
         raft = self.raft
-        if self._writing is not None:
+        if self._writing is not None or not self._has_unwritten():
             return None
-        entries, hard, durable = raft.log.unstable(), raft.hard_state(), raft.durable
-        same = hard.term == durable.term and hard.vote == durable.vote
-        if not entries and same and raft.pending_snapshot is None:
-            return None
-        self._writing = Write(entries, hard, raft.pending_snapshot)
+        self._writing = Write(raft.log.unstable(), raft.hard_state(), raft.pending_snapshot)
         raft.pending_snapshot = None
         self._releasing, raft.held = raft.held, []
         return self._writing

@@ -31,8 +31,7 @@ def reached(voters: Collection[NodeId], value_of: Callable[[NodeId], N], nothing
     """
     if not voters:
         return nothing
-    values = sorted((value_of(voter) for voter in voters), reverse=True)
-    return values[size(voters) - 1]
+    return sorted(map(value_of, voters))[-size(voters)]
 
 
 def vote_result(voters: Collection[NodeId], votes: Mapping[NodeId, bool]) -> VoteResult:

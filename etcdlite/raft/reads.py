@@ -7,7 +7,7 @@ confirms all earlier reads. While the leader holds a lease, no round is needed.
 
 from __future__ import annotations
 
-from etcdlite.raft import lease, quorum
+from etcdlite.raft import deferral, lease, quorum
 from etcdlite.raft import messages as m
 from etcdlite.raft.state import Raft, ReadState
 from etcdlite.raft.types import NOBODY, Index, NodeId, Role, Term
@@ -70,6 +70,7 @@ def release_early(raft: Raft) -> None:
 
 def handle_request(raft: Raft, message: m.ReadIndexRequest) -> None:
     """Take a follower's request. A member that no longer leads does not answer; the follower asks again."""
+    deferral.rouse(raft, message.sender)
     request(raft, message.sender, message.context)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from etcdlite.raft import lease, quorum, reads
+from etcdlite.raft import deferral, lease, quorum, reads
 from etcdlite.raft import messages as m
 from etcdlite.raft.state import Raft
 from etcdlite.raft.tracker import Progress, ProgressState
@@ -44,10 +44,19 @@ def stable(raft: Raft) -> None:
 
 
 def broadcast_append(raft: Raft) -> None:
-    """Send each follower the entries it needs, or at least the commit index."""
-    for node in raft.peers():
-        maybe_send_append(raft, node, allow_empty=True)
-        _send_rest(raft, node)
+    """Send each follower the entries it needs, or at least the commit index, unless that can be deferred."""
+    may_defer, last = deferral.allowed(raft), raft.log.last
+    raft.deferred = raft.catch_up_wanted = False
+    needed = deferral.needed(raft) if may_defer and raft.log.committed < last else ()
+    for node, progress in raft.progress.items():
+        if node == raft.id:
+            continue
+        rests = may_defer and progress.resting
+        raft.deferred |= rests
+        if not rests or (node in needed and progress.next <= last):
+            maybe_send_append(raft, node, allow_empty=True, apply_later=rests)
+            if progress.next <= last:
+                _send_rest(raft, node)
 
 
 def _send_rest(raft: Raft, to: NodeId) -> None:
@@ -61,7 +70,9 @@ def _send_rest(raft: Raft, to: NodeId) -> None:
         pass
 
 
-def maybe_send_append(raft: Raft, to: NodeId, *, allow_empty: bool = False) -> bool:
+def maybe_send_append(
+    raft: Raft, to: NodeId, *, allow_empty: bool = False, apply_later: bool = False
+) -> bool:
     """Send one append, or a snapshot if the entries are compacted. True if something was sent."""
     progress = raft.progress[to]
     if progress.paused():
@@ -76,7 +87,9 @@ def maybe_send_append(raft: Raft, to: NodeId, *, allow_empty: bool = False) -> b
     known = progress.state is ProgressState.REPLICATE and progress.match == prev_index
     quiet = known and not entries
     raft.send(
-        m.AppendRequest(raft.id, to, raft.term, prev_index, prev_term, raft.log.committed, entries, quiet)
+        m.AppendRequest(
+            raft.id, to, raft.term, prev_index, prev_term, raft.log.committed, entries, quiet, apply_later
+        )
     )
     progress.sent(Index(prev_index + len(entries)), len(entries))
     return True
@@ -96,14 +109,15 @@ def _send_snapshot(raft: Raft, to: NodeId, progress: Progress) -> bool:
 def broadcast_heartbeat(raft: Raft) -> None:
     """Send heartbeats. They keep the followers and confirm reads."""
     asked = lease.request(raft)
-    for node in raft.peers():
-        commit = min(raft.progress[node].match, raft.log.committed)
-        raft.send(m.HeartbeatRequest(raft.id, node, raft.term, commit, raft.read_round, asked))
+    for node, progress in raft.progress.items():
+        if node != raft.id:
+            commit = min(progress.match, raft.log.committed)
+            raft.send(m.HeartbeatRequest(raft.id, node, raft.term, commit, raft.read_round, asked))
 
 
 def handle_append(raft: Raft, message: m.AppendRequest) -> None:
     """Follower: append the leader's entries, or answer up to where the logs may agree."""
-    log = raft.log
+    log, raft.apply_later = raft.log, message.apply_later and raft.resting
     if message.prev_index < log.committed:
         raft.send(m.AppendReply(raft.id, message.sender, raft.term, log.committed))
         return
@@ -137,7 +151,8 @@ def handle_append_reply(raft: Raft, message: m.AppendReply) -> None:
         maybe_finish_transfer(raft, message.sender)
     elif progress.state is ProgressState.PROBE and message.index >= progress.match:
         progress.become_replicate()
-    _send_rest(raft, message.sender)
+    if not (progress.resting and raft.deferred):
+        _send_rest(raft, message.sender)
 
 
 def _advance_state(raft: Raft, progress: Progress) -> None:
@@ -161,7 +176,9 @@ def handle_heartbeat(raft: Raft, message: m.HeartbeatRequest) -> None:
     """Follower: the leader is alive, and knows that this log holds everything up to `commit`."""
     raft.log.commit_to(message.commit)
     promised = lease.promise(raft, message.lease)
-    raft.send(m.HeartbeatReply(raft.id, message.sender, raft.term, message.read_round, promised))
+    raft.send(
+        m.HeartbeatReply(raft.id, message.sender, raft.term, message.read_round, promised, raft.resting)
+    )
 
 
 def handle_heartbeat_reply(raft: Raft, message: m.HeartbeatReply) -> None:
@@ -171,7 +188,9 @@ def handle_heartbeat_reply(raft: Raft, message: m.HeartbeatReply) -> None:
         return
     progress.recent_active = True
     progress.probe_sent = False
-    if progress.state is ProgressState.REPLICATE and len(progress.inflight) >= progress.max_inflight:
+    replicating = progress.state is ProgressState.REPLICATE
+    progress.resting = message.resting and replicating
+    if replicating and len(progress.inflight) >= progress.max_inflight:
         progress.inflight.popleft()  # let one more through: a lost reply would block for ever
     if progress.match < raft.log.last:
         maybe_send_append(raft, message.sender, allow_empty=True)

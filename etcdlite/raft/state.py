@@ -89,8 +89,12 @@ class Raft:
         self.promised_until = 0
         self.promises: dict[NodeId, int] = {}  # leader: time before which each follower's last was asked for
         self.lease_given_up = False
+        # Deferral.
+        self.resting = False  # no client waits at this member
+        self.deferred = False  # leader: a catch-up is due
+        self.apply_later = False  # follower: committed entries wait for the catch-up
         # Requests of this turn; `ready` serves them once.
-        self.append_wanted = self.heartbeat_wanted = False
+        self.append_wanted = self.heartbeat_wanted = self.catch_up_wanted = False
         self.outbox: list[m.Message] = []
         self.held: list[m.Message] = []  # leave only after the next write
         self.reset(self.term)
@@ -121,8 +125,8 @@ class Raft:
         self.reads_waiting.clear()
         self.reads_early.clear()
         self.promises.clear()
-        self.lease_given_up = False
-        self.append_wanted = self.heartbeat_wanted = False
+        self.lease_given_up = self.deferred = self.apply_later = False
+        self.append_wanted = self.heartbeat_wanted = self.catch_up_wanted = False
 
     def randomize_timeout(self) -> None:
         """Set the timeout: between one and two election timeouts (3.4)."""
@@ -142,10 +146,6 @@ class Raft:
         """True if this member may vote."""
         return self.id in self.conf.voters
 
-    def peers(self) -> list[NodeId]:
-        """Ids of all other members, in a fixed order."""
-        return [node for node in sorted(self.conf.nodes()) if node != self.id]
-
     def track(self) -> None:
         """Leader: keep progress for exactly the members of `conf`.
 
@@ -153,7 +153,7 @@ class Raft:
         """
         for node in [node for node in self.progress if node not in self.conf.nodes()]:
             del self.progress[node]
-        for node in self.conf.nodes():
+        for node in sorted(self.conf.nodes()):
             if node not in self.progress:
                 fresh = Progress(Index(self.log.last + 1), self.config.max_inflight)
                 fresh.recent_active = True  # counts as alive until the next check

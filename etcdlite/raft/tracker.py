@@ -27,7 +27,16 @@ class Progress:
     Its disk holds everything up to `match`; `next` is sent next. Always `match < next`.
     """
 
-    __slots__ = ("inflight", "match", "max_inflight", "next", "probe_sent", "recent_active", "state")
+    __slots__ = (
+        "inflight",
+        "match",
+        "max_inflight",
+        "next",
+        "probe_sent",
+        "recent_active",
+        "resting",
+        "state",
+    )
 
     def __init__(self, next_index: Index, max_inflight: int) -> None:
         self.match = Index(0)
@@ -35,6 +44,7 @@ class Progress:
         self.state = ProgressState.PROBE
         self.probe_sent = False
         self.recent_active = False  # heard from since the last check-quorum
+        self.resting = False  # appends may be deferred
         self.inflight: deque[Index] = deque()  # last index of each unanswered append, ascending
         self.max_inflight = max_inflight
 
@@ -53,7 +63,7 @@ class Progress:
         self._become(ProgressState.SNAPSHOT)
 
     def _become(self, state: ProgressState) -> None:
-        self.state, self.probe_sent = state, False
+        self.state, self.probe_sent, self.resting = state, False, False
         self.inflight.clear()
 
     def paused(self) -> bool:

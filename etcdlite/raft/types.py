@@ -68,6 +68,9 @@ class ConfState:
     voters: frozenset[NodeId] = frozenset()
     learners: frozenset[NodeId] = frozenset()
 
+    def __contains__(self, node: NodeId) -> bool:
+        return node in self.voters or node in self.learners
+
     def nodes(self) -> frozenset[NodeId]:
         """All members that entries are sent to."""
         return self.voters | self.learners

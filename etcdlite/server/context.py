@@ -13,6 +13,7 @@ from etcdlite.mvcc.errors import NoSpace
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server.machine import Machine
 from etcdlite.server.requests import Requests
+from etcdlite.server.resting import Rest
 
 # Clients expect the behaviour of this version: from 3.5.8 on, kube-apiserver sends progress requests, which
 # must be answered in order with the events.
@@ -61,6 +62,10 @@ class Member:
     is_learner: bool = False
     _identity: bytes = b""
     _header: tuple[int, bytes] = (-1, b"")  # the last one made, since many responses share a revision
+    rest: Rest = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.rest = Rest(self.requests)
 
     def identify(self, status: ConsensusStatus) -> None:
         """Store cluster, member and term for the headers. Called whenever one of them changes."""

@@ -65,8 +65,12 @@ class _Gate:
     def __init__(self, member: Member, *, trust_certificates: bool) -> None:
         self._member, self._trust_certificates = member, trust_certificates
 
-    def enter(self, method: str, request: Any, call: Caller) -> None:
+    async def enter(self, method: str, request: Any, call: Caller) -> None:
         """Let a call in. Raises NotSupportedForLearner."""
+        rest = self._member.rest
+        rest.called |= method != "Maintenance/Status"  # monitors ask for it all the time
+        if rest.may_lag:
+            await rest.catch_up()
         if self._member.machine.auth.enabled:
             credentials.set(self._credentials(call))
         if self._member.is_learner and not _learners_too(method, request):
@@ -104,7 +108,7 @@ def _unary(gate: _Gate, name: str, method: UnaryMethod, request_type: Any) -> Un
     async def handle(message: bytes, call: Caller) -> bytes:
         request = _decode(request_type, message)
         try:
-            gate.enter(name, request, call)
+            await gate.enter(name, request, call)
             return await method(request)
         except StoreError as error:
             raise _refusal(error) from None
@@ -118,7 +122,7 @@ def _server_stream(
     async def handle(call: Conversation) -> None:
         request = _decode(request_type, await call.read() or b"")
         try:
-            gate.enter(name, request, call)
+            await gate.enter(name, request, call)
             async with aclosing(method(request)) as responses:  # type: ignore[type-var]
                 async for response in responses:
                     await call.write(response)
@@ -137,7 +141,7 @@ def _streams(
 
     async def handle(call: Conversation) -> None:
         try:
-            gate.enter(name, None, call)
+            await gate.enter(name, None, call)
             async with aclosing(method(requests(call))) as responses:  # type: ignore[type-var]
                 async for response in responses:
                     await call.write(response)
@@ -150,7 +154,7 @@ def _streams(
 def _watch(gate: _Gate, service: WatchService) -> Streaming:
     async def handle(call: Conversation) -> None:
         try:
-            gate.enter("Watch/Watch", None, call)
+            await gate.enter("Watch/Watch", None, call)
             await service.watch(call, require_leader=("hasleader", "true") in call.metadata)
         except StoreError as error:
             raise _refusal(error) from None

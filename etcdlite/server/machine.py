@@ -43,6 +43,9 @@ from etcdlite.wal.log import NoRoom
 log = logging.getLogger(__name__)
 
 FLUSH_INTERVAL: Final = 0.25  # seconds between two commits under load
+IDLE_FLUSH_INTERVAL: Final = 5.0  # the same without load: the log keeps those few changes safe
+LOAD_ENTRIES: Final = 32  # entries since the last commit that count as load,
+LOAD_BYTES: Final = 64 << 10  # and bytes of values
 FLUSH_AT: Final = 10_000  # changes that bring the next commit forward
 FULL_INTERVAL: Final = 1.0  # seconds between two attempts to write to a full disk
 _NO_QUOTA: Final = 1 << 39  # bytes; more than a store ever holds
@@ -50,7 +53,7 @@ COMPACT_KEYS: Final = 256  # keys compacted between two turns of the loop
 _ALARMS: Final = frozenset(rpc.AlarmType.values()) - {rpc.NONE}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Applied:
     """Outcome of a request: the store's revision after it, and its response (without header) or its error."""
 
@@ -96,6 +99,7 @@ class Machine:
         self._load_tables()
         self.store = Store(self.backend, self.lessor, self._changed)
         self._dirty, self._full, self._compacting = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._loaded = asyncio.Event()
         self._flushing = asyncio.Lock()
         self._compacted = asyncio.Condition()
         self._executor = threads(1, "store-flush")
@@ -144,7 +148,11 @@ class Machine:
                 self._apply_one(entry.data)
             self.store.applied(entry.index, entry.term)
         self._dirty.set()
-        if self.store.pending >= FLUSH_AT:
+        store = self.store
+        if store.applied_index - store.durable_index >= LOAD_ENTRIES or store.pending_bytes >= LOAD_BYTES:
+            self._loaded.set()
+        if store.pending >= FLUSH_AT:
+            self._loaded.set()
             self._full.set()
 
     def snapshot_reader(self) -> SnapshotSource:
@@ -340,23 +348,24 @@ class Machine:
     async def _flush_forever(self) -> None:
         while True:
             await self._dirty.wait()
-            try:
-                async with asyncio.timeout(FLUSH_INTERVAL):
-                    await self._full.wait()
-            except TimeoutError:
-                pass
+            for event, seconds in ((self._loaded, IDLE_FLUSH_INTERVAL), (self._full, FLUSH_INTERVAL)):
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(seconds):
+                        await event.wait()
             try:
                 await self.flush()
             except DatabaseFull as error:  # applied entries stay in memory and in the log
                 reason = str(error.__cause__)
                 log.error("the database cannot be written, trying again", extra={"reason": reason})
                 self._dirty.set()
+                self._loaded.set()
                 await asyncio.sleep(FULL_INTERVAL)
 
     async def flush(self) -> None:
         """Make everything applied so far durable in the database. Raises DatabaseFull."""
         async with self._flushing:
             self._dirty.clear()
+            self._loaded.clear()
             self._full.clear()
             taken = self.store.begin_flush()
             if taken is None:
@@ -381,6 +390,7 @@ class Machine:
             self._compacting.clear()
             while self.store.compact_some(COMPACT_KEYS):
                 self._dirty.set()
+                self._loaded.set()
                 await asyncio.sleep(0)
             async with self._compacted:
                 self._compacted.notify_all()

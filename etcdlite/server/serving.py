@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import gc
 import logging
 import math
@@ -38,7 +37,7 @@ from etcdlite.wal.disk import PosixDisk
 log = logging.getLogger(__name__)
 
 _LEASE_INTERVAL: Final = 0.5  # one round revokes up to 1000 leases; etcd's leaseRevokeRate is 1000 a second
-_QUOTA_INTERVAL: Final = 1.0
+_REVIEW_INTERVAL: Final = 1.0
 _THREADS: Final = 4  # for disk work that clients request, and for password hashes
 _STOP_GRACE: Final = 0.5
 READY: Final = "ready to serve client requests"
@@ -113,6 +112,7 @@ class EtcdServer:
         self._corruption = CorruptionCheck(self.machine, self.requests, self.consensus)
         self.consensus.hasher = self._corruption.answer
         self._led = False
+        self._leading = asyncio.Event()
         self._leader = 0
         self.consensus.on_change(self._on_change)
 
@@ -131,6 +131,7 @@ class EtcdServer:
                     tasks.create_task(self.watch.run(), name="watch")
                     tasks.create_task(self._expire_leases(), name="leases")
                     tasks.create_task(self._guard_quota(), name="quota")
+                    tasks.create_task(self._review(), name="review")
                     tasks.create_task(self._compact(), name="auto-compaction")
                     if self.member.settings.corrupt_check_time > 0:
                         interval = self.member.settings.corrupt_check_time
@@ -167,6 +168,7 @@ class EtcdServer:
 
     def _on_change(self, status: ConsensusStatus) -> None:
         self.member.identify(status)
+        self.watch.leader_changed.set()
         if status.leader_id and status.leader_id != self._leader:
             self._leader = status.leader_id
             self.machine.leader_changes += 1
@@ -174,16 +176,29 @@ class EtcdServer:
             extend = self.member.settings.election_timeout
             self.machine.lessor.promote(self.machine.monotonic(), extend)
         self._led = status.is_leader
+        (self._leading.set if self._led else self._leading.clear)()
+
+    async def _review(self) -> None:
+        """Do the checks that are due once a second, in one wake-up."""
+        while True:
+            await asyncio.sleep(_REVIEW_INTERVAL)
+            watched = self.watch.streams > 0 or any(self.machine.hub.count)
+            self.member.rest.review(busy=self._led or watched or self.member.settings.enable_v2)
+            if not self.machine.has_space(0):
+                self.machine.refused_for_space.set()
 
     async def _expire_leases(self) -> None:
         """Revoke expired leases while this member leads. Each round repeats what failed before."""
         while True:
+            await self._leading.wait()
             await asyncio.sleep(_LEASE_INTERVAL)
             if not self._led:
                 continue
             if self.machine.v2.expired(time.time_ns()):
                 await self._submit_own(v2.sync(time.time_ns()), "v2 keys not expired yet")
             due = self.machine.lessor.expired(self.machine.monotonic())
+            if not due:
+                continue
             async with asyncio.TaskGroup() as revocations:
                 for lease in due:
                     revocations.create_task(self._revoke(lease, self.machine.lessor.get(lease).renewed))
@@ -220,13 +235,10 @@ class EtcdServer:
     async def _guard_quota(self) -> None:
         """Raise NOSPACE for this member when its database has outgrown the quota."""
         while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_QUOTA_INTERVAL):
-                    await self.machine.refused_for_space.wait()
-            full = self.machine.refused_for_space.is_set() or not self.machine.has_space(0)
+            await self.machine.refused_for_space.wait()
             self.machine.refused_for_space.clear()
             member = self.consensus.status().member_id
-            if not full or (member, rpc.NOSPACE) in self.machine.alarms:
+            if (member, rpc.NOSPACE) in self.machine.alarms:
                 continue
             log.warning("database space exceeded, raising the NOSPACE alarm")
             alarm = rpc.AlarmRequest(action=rpc.AlarmRequest.ACTIVATE, memberID=member, alarm=rpc.NOSPACE)

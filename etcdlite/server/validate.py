@@ -47,8 +47,9 @@ def check_delete(request: rpc.DeleteRangeRequest) -> None:
 def check_txn(request: rpc.TxnRequest, max_ops: int) -> None:
     """Check a transaction. Raises the errors of its operations, and TooManyOps, DuplicateKey, TooDeep."""
     _check_shape(request, max_ops, _MOST_NESTED)
-    _written(request.success)
-    _written(request.failure)
+    for operations in (request.success, request.failure):
+        if len(operations) > 1 or (operations and operations[0].HasField("request_txn")):
+            _written(operations)
 
 
 def _check_shape(request: rpc.TxnRequest, max_ops: int, deeper: int) -> None:

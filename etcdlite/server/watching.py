@@ -44,6 +44,7 @@ class WatchService:
         self._machine = member.machine
         self._streams: set[_Stream] = set()
         self._ready: list[_Stream] = []  # streams that have something to send
+        self.leader_changed = asyncio.Event()
 
     @property
     def streams(self) -> int:
@@ -109,12 +110,14 @@ class WatchService:
         loop = asyncio.get_running_loop()
         since = loop.time()
         while True:
-            await asyncio.sleep(_LEADER_CHECK)
-            if self._member.requests.consensus.status().leader_id:
+            while self._member.requests.consensus.status().leader_id:
+                self.leader_changed.clear()
+                await self.leader_changed.wait()
                 since = loop.time()
-            elif loop.time() - since > 3 * self._member.settings.election_timeout:
+            if loop.time() - since > 3 * self._member.settings.election_timeout:
                 for stream in self._streams:
                     stream.leader_lost()
+            await asyncio.sleep(_LEADER_CHECK)
 
 
 class _Stream:

@@ -46,6 +46,9 @@ class FakeConsensus:
     async def wait_applied(self, index: int, *, timeout: float = 5.0) -> None:
         assert index <= self.index
 
+    def rest(self, resting: bool) -> None:
+        self.resting = resting
+
     def status(self) -> ConsensusStatus:
         return ConsensusStatus(7, 1, 1, 1, self.index, self.index, self.index, "leader", {})
 

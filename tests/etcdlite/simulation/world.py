@@ -69,6 +69,7 @@ class SimMember:
         self.life = 0  # number of the process; events of a dead one are void
         self.clock = Clock(world)
         self.frozen_until = 0.0
+        self._catching_up = 0  # the process whose timer for a catch-up runs
         self.waiting: set[bytes] = set()  # proposals whose proposer is connected here
         self.reads: dict[int, int] = {}  # context -> index that the answer must reach
         self.config = EngineConfig(
@@ -154,7 +155,14 @@ class SimMember:
             delay = self.world.rng.expovariate(1 / self.world.disk_delay)
             job = effects.job
             self.world.later(delay, self, lambda engine: self._work(job))
+        if self.engine.node.raft.deferred and self._catching_up != self.life:
+            self._catching_up = self.life
+            self.world.later(self.world.rests.uniform(0, TICK), self, self._catch_up)
         self.world.rules.check(self)
+
+    def _catch_up(self, engine: Engine) -> None:
+        self._catching_up = 0
+        engine.node.catch_up()
 
     def _work(self, job: DiskJob) -> None:
         assert self.engine is not None
@@ -186,6 +194,8 @@ class World:
     def __init__(self, seed: int, *, size: int | None = None, nervous: bool = False) -> None:
         self.rng = random.Random(seed)
         self.more = random.Random(-1 - seed)  # for clocks and newer faults: the others keep their course
+        self.rests = random.Random(f"rests {seed}")
+        self.resting = self.rests.choice((0.0, 0.5, 0.95))  # how often members say that they have no clients
         # Long enough for an election and a write. Nervous clusters have none: promises delay elections.
         self.lease = 0 if nervous else 60_000
         self.now = 0.0
@@ -227,6 +237,8 @@ class World:
         self.now = end
 
     def _tick(self, member: SimMember) -> None:
+        if member.engine is not None:
+            member.engine.node.rest(self.rests.random() < self.resting)
         member.act(lambda engine: engine.node.tick())
         self.at(TICK * self.rng.uniform(0.8, 1.2), lambda: self._tick(member))
 

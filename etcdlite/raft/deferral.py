@@ -1,0 +1,54 @@
+"""Deferral: a leader wakes only the followers that somebody waits for.
+
+A follower without clients says that it *rests*. The leader sends new entries at once to all followers that do
+not rest, and to as many resting ones as a majority needs. Everything else waits for the next *catch-up*: the
+entries for the other resting followers, and the commit index for all resting ones. The driver starts a
+catch-up a few milliseconds after anything was deferred. So a follower that has stopped delays one write by
+that time. After that it is behind, and another one is chosen.
+
+Only messages are delayed, which Raft allows. An entry is still committed when a majority has it on disk.
+"""
+
+from __future__ import annotations
+
+from etcdlite.raft import quorum
+from etcdlite.raft.state import Raft
+from etcdlite.raft.types import NOBODY, NodeId
+
+
+def allowed(raft: Raft) -> bool:
+    """Leader: True if appends may wait. None waits during a change of members or of the leader."""
+    return (
+        not raft.catch_up_wanted
+        and raft.transfer_target == NOBODY
+        and raft.log.applied >= raft.pending_conf_index
+    )
+
+
+def needed(raft: Raft) -> list[NodeId]:
+    """Leader: the followers that form a majority with it.
+
+    Those that have kept up come first. Of these, those with clients come first: they get entries anyway.
+    """
+    voters, committed = raft.conf.voters, raft.log.committed
+    ranked = [
+        (progress.match < committed, progress.resting, node)
+        for node, progress in raft.progress.items()
+        if node != raft.id and node in voters
+    ]
+    ranked.sort()
+    return [node for _, _, node in ranked[: quorum.size(voters) - 1]]
+
+
+def catch_up(raft: Raft) -> None:
+    """Leader: send everything that was deferred with the next `ready`."""
+    if raft.deferred:
+        raft.append_wanted = raft.catch_up_wanted = True
+
+
+def rouse(raft: Raft, node: NodeId) -> None:
+    """Leader: a client waits at `node`, so nothing is deferred for it."""
+    progress = raft.progress.get(node)
+    if progress is not None and progress.resting:
+        progress.resting = False
+        catch_up(raft)

@@ -1,0 +1,42 @@
+"""A follower without clients rests, and the leader sends it entries in batches (raft/deferral.py).
+
+No client sees older data because of that: a call to a resting follower waits until it has caught up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+from etcdlite.consensus.timers import DEFERRAL
+from etcdlite.mvcc.errors import StoreError
+from etcdlite.server.requests import Requests
+
+
+class Rest:
+    """Decides when this member rests."""
+
+    def __init__(self, requests: Requests) -> None:
+        self._requests = requests
+        self.may_lag = False  # calls must `catch_up` first
+        self.called = False  # a client has called since the last `review`
+
+    def review(self, *, busy: bool) -> None:
+        """Begin to rest if no client has called since the last time. A member that is `busy` never rests."""
+        resting = not busy and not self.called
+        self.may_lag, self.called = resting, False
+        self._requests.consensus.rest(resting)
+
+    async def catch_up(self) -> None:
+        """Get the entries that the leader has deferred. If a client has called, the rest is over.
+
+        The wait ends when they would have come anyway, so a member that is cut off still answers.
+        """
+        over = self.called
+        if over:
+            self._requests.consensus.rest(False)
+        with contextlib.suppress(TimeoutError, StoreError):
+            async with asyncio.timeout(DEFERRAL):
+                await self._requests.confirm()
+        if over:
+            self.may_lag = False
