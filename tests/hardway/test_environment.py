@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import hashlib
 import os
+import runpy
+import shlex
 import subprocess
 import sys
+import sysconfig
 import zipfile
 from pathlib import Path
+
+import pytest
 
 SCRIPT = Path(__file__).parents[2] / "environment.py"
 
@@ -68,3 +73,27 @@ def test_an_environment_gets_the_locked_version_or_the_message_of_pip(tmp_path: 
     lock.write_text(f"some==3.0 \\\n    --hash=sha256:{digest}\n")
     missing = run(python, index, "install", lock)
     assert missing.returncode != 0 and "No matching distribution found for some==3.0" in missing.stderr
+
+
+@pytest.mark.parametrize(
+    ("built_with", "system", "own_is_chosen"),
+    [
+        ("--enable-shared", sys.executable, False),
+        ("--enable-optimizations", sys.executable, True),
+        ("--enable-shared", "/bin/false", True),
+        ("--enable-shared", "/absent", True),
+    ],
+)
+def test_an_optimised_python_is_chosen(
+    built_with: str,
+    system: str,
+    own_is_chosen: bool,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    choose, link = runpy.run_path(str(SCRIPT))["choose"], tmp_path / "a python"
+    link.symlink_to(system)
+    monkeypatch.setattr(sysconfig, "get_config_var", lambda name: built_with)
+    assert choose(link) == 0
+    assert shlex.split(capsys.readouterr().out) == [sys.executable if own_is_chosen else str(link)]
