@@ -12,6 +12,7 @@ import ssl
 from collections import deque
 from typing import Final, cast
 
+from componentbase.deadlines import Deadlines
 from componentbase.grpcwire import frames, rpc
 from componentbase.grpcwire.connection import Limits, Stream
 from componentbase.grpcwire.dialling import ClientConnection
@@ -34,6 +35,7 @@ class _Dialled(asyncio.Protocol):
         self.loop = asyncio.get_running_loop()
         self.core = ClientConnection(limits, self.loop.time)
         self.core.on_pong = self._pong
+        self.deadlines = Deadlines(_deadline_exceeded)
         self.freed: deque[asyncio.Future[None]] = deque()  # calls that wait for a free stream
         self.writable, self.refused_pings = True, False
         self._hangup = select.poll()
@@ -270,7 +272,7 @@ class ClientStream:
             self._waiter.set_result(None)
 
     def _expire(self) -> None:
-        self.cancel(RpcError(Code.DEADLINE_EXCEEDED, "Deadline Exceeded"))
+        self.cancel(_deadline_exceeded())
 
     # -- for the caller
 
@@ -395,11 +397,11 @@ class Channel:
         call = _UnaryCall(future)
         stream = connection.core.call(self._headers(path, timeout, metadata), call, message)
         connection.schedule()
-        timer = loop.call_later(timeout, _expire, future)
+        connection.deadlines.add(future, timeout)
         try:
             return await future
         finally:
-            timer.cancel()
+            connection.deadlines.remove(future)
             if stream.id in connection.core.streams:  # expired, cancelled, or ended early by the server
                 connection.core.reset(stream)
                 connection.schedule()
@@ -497,6 +499,5 @@ class Channel:
                 made.close("not greeted")
 
 
-def _expire(future: asyncio.Future[bytes]) -> None:
-    if not future.done():
-        future.set_exception(RpcError(Code.DEADLINE_EXCEEDED, "Deadline Exceeded"))
+def _deadline_exceeded() -> RpcError:
+    return RpcError(Code.DEADLINE_EXCEEDED, "Deadline Exceeded")

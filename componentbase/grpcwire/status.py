@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import functools
 import math
 from typing import Final
 from urllib.parse import quote_from_bytes, unquote_to_bytes
@@ -62,6 +63,7 @@ _UNITS: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e
 _MAX_DIGITS: Final = 8
 
 
+@functools.lru_cache(64)
 def encode_timeout(seconds: float) -> str:
     """The value of `grpc-timeout`, rounded up. Equal times give equal strings."""
     if seconds <= 0:
