@@ -35,7 +35,7 @@ def dump_wal(data_dir: Path) -> Iterator[str]:
         for record in read_records(str(path), data, chain, last=path == paths[-1]):
             yield "  " + _record(record)
             chain, end = record.chain, record.end
-        if end < len(data):
+        if any(data[end:]):  # zeros are reserved for the next records
             yield f"  torn at offset {end}: {len(data) - end} bytes that were never acknowledged"
 
 

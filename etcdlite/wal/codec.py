@@ -15,6 +15,7 @@ from etcdlite.raft.types import Entry, EntryKind, HardState, Index, NodeId, Snap
 __all__ = ["DecodeError", "Metadata"]
 
 FORMAT = 1
+_NORMAL = EntryKind.NORMAL
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,21 +30,23 @@ def encode_entry(entry: Entry) -> bytes:
     """The entry's bytes for disk and wire. They are made once and kept on the entry."""
     encoded = entry.encoded
     if encoded is None:
-        encoded = pb.Entry(
-            term=entry.term, index=entry.index, kind=entry.kind, data=entry.data
-        ).SerializeToString()
-        entry.encoded = encoded
+        raw = pb.Entry()  # setting fields is faster than passing them
+        raw.term, raw.index, raw.kind, raw.data = entry.term, entry.index, entry.kind, entry.data
+        encoded = entry.encoded = raw.SerializeToString()
     return encoded
 
 
 def decode_entry(encoded: bytes) -> Entry:
     """Decode an entry. It keeps `encoded`."""
     raw = pb.Entry.FromString(encoded)
-    return Entry(Term(raw.term), Index(raw.index), EntryKind(raw.kind), raw.data, encoded)
+    kind = EntryKind(raw.kind) if raw.kind else _NORMAL
+    return Entry(Term(raw.term), Index(raw.index), kind, raw.data, encoded)
 
 
 def encode_hard_state(state: HardState) -> bytes:
-    return pb.HardState(term=state.term, vote=state.vote, commit=state.commit).SerializeToString()
+    raw = pb.HardState()
+    raw.term, raw.vote, raw.commit = state
+    return raw.SerializeToString()
 
 
 def decode_hard_state(encoded: bytes) -> HardState:

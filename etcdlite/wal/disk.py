@@ -23,7 +23,10 @@ class File(Protocol):
     """A file open for appending."""
 
     def write(self, data: bytes | bytearray) -> None:
-        """Append all of `data`."""
+        """Write all of `data` after the last write."""
+
+    def seek(self, offset: int) -> None:
+        """Let the next write begin at `offset`. From there on, the file may hold only zeros."""
 
     def sync(self) -> None:
         """Make everything written durable."""
@@ -85,6 +88,9 @@ class PosixFile:
         while view:
             view = view[os.write(self._fd, view) :]
 
+    def seek(self, offset: int) -> None:
+        os.lseek(self._fd, offset, os.SEEK_SET)
+
     def sync(self) -> None:
         """Call fdatasync: it syncs the data, and as much of the inode as reading the data needs."""
         os.fdatasync(self._fd)
@@ -140,11 +146,13 @@ class PosixDisk:
             os.close(fd)
 
     def create(self, path: str) -> PosixFile:
-        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND | os.O_CLOEXEC
+        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
         return PosixFile(os.open(self.root / path, flags, 0o600))
 
     def append_to(self, path: str) -> PosixFile:
-        return PosixFile(os.open(self.root / path, os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC))
+        fd = os.open(self.root / path, os.O_WRONLY | os.O_CLOEXEC)
+        os.lseek(fd, 0, os.SEEK_END)
+        return PosixFile(fd)
 
     def truncate(self, path: str, size: int) -> None:
         fd = os.open(self.root / path, os.O_WRONLY | os.O_CLOEXEC)

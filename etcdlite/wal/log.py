@@ -3,6 +3,8 @@
 Durable order, and why a crash at any point is harmless:
 
 * A batch is one write and one sync. Nobody was told before the sync. A torn batch is cut at the next open.
+* The last segment may end with zeros that are reserved for the next batches: a sync is faster if the file
+  does not grow. They read like a torn batch. They are cut off before the next segment begins.
 * A process may leave data in the page cache that it could not sync. So the last segment is synced at the next
   start and then read from the disk. The other segments were synced before a later one began.
 * A new segment is written under a temporary name, synced and renamed, and its folder is synced. Only then
@@ -22,11 +24,20 @@ from etcdlite.raft.types import Entry, HardState, Index, SnapshotMeta
 from etcdlite.wal import codec
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import Disk, File
-from etcdlite.wal.records import HEADER_BYTES, Record, RecordKind, WalCorrupt, put_record, read_records
+from etcdlite.wal.records import (
+    HEADER_BYTES,
+    SECTOR,
+    Record,
+    RecordKind,
+    WalCorrupt,
+    put_record,
+    read_records,
+)
 
 SUFFIX = ".wal"
 _TEMPORARY = ".tmp"
 _HEAD_BYTES = 4096  # more than the first record of a segment ever is
+_RESERVES = 512  # in a whole segment: 32 KiB each, by default
 FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
@@ -94,6 +105,7 @@ class Wal:
         self._segments: list[_Segment] = []
         self._file: File | None = None
         self._size = self._chain = self._sequence = 0
+        self._reserved = 0  # zeros after the last record
 
     # -- opening ---------------------------------------------------------------------------------------------
 
@@ -177,22 +189,39 @@ class Wal:
         if hard_state is not None:
             self._hard_state = hard_state
             chain = put_record(buffer, RecordKind.HARD_STATE, codec.encode_hard_state(hard_state), chain)
-        try:
-            self._file.write(buffer)
-            self._file.sync()
-        except OSError as reason:
-            if reason.errno not in FULL:
-                raise
-            self._disk.truncate(self._segments[-1].path, self._size)
-            raise NoRoom(*reason.args) from reason
+        self._write(self._file, buffer)
         self._chain = chain
-        self._size += len(buffer)
         if entries:
             segment = self._segments[-1]
             segment.last_index = max(segment.last_index, entries[-1].index)
         if self._size >= self._segment_bytes:
             with contextlib.suppress(NoRoom):  # the segment goes on growing until there is room
                 self._cut([])
+
+    def _write(self, file: File, batch: bytearray) -> None:
+        """Write and sync a batch. If a small one uses up the reserve, write new zeros with it."""
+        end, reserved = self._size + len(batch), self._reserved - len(batch)
+        reserve = max(self._segment_bytes // _RESERVES, SECTOR)
+        try:
+            if reserved < 0 and 4 * len(batch) < reserve < end // 2:
+                file.write(batch + bytes(reserve))
+                file.seek(end)
+                reserved = reserve
+            else:
+                file.write(batch)
+            file.sync()
+        except OSError as reason:
+            if reason.errno not in FULL:
+                raise
+            self._trim()
+            file.seek(self._size)
+            raise NoRoom(*reason.args) from reason
+        self._size, self._reserved = end, max(reserved, 0)
+
+    def _trim(self) -> None:
+        """Cut off everything after the last record."""
+        self._disk.truncate(self._segments[-1].path, self._size)
+        self._reserved = 0
 
     def purge(self) -> int:
         """Remove the segments that the newest marker covers, but never the last. Returns their number."""
@@ -207,6 +236,8 @@ class Wal:
 
     def _cut(self, entries: Sequence[Entry]) -> None:
         """Begin a new segment."""
+        if self._reserved:
+            self._trim()
         path = f"{self._folder}/{self._sequence:016x}{SUFFIX}"
         buffer = bytearray()
         chain = put_record(

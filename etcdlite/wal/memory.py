@@ -63,16 +63,31 @@ class MemoryFile:
 
     def __init__(self, disk: MemoryDisk, inode: _Inode) -> None:
         self._disk, self._inode = disk, inode
+        self._offset = len(inode.content)
 
     def write(self, data: bytes | bytearray) -> None:
-        """Append to the cache. A write that fails leaves a part."""
+        """Write to the cache. A write that fails leaves a part: whole sectors, if it replaces zeros."""
         try:
             self._disk.step()
             self._disk.need_room()
         except BaseException:
-            self._inode.content += data[: len(data) // 2]
+            end = self._offset + len(data) // 2
+            if end < len(self._inode.content):
+                end = max(self._offset, end - end % SECTOR)
+            self._put(data[: end - self._offset])
             raise
-        self._inode.content += data
+        self._put(data)
+
+    def _put(self, data: bytes | bytearray) -> None:
+        inode, start = self._inode, self._offset
+        zeros = inode.content.count(0, start)
+        assert start + zeros == len(inode.content), "only zeros are overwritten"
+        inode.truncate(start)  # until the next sync, a power failure may bring the zeros back
+        inode.content += data.ljust(zeros, b"\0")
+        self._offset += len(data)
+
+    def seek(self, offset: int) -> None:
+        self._offset = offset
 
     def sync(self) -> None:
         """Make the content durable.

@@ -286,3 +286,46 @@ def test_a_crash_while_creating_leaves_a_whole_log_or_none() -> None:
             if exists:
                 assert indexes(reopen(disk)[1]) == [1, 2]
     assert outcomes == {True, False}
+
+
+def test_most_small_writes_do_not_grow_the_file(disk: Disk) -> None:
+    wal, sizes = make(disk, segment_bytes=8000), set()
+    for i in range(1, 401):
+        wal.append([entry(i)], hard(1, i - 1), None)
+        sizes.add(sum(len(disk.read(f"{FOLDER}/{name}")) for name in disk.list(FOLDER)))
+        if i % 150 == 0:
+            wal.close()
+            wal = reopen(disk, 8000)[0]
+    wal.close()
+    assert len(sizes) < 150 and len(disk.list(FOLDER)) == 3
+    assert indexes(reopen(disk, 8000)[1]) == list(range(1, 401))
+
+
+@pytest.mark.parametrize("power", [True, False])
+def test_a_crash_within_the_reserve_keeps_what_was_acknowledged(power: bool) -> None:
+    for crash_after in range(300):
+        disk, acknowledged = MemoryDisk(), 0
+        wal = make(disk, segment_bytes=2500)
+        disk.crash_after = crash_after
+        with pytest.raises(Crash):
+            while True:
+                wal.append([entry(acknowledged + 1)], hard(1, acknowledged), None)
+                acknowledged += 1
+        if power:
+            disk.crash(random.Random(crash_after))
+        disk.exit()
+        assert len(reopen(disk, 2500)[1].entries) - acknowledged in (0, 1)
+
+
+def test_damage_before_the_reserve_is_named() -> None:
+    disk = MemoryDisk()
+    wal = make(disk)
+    for i in range(1, 101):
+        wal.append([entry(i)], hard(1, i), None)
+    path = f"{FOLDER}/{disk.list(FOLDER)[0]}"
+    content = bytearray(disk.read(path))
+    assert content.endswith(bytes(100))
+    content[len(content.rstrip(b"\0")) - 1] ^= 1
+    disk.put(path, bytes(content))
+    with pytest.raises(WalCorrupt, match="bad checksum"):
+        reopen(disk)
