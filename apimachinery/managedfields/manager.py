@@ -48,7 +48,7 @@ STRIPPED: FieldSet = {
 NOTHING: FieldSet = {}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Write:
     """The manager of a write, and its subresource and time.
 
@@ -347,6 +347,8 @@ def keep_times(new: Object, old: Object) -> Object:
     after, before = _of(new), _of(old)
     if after is before or not after or not before or len(after) != len(before):
         return new
+    if any(value != old.get(name) for name, value in new.items() if name != "metadata"):
+        return new  # the common case
     if any(not _same_but_time(*pair) for pair in zip(after, before, strict=True)):
         return new
     ours, theirs = without_entries(new), without_entries(old)

@@ -37,7 +37,7 @@ class Manager(NamedTuple):
         return f"{out} using {self.api_version}" if self.operation == UPDATE else out
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Owned:
     """The fields of a manager, with the API version and time of its last write (RFC 3339; "" if unknown)."""
 
@@ -94,7 +94,10 @@ def encode(owners: Owners, before: Owners, entries: Any) -> list[dict[str, Any]]
     """The entries: appliers first, then by time.
     `before` was decoded from `entries`. Unchanged owners keep their entry.
     """
-    stored = {read[0]: entry for entry in entries or () if (read := _entry(entry))}
+    if len(before) == len(entries or ()):  # each entry has a manager of its own, in the same order
+        stored = dict(zip(before, entries or (), strict=True))
+    else:
+        stored = {read[0]: entry for entry in entries or () if (read := _entry(entry))}
     out = []
     for manager, owned in sorted(owners.items(), key=_rank):
         known, entry = before.get(manager), stored.get(manager)
@@ -127,6 +130,8 @@ def _rank(item: tuple[Manager, Owned]) -> tuple[str, str, str, str, str]:
 
 def capped(owners: Owners, limit: int = MAX_UPDATERS) -> Owners:
     """At most `limit` updaters. The oldest ones of each API version are merged into `ancient-changes`."""
+    if len(owners) <= limit:
+        return owners
     updaters = [item for item in owners.items() if item[0].operation == UPDATE]
     if len(updaters) <= limit:
         return owners

@@ -48,7 +48,7 @@ class Untypable(Exception):
         return f"{self.path}: {self.why}" if self.path else self.why
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Comparison:
     """The paths in which a new value differs from an old one."""
 

@@ -58,10 +58,12 @@ class Context:
 class Plugin:
     """The base class. Both methods may raise StatusError; only `mutate` may change `call.obj`.
 
-    If `connects` is set, the plugin also sees connections (exec, attach, portforward, proxy).
+    If `connects` is set, the plugin also sees connections (exec, attach, portforward, proxy). If it names
+    `resources`, the chain does not ask it about others.
     """
 
     connects = False
+    resources: tuple[str, ...] = ()
 
     def __init__(self, context: Context) -> None:
         self.context = context

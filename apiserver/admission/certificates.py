@@ -26,6 +26,8 @@ class CertificateRequestor(Plugin):
     It is always on, because approvers rely on these fields.
     """
 
+    resources = (RESOURCE,)
+
     def handles(self, call: Call) -> bool:
         return call.is_for(GROUP, RESOURCE) and is_create(call)
 
@@ -55,6 +57,8 @@ class SignerPlugin(Plugin):
 class CertificateApproval(SignerPlugin):
     verb, done = "approve", "approve"
 
+    resources = (RESOURCE,)
+
     def handles(self, call: Call) -> bool:
         updates = call.obj is not None and call.old is not None
         return updates and call.is_for(GROUP, RESOURCE) and call.subresource == "approval"
@@ -67,6 +71,8 @@ class CertificateSigning(SignerPlugin):
     """The plugin that requires permission to sign from users who set a certificate in the status."""
 
     verb, done = "sign", "sign"
+
+    resources = (RESOURCE,)
 
     def handles(self, call: Call) -> bool:
         updates = call.obj is not None and call.old is not None
@@ -81,6 +87,8 @@ class CertificateSigning(SignerPlugin):
 
 class CertificateSubjectRestriction(Plugin):
     """The plugin that refuses requests for a client certificate in the administrators' group."""
+
+    resources = (RESOURCE,)
 
     def handles(self, call: Call) -> bool:
         return call.is_for(GROUP, RESOURCE) and is_create(call)

@@ -19,6 +19,8 @@ PATHS = {"resourceclaims": "spec.devices", "resourceclaimtemplates": "spec.spec.
 class AdminAccess(Plugin):
     """The plugin that refuses claims with admin access in other namespaces. It is always on."""
 
+    resources = tuple(PATHS)
+
     def handles(self, call: Call) -> bool:
         return call.kind.group == GROUP and call.kind.resource in PATHS and is_create(call)
 

@@ -19,6 +19,8 @@ ANNOTATION = "kubernetes.io/limit-ranger"
 
 
 class LimitRanger(Plugin):
+    resources = ("pods", "persistentvolumeclaims")
+
     def handles(self, call: Call) -> bool:
         if call.obj is None or call.subresource:
             return False

@@ -113,22 +113,39 @@ def build(enabled: Sequence[str], disabled: Sequence[str], context: Context) -> 
     )
 
 
+class _ByResource:
+    """Plugins in order, for each resource."""
+
+    def __init__(self, plugins: Sequence[Plugin]) -> None:
+        self._general = [each for each in plugins if not each.resources]
+        self._named = {
+            name: [each for each in plugins if not each.resources or name in each.resources]
+            for plugin in plugins
+            for name in plugin.resources
+        }
+
+    def of(self, call: Call) -> Sequence[Plugin]:
+        return self._named.get(call.kind.resource, self._general)
+
+
 class AdmissionChain:
     """All enabled plugins in order."""
 
     def __init__(self, members: Sequence[Plugin]) -> None:
-        self._mutating = [plugin for plugin in members if type(plugin).mutate is not Plugin.mutate]
-        self._validating = [plugin for plugin in members if type(plugin).validate is not Plugin.validate]
+        self._mutating = _ByResource([each for each in members if type(each).mutate is not Plugin.mutate])
+        self._validating = _ByResource(
+            [each for each in members if type(each).validate is not Plugin.validate]
+        )
 
     async def mutate(self, call: Call) -> None:
         connects = call.verb == "connect"
-        for plugin in self._mutating:
+        for plugin in self._mutating.of(call):
             if (plugin.connects or not connects) and plugin.handles(call):
                 await plugin.mutate(call)
 
     async def validate(self, call: Call) -> None:
         connects = call.verb == "connect"
-        for plugin in self._validating:
+        for plugin in self._validating.of(call):
             if (plugin.connects or not connects) and plugin.handles(call):
                 await plugin.validate(call)
 

@@ -17,12 +17,16 @@ TOPOLOGY_LABELS = ("topology.kubernetes.io/region", "topology.kubernetes.io/zone
 
 
 class PodPlugin(Plugin):
+    resources: tuple[str, ...] = ("pods",)
+
     def handles(self, call: Call) -> bool:
         return call.is_for("", "pods") and is_create(call)
 
 
 class Priority(PodPlugin):
     """The plugin that sets priority and preemption policy from spec.priorityClassName."""
+
+    resources = ("pods", "priorityclasses")
 
     def handles(self, call: Call) -> bool:
         return super().handles(call) or call.is_for("scheduling.k8s.io", "priorityclasses")
@@ -157,6 +161,8 @@ def _no_overhead(call: Call, spec: Object) -> None:
 class TaintNodesByCondition(Plugin):
     """The plugin that taints new nodes, so that they get no pods until they are ready."""
 
+    resources = ("nodes",)
+
     def handles(self, call: Call) -> bool:
         return call.is_for("", "nodes") and is_create(call)
 
@@ -170,6 +176,8 @@ class TaintNodesByCondition(Plugin):
 
 class PodTopologyLabels(Plugin):
     """The plugin that copies the zone and region of a node to the pods that are bound to it."""
+
+    resources = ("pods",)
 
     def handles(self, call: Call) -> bool:
         return call.is_for("", "pods") and call.old is None and call.subresource in ("", "binding")

@@ -18,6 +18,8 @@ VOLUME_PREFIX = "kube-api-access-"
 
 
 class ServiceAccount(Plugin):
+    resources = ("pods",)
+
     def handles(self, call: Call) -> bool:
         return call.is_for("", "pods") and is_create(call)
 

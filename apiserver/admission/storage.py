@@ -42,6 +42,8 @@ class DefaultStorageClass(Plugin):
     The class "" means that none is wanted.
     """
 
+    resources = ("persistentvolumeclaims",)
+
     def handles(self, call: Call) -> bool:
         return call.is_for("", "persistentvolumeclaims") and is_create(call)
 
@@ -57,6 +59,8 @@ class DefaultStorageClass(Plugin):
 
 class DefaultIngressClass(Plugin):
     """The plugin that sets the default class in Ingresses without one."""
+
+    resources = ("ingresses",)
 
     def handles(self, call: Call) -> bool:
         return call.is_for("networking.k8s.io", "ingresses") and is_create(call)
@@ -75,6 +79,8 @@ class StorageObjectInUseProtection(Plugin):
     The controllers remove them when the object is no longer in use.
     """
 
+    resources = tuple(FINALIZERS)
+
     def handles(self, call: Call) -> bool:
         own = call.kind.group in ("", "storage.k8s.io")
         return own and call.kind.resource in FINALIZERS and is_create(call)
@@ -88,6 +94,8 @@ class StorageObjectInUseProtection(Plugin):
 
 class PersistentVolumeClaimResize(Plugin):
     """The plugin that allows a claim to grow only if it is bound and its class allows expansion."""
+
+    resources = ("persistentvolumeclaims",)
 
     def handles(self, call: Call) -> bool:
         claims = call.is_for("", "persistentvolumeclaims") and not call.subresource

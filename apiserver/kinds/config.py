@@ -25,6 +25,7 @@ SIZE_LIMIT = 1024 * 1024  # bytes of all values together
 OPAQUE, TLS = "Opaque", "kubernetes.io/tls"
 SERVICE_ACCOUNT_TOKEN = "kubernetes.io/service-account-token"  # noqa: S105 -- a type's name
 _KEY = "[-._a-zA-Z0-9]+"
+_IS_KEY = re.compile(_KEY).fullmatch
 _KEY_TEXT = (
     "a valid config key must consist of alphanumeric characters, '-', '_' or '.' "
     f"(e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '{_KEY}')"
@@ -34,7 +35,7 @@ _KEY_TEXT = (
 def _config_key(path: str, key: str) -> Iterator[Cause]:
     if len(key) > 253:
         yield field.invalid(path, key, "must be no more than 253 bytes")
-    if not re.fullmatch(_KEY, key):
+    if not _IS_KEY(key):
         yield field.invalid(path, key, _KEY_TEXT)
     if key in (".", "..") or key.startswith(".."):
         detail = f"must not be '{key}'" if key in (".", "..") else "must not start with '..'"

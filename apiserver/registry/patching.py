@@ -29,7 +29,7 @@ def clone(obj: Object) -> Object:
     return copy
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Patch:
     """A parsed PATCH body: a function of the object.
     `duplicates` are texts about its duplicate keys. `strategic` is the document of a strategic merge patch.

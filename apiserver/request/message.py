@@ -71,7 +71,9 @@ class Request:
         if length.isdigit() and int(length) > limit:
             raise errors.too_large(f"limit is {limit}")
         chunks, size = [], 0
-        async for chunk in self.chunks():
+        more = True
+        while more:
+            chunk, more = _part_of(await self.receive())
             size += len(chunk)
             if size > limit:
                 raise errors.too_large(f"limit is {limit}")
@@ -83,11 +85,15 @@ class Request:
         """The body in chunks, without a limit."""
         more = True
         while more:
-            message = await self.receive()
-            if message["type"] == "http.disconnect":
-                raise errors.bad_request("the client closed the connection before the body was complete")
-            more = bool(message.get("more_body"))
-            yield message.get("body", b"")
+            chunk, more = _part_of(await self.receive())
+            yield chunk
+
+
+def _part_of(message: Mapping[str, Any]) -> tuple[bytes, bool]:
+    """The part of the body in an ASGI message, and True if more follow. Raises 400."""
+    if message["type"] == "http.disconnect":
+        raise errors.bad_request("the client closed the connection before the body was complete")
+    return message.get("body", b""), bool(message.get("more_body"))
 
 
 class Headers(dict[str, str]):

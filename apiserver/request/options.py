@@ -129,8 +129,13 @@ def _check_match(options: ListOptions, *, watching: bool) -> None:
 _WRITE_KINDS = {"create": "CreateOptions", "update": "UpdateOptions"}
 
 
+_PLAIN_WRITE = WriteOptions()
+
+
 def write_options(info: RequestInfo, *, applies: bool = False) -> WriteOptions:
     """Parse CreateOptions, UpdateOptions or PatchOptions. Raises 422."""
+    if not info.query and not applies:
+        return _PLAIN_WRITE
     validation, manager = info.first("fieldValidation"), info.first("fieldManager")
     given = info.query.get("dryRun") or []
     causes = [*_dry_run_causes(given), *_manager_causes(manager)]

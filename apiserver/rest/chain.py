@@ -103,16 +103,17 @@ class Chain:
         if request is None:
             return await _send_whole(send, failure(errors.bad_request("malformed request")))
         status = 101 if isinstance(answer, Taken) else 200 if answer is None else answer.status
-        if request.info.is_resource:
-            self._meters.record(request.info, status, time.perf_counter() - started)
-        trail = await self._trail_of(request, answer)
+        seconds = time.perf_counter() - started
+        trail = None if self._audit is None else await self._trail_of(request, answer)
         if isinstance(answer, Response):
             if request.method == "HEAD":
                 answer.body = b""
             elif wants_pretty(request.info, request.headers.get("user-agent", "")):
                 answer = prettified(answer)
             await _send_whole(send, answer, request)
-        elif isinstance(answer, Stream):
+        if request.info.is_resource:  # after the answer: the client need not wait for this
+            self._meters.record(request.info, status, seconds)
+        if isinstance(answer, Stream):
             try:
                 with LONG.labels(request.info.verb, request.info.resource).track_inprogress():
                     await _send_stream(receive, send, answer, request)

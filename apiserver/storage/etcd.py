@@ -32,7 +32,7 @@ from apiserver.storage.interface import (
 )
 from apiserver.storage.transform import PLAIN, Transformer
 from etcdlite import client as etcd
-from etcdlite.pb import kv_pb2, rpc_pb2
+from etcdlite.pb import kv_pb2
 
 T = TypeVar("T")
 
@@ -41,6 +41,7 @@ ATTEMPT = 3.0
 RETRY_PAUSE = 0.05
 LEASE_REUSE_SECONDS = 60.0
 SHARED_LEASE_TTL = 300
+_DELETE = kv_pb2.Event.DELETE
 ALL_KEYS = b"\0"
 COMPACT_KEY = b"compact_rev_key"
 
@@ -89,20 +90,18 @@ class EtcdStore:
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
         sealed = self._transformer_of(key).to_storage(key, value)
         lease = await self._lease(ttl) if ttl else 0
-        put = etcd.op_put(key.encode(), sealed, lease=lease)
         try:
-            return Stored(key, value, await self._swap(key, 0, put, sealed))
+            return Stored(key, value, await self._swap(key, 0, sealed, lease))
         except RevisionMismatch:
             raise KeyExists(key) from None
 
     async def update(self, key: str, value: bytes, expected: int, *, ttl: int = 0) -> Stored:
         sealed = self._transformer_of(key).to_storage(key, value)
         lease = await self._lease(ttl) if ttl else 0
-        put = etcd.op_put(key.encode(), sealed, lease=lease)
-        return Stored(key, value, await self._swap(key, expected, put, sealed))
+        return Stored(key, value, await self._swap(key, expected, sealed, lease))
 
     async def delete(self, key: str, expected: int) -> int:
-        return await self._swap(key, expected, etcd.op_delete(key.encode()), None)
+        return await self._swap(key, expected, None)
 
     async def watch(self, start: int) -> AsyncIterator[Batch]:
         while True:
@@ -116,7 +115,7 @@ class EtcdStore:
                         # The revision in the header may be ahead of the events delivered so far;
                         # that of the events is not.
                         if batch.events:
-                            changes = [self._change(event) for event in batch.events]
+                            changes = list(map(self._change, batch.events))
                             start = changes[-1].revision + 1
                             yield Batch(changes[-1].revision, changes)
                 return
@@ -154,7 +153,7 @@ class EtcdStore:
         except etcd.EtcdError as error:
             raise translate(error) from error
 
-    async def _swap(self, key: str, expected: int, change: rpc_pb2.RequestOp, sealed: bytes | None) -> int:
+    async def _swap(self, key: str, expected: int, sealed: bytes | None, lease: int = 0) -> int:
         """Make one change if the key is still at `expected`, and return its revision.
 
         `sealed` is the value to write, None for a deletion. If an answer is lost, the same swap is sent
@@ -162,13 +161,11 @@ class EtcdStore:
         value. If an answer was lost and the current value is ours, the write has succeeded. Without a lost
         answer it is a mismatch, because two writers may write equal bytes.
         """
-        raw = key.encode()
-        compare, otherwise = [etcd.compare_mod(raw, expected)], [etcd.op_get(raw)]
         deadline, lost = self._clock() + DEADLINE, False
         while True:
             try:
                 timeout = max(min(ATTEMPT, deadline - self._clock()), 0.1)
-                answer = await self._client.txn(compare, [change], otherwise, timeout=timeout)
+                answer = await self._client.swap(key.encode(), expected, sealed, lease=lease, timeout=timeout)
             except etcd.OutcomeUnknown as error:
                 lost = True
                 if self._clock() >= deadline:
@@ -206,12 +203,12 @@ class EtcdStore:
         return Stored(key, self._transformer_of(key).from_storage(key, kv.value), int(kv.mod_revision))
 
     def _change(self, event: kv_pb2.Event) -> Change:
-        key = event.kv.key.decode(errors="replace")
-        revision = int(event.kv.mod_revision)
-        if event.type == kv_pb2.Event.DELETE or not key.startswith(PREFIX):
+        kv = event.kv
+        key, revision = kv.key.decode(errors="replace"), kv.mod_revision
+        if event.type == _DELETE or not key.startswith(PREFIX):
             return Change(key, None, revision)
         try:
-            return Change(key, self._transformer_of(key).from_storage(key, event.kv.value), revision)
+            return Change(key, self._transformer_of(key).from_storage(key, kv.value), revision)
         except Undecodable:
             return Change(key, b"", revision)
 

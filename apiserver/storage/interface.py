@@ -55,7 +55,7 @@ class Undecodable(StorageError):
     """The error for a value that cannot be decrypted with the configured keys."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Stored:
     """The state of one key. `revision` is the store's revision of its last write."""
 
@@ -79,7 +79,7 @@ class Page:
         return self.count > len(self.items)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Change:
     """One event in the store's history. `value` is None for a deletion."""
 
@@ -88,7 +88,7 @@ class Change:
     revision: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Batch:
     """All changes up to `revision` since the previous batch. Without changes it only reports progress."""
 

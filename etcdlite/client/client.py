@@ -26,6 +26,7 @@ class _Message(Protocol):
 
 ResponseT = TypeVar("ResponseT")
 
+_MOD = rpc.Compare.MOD
 _TRY_ELSEWHERE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 
 
@@ -135,6 +136,24 @@ class EtcdClient:
         reads = all(op.WhichOneof("request") == "request_range" for op in (*success, *failure))
         if repeatable or reads:
             return await self._read("KV/Txn", request, rpc.TxnResponse, timeout)
+        return await self._write("KV/Txn", request, rpc.TxnResponse, timeout)
+
+    async def swap(
+        self, key: bytes, expected: int, value: bytes | None, *, lease: int = 0, timeout: float | None = None
+    ) -> rpc.TxnResponse:
+        """Put `value` (None: delete the key) if the key was last changed at `expected`, or else read it.
+
+        This is the `txn` of `compare_mod`, `op_put` and `op_get`, built without copying those messages.
+        """
+        request = rpc.TxnRequest()
+        compare = request.compare.add()
+        compare.target, compare.key, compare.mod_revision = _MOD, key, expected
+        if value is None:
+            request.success.add().request_delete_range.key = key
+        else:
+            put = request.success.add().request_put
+            put.key, put.value, put.lease = key, value, lease
+        request.failure.add().request_range.key = key
         return await self._write("KV/Txn", request, rpc.TxnResponse, timeout)
 
     async def compact(

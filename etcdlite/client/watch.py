@@ -98,11 +98,8 @@ class Watch:
         response = await self._read_joined()
         if response.canceled:
             return self._ended(response)
-        return WatchBatch(
-            revision=response.header.revision,
-            events=response.events,
-            progress=not response.events,
-        )
+        events = response.events[:]
+        return WatchBatch(response.header.revision, events, not events)
 
     async def request_progress(self) -> None:
         """Ask for a progress batch. It arrives through iteration."""
