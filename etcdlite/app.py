@@ -90,6 +90,7 @@ def _declare_limits(known: flags.Flags) -> None:
     known.duration("grpc-keepalive-timeout", "20s", "Time to wait for the answer to a ping.")
     known.boolean("pre-vote", True, "Before an election, ask the other members if it can be won.")
     known.boolean("lease-reads", True, "Answer reads by a lease. Turn it off if a machine may be paused.")
+    known.boolean("follower-rest", True, "As a follower without clients, accept entries in batches.")
     for prefix in ("", "experimental-"):
         known.boolean(
             f"{prefix}initial-corrupt-check", False, "Compare data with other members at the start."
@@ -216,6 +217,8 @@ def _settings(given: flags.Values) -> Settings:
         strict_reconfig_check=given.strict_reconfig_check,
         max_learners=given.max_learners,
         enable_v2=given.enable_v2,
+        heartbeat_interval=given.heartbeat_interval / 1000,
+        follower_rest=given.follower_rest,
         cluster_token=given.initial_cluster_token,
         corrupt_check_time=_either(given, "corrupt-check-time"),
         initial_corrupt_check=_either(given, "initial-corrupt-check"),

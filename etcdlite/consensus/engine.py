@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from etcdlite.consensus import wire
 from etcdlite.consensus.errors import BadChange, ConfigurationError
@@ -77,9 +77,9 @@ class DiskJob:
 class Effects:
     """Work that `advance` hands to its caller."""
 
-    messages: list[m.Message] = field(default_factory=list)
-    job: DiskJob | None = None
-    reads: list[ReadState] = field(default_factory=list)
+    messages: list[m.Message]
+    job: DiskJob | None
+    reads: list[ReadState]
 
 
 class Engine:
@@ -170,15 +170,19 @@ class Engine:
 
     # -- driving ---------------------------------------------------------------------------------------------
 
-    def advance(self) -> Effects:
-        """Process all inputs so far. Call it after inputs and after `complete`."""
-        effects = Effects()
+    def advance(self, send: Callable[[list[m.Message]], None] | None = None) -> Effects:
+        """Process all inputs so far. Call it after inputs and after `complete`.
+
+        With `send`, messages are not returned. They leave before entries are applied, which takes a while.
+        """
+        effects = Effects([], None, [])
+        send = send or effects.messages.extend
         while True:
-            if self._proposals.waiting:
-                self._make_proposals()
+            self._make_proposals()
             while self.node.has_ready(may_write=self._job is None):
                 ready = self.node.ready(may_write=self._job is None)
-                effects.messages += ready.messages
+                if ready.messages:
+                    send(ready.messages)
                 effects.reads += ready.reads
                 if ready.write is not None:
                     effects.job = self._job = DiskJob(self.wal, ready.write, None)
@@ -245,7 +249,9 @@ class Engine:
 
     def _make_proposals(self) -> None:
         raft = self.node.raft
-        while raft.leader != NOBODY and (batch := self._proposals.take(raft.term)):
+        while (
+            self._proposals.waiting and raft.leader != NOBODY and (batch := self._proposals.take(raft.term))
+        ):
             data = [proposal.data for proposal in batch]
             try:
                 self.node.propose(data)

@@ -27,6 +27,9 @@ class FrameReader:
 
     def feed(self, data: bytes) -> list[bytes]:
         """The frames that `data` completes. Raises FrameTooLarge."""
+        size = len(data) - _LENGTH.size
+        if not self._size and 0 <= size <= MAX_FRAME and _LENGTH.unpack_from(data)[0] == size:
+            return [data[_LENGTH.size :]]  # the common case: exactly one frame
         self._parts.append(data)
         self._size += len(data)
         if self._size < self._wanted:

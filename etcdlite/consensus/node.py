@@ -37,7 +37,7 @@ from etcdlite.consensus.pace import Pace
 from etcdlite.consensus.reading import Reads
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.consensus.status import ConsensusStatus
-from etcdlite.consensus.timers import DEFERRAL, Ticker, Timer
+from etcdlite.consensus.timers import STALL, Ticker, Timer
 from etcdlite.consensus.transport import REMOVED, TcpTransport, Transport
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
@@ -197,9 +197,7 @@ class Consensus:
             return
         try:
             self._take_inputs(engine)
-            effects = engine.advance()
-            if effects.messages:
-                self._send(effects.messages)
+            effects = engine.advance(self._send)
             if effects.reads and self._reads.answer(effects.reads):
                 self._wake()
             if effects.job is not None:
@@ -294,8 +292,10 @@ class Consensus:
             if not future.done():
                 future.set_result(None)
         raft = engine.node.raft
-        if raft.deferred:
-            self._deferral.start(DEFERRAL)
+        if engine.node.may_stall():
+            self._deferral.start(STALL)
+        else:
+            self._deferral.stop()
         shown = raft.leader, raft.role, raft.term
         if shown != self._shown:
             if raft.leader != self._shown[0]:

@@ -1,4 +1,4 @@
-"""The clocks of a member: the time for leases, Raft's ticks, and the delay of deferred appends."""
+"""The clocks of a member: the time for leases, Raft's ticks, and a timer for stalled writes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 LEASE: Final = 0.05  # seconds; the same on all members of all versions
-DEFERRAL: Final = 0.02  # seconds that messages for resting followers wait (raft/deferral.py)
+STALL: Final = 0.01  # seconds without a commit, after which all followers get the entries (raft/deferral.py)
 
 
 def microseconds() -> int:

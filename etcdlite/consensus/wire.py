@@ -24,7 +24,7 @@ def _vote(body: pb.VoteRequest, x: m.PreVoteRequest | m.VoteRequest) -> None:
 
 def _append(body: pb.AppendRequest, x: m.AppendRequest) -> None:
     body.prev_index, body.prev_term, body.commit = x.prev_index, x.prev_term, x.commit
-    body.quiet, body.apply_later = x.quiet, x.apply_later
+    body.quiet = x.quiet
     if x.entries:
         body.entries.extend(map(encode_entry, x.entries))
 
@@ -67,7 +67,7 @@ _ENCODERS: dict[type[m.Message], tuple[str, Callable[[Any, Any], None]]] = {
     m.InstallSnapshot: ("install_snapshot", _snapshot),
     m.TimeoutNow: ("timeout_now", lambda body, x: body.SetInParent()),
     m.Proposal: ("proposal", _proposal),
-    m.ReadIndexRequest: ("read_index_request", _fields("context")),
+    m.ReadIndexRequest: ("read_index_request", _fields("context", "resting")),
     m.ReadIndexReply: ("read_index_reply", _fields("context", "index")),
     m.TransferRequest: ("transfer_request", _fields("target")),
 }
@@ -95,7 +95,6 @@ _DECODERS: dict[str, Callable[[Head, Any], m.Message]] = {
         x.commit,
         list(map(decode_entry, x.entries[:])),
         x.quiet,
-        x.apply_later,
     ),
     "append_reply": lambda h, x: m.AppendReply(*h, x.index, x.rejected, x.hint_index, x.hint_term),
     "heartbeat_request": lambda h, x: m.HeartbeatRequest(*h, x.commit, x.read_round, x.lease),
@@ -103,7 +102,7 @@ _DECODERS: dict[str, Callable[[Head, Any], m.Message]] = {
     "install_snapshot": lambda h, x: m.InstallSnapshot(*h, _snapshot_meta(x)),
     "timeout_now": lambda h, x: m.TimeoutNow(*h),
     "proposal": lambda h, x: m.Proposal(*h, EntryKind(x.kind), list(x.data)),
-    "read_index_request": lambda h, x: m.ReadIndexRequest(*h, x.context),
+    "read_index_request": lambda h, x: m.ReadIndexRequest(*h, x.context, x.resting),
     "read_index_reply": lambda h, x: m.ReadIndexReply(*h, x.context, x.index),
     "transfer_request": lambda h, x: m.TransferRequest(*h, x.target),
 }

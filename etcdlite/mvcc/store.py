@@ -129,15 +129,10 @@ class Write(View):
         at = revision(self.main, len(self.changes))
         self._leases.release(key)
         created, version = self._store.index.put(key, at)
-        encoded = kv_pb2.KeyValue(
-            key=key,
-            value=value,
-            create_revision=created,
-            mod_revision=self.main,
-            version=version,
-            lease=lease,
-        ).SerializeToString()
-        self._record(Change(at, key, encoded, False))
+        kv = kv_pb2.KeyValue()  # setting fields is faster than passing them
+        kv.key, kv.value, kv.lease = key, value, lease
+        kv.create_revision, kv.mod_revision, kv.version = created, self.main, version
+        self._record(Change(at, key, kv.SerializeToString(), False))
         if lease:
             self._leases.attach(lease, key)
 

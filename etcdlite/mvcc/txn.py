@@ -164,7 +164,7 @@ class Branch:
 
 def decide(view: View, request: rpc.TxnRequest) -> Branch:
     """Evaluate all comparisons, including nested ones, on the state before the transaction."""
-    succeeded = all(holds(view, compare) for compare in request.compare)
+    succeeded = all(holds(view, compare) for compare in request.compare[:])
     operations = (request.success if succeeded else request.failure)[:]  # a list is faster to walk
     nested = [decide(view, op.request_txn) for op in operations if op.WhichOneof("request") == "request_txn"]
     return Branch(succeeded, operations, nested)
@@ -172,7 +172,7 @@ def decide(view: View, request: rpc.TxnRequest) -> Branch:
 
 def may_put(request: rpc.TxnRequest) -> bool:
     """True if any operation of either branch is a put, which could need space (the same rule as in etcd)."""
-    for op in (*request.success, *request.failure):
+    for op in request.success[:] + request.failure[:]:
         match op.WhichOneof("request"):
             case "request_put":
                 return True
@@ -183,7 +183,7 @@ def may_put(request: rpc.TxnRequest) -> bool:
 
 def is_read_only(request: rpc.TxnRequest) -> bool:
     """True if neither branch can change anything. Then the log does not need the transaction."""
-    for op in (*request.success, *request.failure):
+    for op in request.success[:] + request.failure[:]:
         match op.WhichOneof("request"):
             case "request_range":
                 continue

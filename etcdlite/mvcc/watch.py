@@ -120,6 +120,11 @@ class WatchHub:
         """Number of synced and of unsynced watchers."""
         return sum(map(len, self._by_key.values())) + len(self._ranges), len(self._unsynced)
 
+    @property
+    def has_unsynced(self) -> bool:
+        """True if a watcher has fallen behind."""
+        return bool(self._unsynced)
+
     def add(self, watcher: Watcher, revision: int) -> None:
         """Add a watcher. `revision` is the store's; a watcher that starts later is synced at once."""
         if watcher.next > revision:

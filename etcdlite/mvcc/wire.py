@@ -9,12 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 _SHORT = [bytes((n,) if n < 0x80 else (n & 0x7F | 0x80, n >> 7)) for n in range(0x800)]  # tags, most lengths
+_MORE = [bytes((n | 0x80,)) for n in range(0x80)]  # a byte that is not the last
 
 
 def varint(value: int) -> bytes:
     """An unsigned base-128 number. Negative int64 values are encoded as their 64-bit two's complement."""
     if 0 <= value < 0x800:
         return _SHORT[value]
+    if 0 < value < 1 << 18:  # most revisions
+        return _MORE[value & 0x7F] + _SHORT[value >> 7]
     value &= 0xFFFF_FFFF_FFFF_FFFF
     out = bytearray()
     while value > 0x7F:

@@ -2,9 +2,10 @@
 
 A follower without clients says that it *rests*. The leader sends new entries at once to all followers that do
 not rest, and to as many resting ones as a majority needs. Everything else waits for the next *catch-up*: the
-entries for the other resting followers, and the commit index for all resting ones. The driver starts a
-catch-up a few milliseconds after anything was deferred. So a follower that has stopped delays one write by
-that time. After that it is behind, and another one is chosen.
+entries for the other resting followers, and the commit index for all resting ones. A catch-up comes with
+each tick's heartbeat, and when a client turns to a resting follower. The driver also starts one if an entry
+is not committed within some milliseconds. So a follower that has stopped delays one write by that time. After
+that it is behind, and another one is chosen.
 
 Only messages are delayed, which Raft allows. An entry is still committed when a majority has it on disk.
 """
@@ -28,16 +29,17 @@ def allowed(raft: Raft) -> bool:
 def needed(raft: Raft) -> list[NodeId]:
     """Leader: the followers that form a majority with it.
 
-    Those that have kept up come first. Of these, those with clients come first: they get entries anyway.
+    Those that have kept up come first. Of these, those with clients come first: they get entries anyway. Then
+    comes the one that last completed a majority, so that a slow follower is not chosen again.
     """
     voters, committed = raft.conf.voters, raft.log.committed
     ranked = [
-        (progress.match < committed, progress.resting, node)
+        (progress.match < committed, progress.resting, -progress.decided, node)
         for node, progress in raft.progress.items()
         if node != raft.id and node in voters
     ]
     ranked.sort()
-    return [node for _, _, node in ranked[: quorum.size(voters) - 1]]
+    return [rank[-1] for rank in ranked[: quorum.size(voters) - 1]]
 
 
 def catch_up(raft: Raft) -> None:
@@ -46,9 +48,9 @@ def catch_up(raft: Raft) -> None:
         raft.append_wanted = raft.catch_up_wanted = True
 
 
-def rouse(raft: Raft, node: NodeId) -> None:
-    """Leader: a client waits at `node`, so nothing is deferred for it."""
+def rouse(raft: Raft, node: NodeId, *, briefly: bool = False) -> None:
+    """Leader: a client waits at `node`, so it catches up. It rests no more, unless it is roused `briefly`."""
     progress = raft.progress.get(node)
     if progress is not None and progress.resting:
-        progress.resting = False
+        progress.resting = briefly
         catch_up(raft)

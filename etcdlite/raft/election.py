@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from etcdlite.raft import lease, quorum, replication
+from etcdlite.raft import deferral, lease, quorum, replication
 from etcdlite.raft import messages as m
 from etcdlite.raft.quorum import VoteResult
 from etcdlite.raft.state import Raft
@@ -160,7 +160,7 @@ def tick_follower(raft: Raft) -> None:
     A member that may not campaign goes on counting. Starting again at 0 would look as if it had heard the
     leader, and it would refuse its vote to a candidate that needs it.
     """
-    raft.apply_later = False  # the catch-up may have been lost
+    raft.apply_later = False  # the disk may never be idle
     raft.election_elapsed += 1
     if raft.election_elapsed >= raft.election_timeout:
         campaign(raft)
@@ -178,6 +178,7 @@ def tick_leader(raft: Raft) -> None:
             return
     if raft.heartbeat_elapsed >= raft.config.heartbeat_ticks:
         raft.heartbeat_elapsed = 0
+        deferral.catch_up(raft)
         raft.heartbeat_wanted = True
 
 

@@ -60,7 +60,6 @@ class AppendRequest(Message):
     """AppendEntries (Figure 3.1). `commit` is the leader's commit index.
 
     A `quiet` one has no entries, and its success would tell the leader nothing new.
-    With `apply_later`, a resting follower applies nothing until the next catch-up, and answers sooner.
     """
 
     prev_index: Index
@@ -68,7 +67,6 @@ class AppendRequest(Message):
     commit: Index
     entries: list[Entry] = field(default_factory=list)
     quiet: bool = False
-    apply_later: bool = False
 
 
 @dataclass(slots=True)
@@ -142,6 +140,7 @@ class ReadIndexRequest(Message):
     """A follower asks for a read index. `context` is the follower's own number for it."""
 
     context: int
+    resting: bool = False
 
 
 @dataclass(slots=True)

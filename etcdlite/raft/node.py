@@ -210,8 +210,12 @@ class RawNode:
         """Say if this member is without clients. The leader learns it from the next reply to a heartbeat."""
         self.raft.resting = resting
 
+    def may_stall(self) -> bool:
+        """True while entries are not committed, and not all followers may have been asked to store them."""
+        return self.raft.deferred and self.raft.log.committed < self.raft.log.last
+
     def catch_up(self) -> None:
-        """Send everything that was deferred. Call this soon after `raft.deferred` has become True."""
+        """Send everything that was deferred. Call this when `may_stall` has been True for a short time."""
         deferral.catch_up(self.raft)
 
     def report_unreachable(self, node: NodeId) -> None:
@@ -263,6 +267,7 @@ class RawNode:
         assert write is self._writing, "writes are answered once, in order"
         self._writing = None
         raft.durable = write.hard_state
+        raft.apply_later = False
         if write.entries:
             raft.log.stable_to(write.entries[-1].index, write.entries[-1].term)
         replication.stable(raft)

@@ -18,7 +18,7 @@ def request(raft: Raft, requester: NodeId, context: int) -> bool:
     if raft.role is not Role.LEADER:
         if requester != raft.id or raft.leader == NOBODY:
             return False
-        raft.send(m.ReadIndexRequest(raft.id, raft.leader, Term(0), context))
+        raft.send(m.ReadIndexRequest(raft.id, raft.leader, Term(0), context, raft.resting))
         return True
     if raft.log.term(raft.log.committed) != raft.term:
         raft.reads_early.append((requester, context))
@@ -70,7 +70,7 @@ def release_early(raft: Raft) -> None:
 
 def handle_request(raft: Raft, message: m.ReadIndexRequest) -> None:
     """Take a follower's request. A member that no longer leads does not answer; the follower asks again."""
-    deferral.rouse(raft, message.sender)
+    deferral.rouse(raft, message.sender, briefly=message.resting)
     request(raft, message.sender, message.context)
 
 

@@ -31,7 +31,8 @@ def maybe_commit(raft: Raft) -> bool:
         return False
     raft.log.commit_to(index)
     raft.append_wanted = True  # the next append tells the followers, even an empty one
-    reads.release_early(raft)
+    if raft.reads_early:
+        reads.release_early(raft)
     return True
 
 
@@ -54,7 +55,7 @@ def broadcast_append(raft: Raft) -> None:
         rests = may_defer and progress.resting
         raft.deferred |= rests
         if not rests or (node in needed and progress.next <= last):
-            maybe_send_append(raft, node, allow_empty=True, apply_later=rests)
+            maybe_send_append(raft, node, allow_empty=True)
             if progress.next <= last:
                 _send_rest(raft, node)
 
@@ -70,9 +71,7 @@ def _send_rest(raft: Raft, to: NodeId) -> None:
         pass
 
 
-def maybe_send_append(
-    raft: Raft, to: NodeId, *, allow_empty: bool = False, apply_later: bool = False
-) -> bool:
+def maybe_send_append(raft: Raft, to: NodeId, *, allow_empty: bool = False) -> bool:
     """Send one append, or a snapshot if the entries are compacted. True if something was sent."""
     progress = raft.progress[to]
     if progress.paused():
@@ -87,9 +86,7 @@ def maybe_send_append(
     known = progress.state is ProgressState.REPLICATE and progress.match == prev_index
     quiet = known and not entries
     raft.send(
-        m.AppendRequest(
-            raft.id, to, raft.term, prev_index, prev_term, raft.log.committed, entries, quiet, apply_later
-        )
+        m.AppendRequest(raft.id, to, raft.term, prev_index, prev_term, raft.log.committed, entries, quiet)
     )
     progress.sent(Index(prev_index + len(entries)), len(entries))
     return True
@@ -117,13 +114,14 @@ def broadcast_heartbeat(raft: Raft) -> None:
 
 def handle_append(raft: Raft, message: m.AppendRequest) -> None:
     """Follower: append the leader's entries, or answer up to where the logs may agree."""
-    log, raft.apply_later = raft.log, message.apply_later and raft.resting
+    log = raft.log
     if message.prev_index < log.committed:
         raft.send(m.AppendReply(raft.id, message.sender, raft.term, log.committed))
         return
     last = log.maybe_append(message.prev_index, message.prev_term, message.entries)
     if last is not None:
         log.commit_to(min(message.commit, last))
+        raft.apply_later = raft.resting and log.stable < last
         if message.quiet:
             return
         raft.send(m.AppendReply(raft.id, message.sender, raft.term, last))
@@ -146,7 +144,9 @@ def handle_append_reply(raft: Raft, message: m.AppendReply) -> None:
     was_paused = progress.paused()
     if progress.maybe_update(message.index):
         _advance_state(raft, progress)
-        if not maybe_commit(raft) and was_paused:
+        if maybe_commit(raft):
+            progress.decided = raft.log.committed
+        elif was_paused:
             raft.append_wanted = True
         maybe_finish_transfer(raft, message.sender)
     elif progress.state is ProgressState.PROBE and message.index >= progress.match:
@@ -192,8 +192,10 @@ def handle_heartbeat_reply(raft: Raft, message: m.HeartbeatReply) -> None:
     progress.resting = message.resting and replicating
     if replicating and len(progress.inflight) >= progress.max_inflight:
         progress.inflight.popleft()  # let one more through: a lost reply would block for ever
-    if progress.match < raft.log.last:
+    # A resting follower gets entries together with the heartbeat, so it cannot have stored them yet.
+    if progress.match < (progress.due if progress.resting else raft.log.last):
         maybe_send_append(raft, message.sender, allow_empty=True)
+    progress.due = raft.log.last
     lease.record(raft, message.sender, message.lease)
     reads.acknowledge(raft, message.sender, message.read_round)
 

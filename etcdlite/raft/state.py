@@ -92,7 +92,7 @@ class Raft:
         # Deferral.
         self.resting = False  # no client waits at this member
         self.deferred = False  # leader: a catch-up is due
-        self.apply_later = False  # follower: committed entries wait for the catch-up
+        self.apply_later = False  # resting follower: first store and answer, since only the leader waits
         # Requests of this turn; `ready` serves them once.
         self.append_wanted = self.heartbeat_wanted = self.catch_up_wanted = False
         self.outbox: list[m.Message] = []

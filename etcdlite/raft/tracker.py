@@ -28,6 +28,8 @@ class Progress:
     """
 
     __slots__ = (
+        "decided",
+        "due",
         "inflight",
         "match",
         "max_inflight",
@@ -44,6 +46,8 @@ class Progress:
         self.state = ProgressState.PROBE
         self.probe_sent = False
         self.recent_active = False  # heard from since the last check-quorum
+        self.decided = Index(0)  # the last entry that its reply has committed
+        self.due = Index(0)  # end of the log at its last reply to a heartbeat
         self.resting = False  # appends may be deferred
         self.inflight: deque[Index] = deque()  # last index of each unanswered append, ascending
         self.max_inflight = max_inflight

@@ -31,6 +31,8 @@ class Settings:
     max_txn_ops: int = 128
     request_timeout: float = 7.0  # etcd: 5 s and two election timeouts
     election_timeout: float = 1.0
+    heartbeat_interval: float = 0.1
+    follower_rest: bool = True  # a follower without clients may get entries in batches
     progress_notify_interval: float = 600.0
     quota_backend_bytes: int = 2 << 30
     strict_reconfig_check: bool = True
@@ -65,7 +67,7 @@ class Member:
     rest: Rest = field(init=False)
 
     def __post_init__(self) -> None:
-        self.rest = Rest(self.requests)
+        self.rest = Rest(self.requests, self.settings.heartbeat_interval)
 
     def identify(self, status: ConsensusStatus) -> None:
         """Store cluster, member and term for the headers. Called whenever one of them changes."""

@@ -51,9 +51,10 @@ class KV:
         A transaction that only reads is not put into the log.
         """
         validate.check_txn(request, self._member.settings.max_txn_ops)
-        if not txn.is_read_only(request):
-            if txn.may_put(request):
-                self._member.check_space(request.ByteSize())
+        puts = txn.may_put(request)
+        if puts:
+            self._member.check_space(request.ByteSize())
+        if puts or not txn.is_read_only(request):
             return await self._write(Request(txn=request))
         if not _all_serializable(request):
             await self._requests.confirm()

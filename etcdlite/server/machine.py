@@ -43,9 +43,8 @@ from etcdlite.wal.log import NoRoom
 log = logging.getLogger(__name__)
 
 FLUSH_INTERVAL: Final = 0.25  # seconds between two commits under load
-IDLE_FLUSH_INTERVAL: Final = 5.0  # the same without load: the log keeps those few changes safe
-LOAD_ENTRIES: Final = 32  # entries since the last commit that count as load,
-LOAD_BYTES: Final = 64 << 10  # and bytes of values
+RESTING_FLUSH_INTERVAL: Final = 5.0  # the same at a follower without clients,
+RESTING_FLUSH_BYTES: Final = 1 << 20  # until the values that wait have this size
 FLUSH_AT: Final = 10_000  # changes that bring the next commit forward
 FULL_INTERVAL: Final = 1.0  # seconds between two attempts to write to a full disk
 _NO_QUOTA: Final = 1 << 39  # bytes; more than a store ever holds
@@ -97,9 +96,10 @@ class Machine:
         self.on_v2: Callable[[internal_pb2.V2Request | None], None] = lambda request: None
         self._index = 0  # of the entry being applied
         self._load_tables()
-        self.store = Store(self.backend, self.lessor, self._changed)
+        self._changes: list[Changes] = []  # of the request being applied
+        self.store = Store(self.backend, self.lessor, self._changes.append)
         self._dirty, self._full, self._compacting = asyncio.Event(), asyncio.Event(), asyncio.Event()
-        self._loaded = asyncio.Event()
+        self.resting = False
         self._flushing = asyncio.Lock()
         self._compacted = asyncio.Condition()
         self._executor = threads(1, "store-flush")
@@ -148,11 +148,9 @@ class Machine:
                 self._apply_one(entry.data)
             self.store.applied(entry.index, entry.term)
         self._dirty.set()
-        store = self.store
-        if store.applied_index - store.durable_index >= LOAD_ENTRIES or store.pending_bytes >= LOAD_BYTES:
-            self._loaded.set()
-        if store.pending >= FLUSH_AT:
-            self._loaded.set()
+        if self.store.pending >= FLUSH_AT or (
+            self.resting and self.store.pending_bytes >= RESTING_FLUSH_BYTES
+        ):
             self._full.set()
 
     def snapshot_reader(self) -> SnapshotSource:
@@ -206,6 +204,7 @@ class Machine:
             log.exception("entry cannot be carried out, skipped", extra={"index": self._index})
             outcome = Applied(self.store.revision, error=InternalError())
         self._on_applied(request.id, outcome)
+        self._notify()  # after the outcome, so that the writer's response leaves before the events
 
     def _dispatch(self, kind: str | None, request: internal_pb2.InternalRaftRequest) -> bytes:
         if kind != "alarm" and self.has_alarm(rpc.CORRUPT):
@@ -327,9 +326,11 @@ class Machine:
         if self.has_alarm(rpc.NOSPACE):
             raise NoSpace
 
-    def _changed(self, changes: Changes) -> None:
-        if self.hub.notify(self.store, changes):
-            self.unsynced.set()
+    def _notify(self) -> None:
+        for changes in self._changes:
+            if self.hub.notify(self.store, changes):
+                self.unsynced.set()
+        self._changes.clear()
 
     # -- the background
 
@@ -348,24 +349,21 @@ class Machine:
     async def _flush_forever(self) -> None:
         while True:
             await self._dirty.wait()
-            for event, seconds in ((self._loaded, IDLE_FLUSH_INTERVAL), (self._full, FLUSH_INTERVAL)):
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(seconds):
-                        await event.wait()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(RESTING_FLUSH_INTERVAL if self.resting else FLUSH_INTERVAL):
+                    await self._full.wait()
             try:
                 await self.flush()
             except DatabaseFull as error:  # applied entries stay in memory and in the log
                 reason = str(error.__cause__)
                 log.error("the database cannot be written, trying again", extra={"reason": reason})
                 self._dirty.set()
-                self._loaded.set()
                 await asyncio.sleep(FULL_INTERVAL)
 
     async def flush(self) -> None:
         """Make everything applied so far durable in the database. Raises DatabaseFull."""
         async with self._flushing:
             self._dirty.clear()
-            self._loaded.clear()
             self._full.clear()
             taken = self.store.begin_flush()
             if taken is None:
@@ -390,7 +388,6 @@ class Machine:
             self._compacting.clear()
             while self.store.compact_some(COMPACT_KEYS):
                 self._dirty.set()
-                self._loaded.set()
                 await asyncio.sleep(0)
             async with self._compacted:
                 self._compacted.notify_all()

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
 
+from componentbase.deadlines import Deadlines
 from etcdlite.auth.store import NOBODY, Caller
 from etcdlite.consensus.errors import ConsensusError, ProposalDropped
 from etcdlite.consensus.membership import Member, MemberChange
@@ -63,7 +64,7 @@ class Requests:
     """Proposals that wait for their outcome, and reads that wait for a confirmed index."""
 
     def __init__(self, *, timeout: float, max_request_bytes: int) -> None:
-        self._timeout = timeout
+        self._timeout, self._deadlines = timeout, Deadlines(errors.RequestTimeout)
         self._max_request_bytes = max_request_bytes
         self._waiting: dict[int, asyncio.Future[Applied]] = {}
         self._consensus: Consensus | None = None
@@ -114,22 +115,22 @@ class Requests:
             request.username, request.auth_revision = caller.name, caller.revision
         if len(self._waiting) >= MAX_WAITING:
             raise errors.TooManyRequests
-        request.id = self.new_id()
+        request.id = id = self.new_id()
         data = request.SerializeToString()
         if len(data) > self._max_request_bytes:
             raise errors.RequestTooLarge
         loop = asyncio.get_running_loop()
         future: asyncio.Future[Applied] = loop.create_future()
-        self._waiting[request.id] = future
-        expiry = loop.call_later(self._timeout, _expire, future)
+        self._waiting[id] = future
+        self._deadlines.add(future, self._timeout)
         try:
             await self._propose(data, future)
             outcome = await future
         except ConsensusError as error:
             raise errors.from_consensus(error) from error
         finally:
-            expiry.cancel()
-            self._waiting.pop(request.id, None)
+            self._deadlines.remove(future)
+            self._waiting.pop(id, None)
         if outcome.error is not None:
             raise outcome.error
         return outcome
@@ -154,11 +155,11 @@ class Requests:
         future: asyncio.Future[None] = loop.create_future()
         self._readers.append(future)
         self._wanted.set()
-        expiry = loop.call_later(self._timeout, _expire, future)
+        self._deadlines.add(future, self._timeout)
         try:
             await future
         finally:
-            expiry.cancel()
+            self._deadlines.remove(future)
 
     async def run(self) -> None:
         """Serve `confirm` until cancelled.
@@ -193,9 +194,3 @@ class Requests:
                 future.set_result(None)
             else:
                 future.set_exception(failure)
-
-
-def _expire(future: asyncio.Future[Any]) -> None:
-    """Fail a request that got no outcome in time. A plain timer costs a third of asyncio.timeout."""
-    if not future.done():
-        future.set_exception(errors.RequestTimeout())

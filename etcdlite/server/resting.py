@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 
-from etcdlite.consensus.timers import DEFERRAL
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.server.requests import Requests
 
@@ -16,8 +15,8 @@ from etcdlite.server.requests import Requests
 class Rest:
     """Decides when this member rests."""
 
-    def __init__(self, requests: Requests) -> None:
-        self._requests = requests
+    def __init__(self, requests: Requests, heartbeat_interval: float) -> None:
+        self._requests, self._longest = requests, heartbeat_interval
         self.may_lag = False  # calls must `catch_up` first
         self.called = False  # a client has called since the last `review`
 
@@ -36,7 +35,7 @@ class Rest:
         if over:
             self._requests.consensus.rest(False)
         with contextlib.suppress(TimeoutError, StoreError):
-            async with asyncio.timeout(DEFERRAL):
+            async with asyncio.timeout(self._longest):
                 await self._requests.confirm()
         if over:
             self.may_lag = False

@@ -111,7 +111,7 @@ class EtcdServer:
         self.watch = WatchService(self.member)
         self._corruption = CorruptionCheck(self.machine, self.requests, self.consensus)
         self.consensus.hasher = self._corruption.answer
-        self._led = False
+        self._led = self._follows = False
         self._leading = asyncio.Event()
         self._leader = 0
         self.consensus.on_change(self._on_change)
@@ -175,15 +175,18 @@ class EtcdServer:
         if status.is_leader and not self._led:
             extend = self.member.settings.election_timeout
             self.machine.lessor.promote(self.machine.monotonic(), extend)
-        self._led = status.is_leader
+        self._led, self._follows = status.is_leader, bool(status.leader_id) and not status.is_leader
         (self._leading.set if self._led else self._leading.clear)()
 
     async def _review(self) -> None:
         """Do the checks that are due once a second, in one wake-up."""
+        settings = self.member.settings
+        may_rest = settings.follower_rest and not settings.enable_v2  # requests of v2 do not catch up
         while True:
             await asyncio.sleep(_REVIEW_INTERVAL)
             watched = self.watch.streams > 0 or any(self.machine.hub.count)
-            self.member.rest.review(busy=self._led or watched or self.member.settings.enable_v2)
+            self.member.rest.review(busy=watched or not (may_rest and self._follows))
+            self.machine.resting = self.member.rest.may_lag
             if not self.machine.has_space(0):
                 self.machine.refused_for_space.set()
 

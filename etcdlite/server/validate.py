@@ -55,13 +55,14 @@ def check_txn(request: rpc.TxnRequest, max_ops: int) -> None:
 def _check_shape(request: rpc.TxnRequest, max_ops: int, deeper: int) -> None:
     if deeper < 0:
         raise TooDeep
-    count = max(len(request.compare), len(request.success), len(request.failure))
+    compares, success, failure = request.compare[:], request.success[:], request.failure[:]
+    count = max(len(compares), len(success), len(failure))
     if count > max_ops:
         raise errors.TooManyOps
-    for compare in request.compare:
+    for compare in compares:
         if not compare.key:
             raise errors.EmptyKey
-    for op in (*request.success, *request.failure):
+    for op in success + failure:
         _check_op(op, max_ops - count, deeper - 1)
 
 

@@ -260,7 +260,7 @@ class _Stream:
             return
         if self._progress_wanted:
             self.maybe_answer_progress()
-        if not all(watcher.synced for watcher in self._watchers.values()):
+        if self._machine.hub.has_unsynced and not all(each.synced for each in self._watchers.values()):
             self._machine.unsynced.set()
 
     def _on_room(self) -> None:

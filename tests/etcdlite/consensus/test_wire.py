@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 
 import pytest
 from hypothesis import given, settings
@@ -29,11 +30,11 @@ MESSAGES: list[m.Message] = [
     m.AppendRequest(*HEAD, Index(4), Term(3), Index(2), [], quiet=True),
     m.AppendReply(*HEAD, Index(4), True, Index(2), Term(1)),
     m.HeartbeatRequest(*HEAD, Index(4), 2**40, 2**50),
-    m.HeartbeatReply(*HEAD, 2**40, 2**50),
+    m.HeartbeatReply(*HEAD, 2**40, 2**50, True),
     m.InstallSnapshot(*HEAD, SnapshotMeta(Index(4), Term(3), MEMBERS.conf_state(), ENCODED)),
     m.TimeoutNow(*HEAD),
     m.Proposal(*HEAD, EntryKind.CONF_CHANGE, [b"a", b""]),
-    m.ReadIndexRequest(*HEAD, 2**64 - 1),
+    m.ReadIndexRequest(*HEAD, 2**64 - 1, True),
     m.ReadIndexReply(*HEAD, 2**64 - 1, Index(4)),
     m.TransferRequest(*HEAD, NodeId(8)),
 ]
@@ -45,6 +46,7 @@ def test_messages_come_back(message: m.Message) -> None:
 
 
 def test_every_message_has_its_place_on_the_wire() -> None:
+    gc.collect()  # a dataclass with slots replaces its class, and the old one is listed until then
     assert {type(message) for message in MESSAGES} == set(m.Message.__subclasses__())
 
 

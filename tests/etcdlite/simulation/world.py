@@ -155,7 +155,7 @@ class SimMember:
             delay = self.world.rng.expovariate(1 / self.world.disk_delay)
             job = effects.job
             self.world.later(delay, self, lambda engine: self._work(job))
-        if self.engine.node.raft.deferred and self._catching_up != self.life:
+        if self.engine.node.may_stall() and self._catching_up != self.life:
             self._catching_up = self.life
             self.world.later(self.world.rests.uniform(0, TICK), self, self._catch_up)
         self.world.rules.check(self)

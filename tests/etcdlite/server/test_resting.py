@@ -1,0 +1,71 @@
+"""Three real members: clients see nothing of resting followers, and a client can follow the leader."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+from pathlib import Path
+
+import pytest
+
+from apiserver.storage.etcd import EtcdStore
+from apiserver.storage.transform import PLAIN
+from etcdlite.client import EtcdClient, Unavailable
+from tests.etcdlite.server import members
+
+
+async def leader_last(cluster: list[members.MemberProcess]) -> list[members.MemberProcess]:
+    async with EtcdClient([each.client_url for each in cluster]) as client:
+        leads = {}
+        for each in cluster:
+            status = await client.status(each.client_url)
+            leads[each.client_url] = status.leader == status.header.member_id
+    return sorted(cluster, key=lambda each: leads[each.client_url])
+
+
+def test_a_call_to_a_resting_follower_sees_the_last_write(tmp_path: Path) -> None:
+    async def test(cluster: list[members.MemberProcess]) -> None:
+        one, other, leader = [EtcdClient([each.client_url]) for each in await leader_last(cluster)]
+        async with one, other, leader:
+            await asyncio.sleep(2)  # the followers begin to rest, and say so with the next heartbeat
+            for _ in range(10):
+                written = await leader.put(b"k", b"v")
+                assert (await other.status()).header.revision == written.header.revision
+            await leader.put(b"k", b"new")
+            assert (await one.range(b"k", serializable=True)).kvs[0].value == b"new"
+
+    with members.running_cluster(
+        tmp_path, extra=["--heartbeat-interval=500", "--election-timeout=2500"]
+    ) as up:
+        asyncio.run(test(up))
+
+
+@pytest.mark.parametrize("kind", members.KINDS)
+def test_a_client_follows_the_leader_and_its_watch_misses_nothing(kind: str, tmp_path: Path) -> None:
+    async def test(cluster: list[members.MemberProcess]) -> None:
+        order = await leader_last(cluster)
+        urls = [each.client_url for each in order]
+        async with asyncio.timeout(60), EtcdClient(urls, follow_leader=True) as client:
+            store = EtcdStore(client, lambda key: PLAIN)
+            batches, at_leader = store.watch(await store.current_revision() + 1), 0
+            while at_leader < 10:
+                written = await client.put(b"/registry/k", b"v")
+                assert [each.revision for each in (await anext(batches)).changes] == [written.header.revision]
+                at_leader += written.header.member_id == (await client.status()).leader
+            order[0].stop(signal.SIGSTOP)  # the watch began there
+            written = await client.put(b"/registry/k", b"v")
+            assert (await anext(batches)).revision == written.header.revision
+            assert order[0].process is not None
+            order[0].process.send_signal(signal.SIGCONT)
+            order[-1].stop(signal.SIGSTOP)
+            while True:
+                with contextlib.suppress(Unavailable):
+                    status = await client.status()
+                    if status.leader == status.header.member_id != written.header.member_id:
+                        return
+
+    if not members.installed(kind):
+        pytest.skip("etcd is not installed")
+    with members.running_cluster(tmp_path, kind=kind) as up:
+        asyncio.run(test(up))
