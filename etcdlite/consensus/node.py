@@ -37,6 +37,7 @@ from etcdlite.consensus.pace import Pace
 from etcdlite.consensus.reading import Reads
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.consensus.status import ConsensusStatus
+from etcdlite.consensus.succession import succeed
 from etcdlite.consensus.timers import STALL, Ticker, Timer
 from etcdlite.consensus.transport import REMOVED, TcpTransport, Transport
 from etcdlite.pb import raft_pb2 as pb
@@ -386,15 +387,9 @@ class Consensus:
     def on_disconnect(self, node: NodeId) -> None:
         """The connection from `node` has ended. If `node` leads, it may be dead: elect sooner."""
         if self._engine is not None and node == self._engine.node.raft.leader:
-            # The other followers may be bound by a promise for about as long as this one.
-            bound = self._engine.node.bound_for() / 1e6
-            asyncio.get_running_loop().call_later(bound, self._leader_lost, node)
-
-    def _leader_lost(self, node: NodeId) -> None:
-        if self._engine is not None and node == self._engine.node.raft.leader:
-            self._engine.node.leader_lost()
-            if self._tasks is not None:  # the last heartbeat has put the next tick off
-                self._ticker.restart(random.random())
+            election = succeed(self._engine.node, node, self.config.heartbeat_interval, self._wake)
+            if spawn(self._tasks, election, "succession"):
+                self._ticker.restart(2 + random.random())  # a tick would start a campaign out of turn
 
     def on_removed(self) -> None:
         """End `run`. The log may not show the removal, since peers send nothing to a removed member."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import gc
 
 import pytest
 from hypothesis import given, settings
@@ -46,8 +45,8 @@ def test_messages_come_back(message: m.Message) -> None:
 
 
 def test_every_message_has_its_place_on_the_wire() -> None:
-    gc.collect()  # a dataclass with slots replaces its class, and the old one is listed until then
-    assert {type(message) for message in MESSAGES} == set(m.Message.__subclasses__())
+    # By name: a dataclass with slots replaces its class, and Python may list both.
+    assert {type(x).__name__ for x in MESSAGES} == {kind.__name__ for kind in m.Message.__subclasses__()}
 
 
 def test_an_entry_is_encoded_once() -> None:
