@@ -26,6 +26,7 @@ import ssl
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from email.utils import formatdate
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 import httptools
@@ -260,7 +261,7 @@ class Connections:
     """HTTP/1.1 for connections that another server accepts."""
 
     def __init__(self, app: Any, keep_alive: int = KEEP_ALIVE) -> None:
-        self._config, self._state = _config(app, keep_alive), ServerState()
+        self._config, self._state = _config(app, keep_alive), _DatedState()
 
     def protocol(self) -> asyncio.Protocol:
         """A protocol for one new connection."""
@@ -268,8 +269,8 @@ class Connections:
         return Protocol(config=self._config, server_state=self._state, app_state={}, _loop=loop)
 
     async def run(self) -> None:
-        """Keep the Date header up to date, until cancelled."""
-        await _refresh_date(self._state)
+        """Wait until cancelled. The connections need no task."""
+        await asyncio.Event().wait()
 
     async def end(self, grace: float = 5.0) -> None:
         """Close idle connections, give requests `grace` seconds, then cancel them."""
@@ -330,10 +331,21 @@ def _config(app: Any, keep_alive: int) -> Config:
     return config
 
 
-async def _refresh_date(state: ServerState) -> None:
-    while True:
-        state.default_headers = [(b"date", formatdate(time.time(), usegmt=True).encode("ascii"))]
-        await asyncio.sleep(1.0)
+class _DatedState(ServerState):
+    """Makes the Date header when a request needs it, so that an idle server never wakes up."""
+
+    @property
+    def default_headers(self) -> list[tuple[bytes, bytes]]:
+        return _date_header(int(time.time()))
+
+    @default_headers.setter
+    def default_headers(self, headers: list[tuple[bytes, bytes]]) -> None:
+        """Ignore the empty list with which uvicorn begins."""
+
+
+@lru_cache(1)
+def _date_header(second: int) -> list[tuple[bytes, bytes]]:
+    return [(b"date", formatdate(second, usegmt=True).encode("ascii"))]
 
 
 async def _drain(state: ServerState, grace: float) -> None:
