@@ -254,7 +254,7 @@ class Informer:
             log.exception("handler failed", extra={"resource": self.gvr.qualified})
 
     async def _detect_mutation(self) -> None:
-        while True:
+        while self.store.detects_mutation:
             self.store.check_mutation()
             await self._clock.sleep(_DETECTOR_PERIOD)
 

@@ -93,6 +93,11 @@ class Store:
         """Remove the object and return it."""
         return self._forget(key)
 
+    @property
+    def detects_mutation(self) -> bool:
+        """True if the detector is on."""
+        return self._encoded is not None
+
     def check_mutation(self) -> None:
         """Raise CacheMutatedError if an object has changed. Does nothing without the detector."""
         for key in list(self._encoded or ()):

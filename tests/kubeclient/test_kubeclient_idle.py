@@ -1,0 +1,29 @@
+"""An informer that waits for its server has no timer, unless it detects changed objects."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, cast
+
+import pytest
+
+from componentbase.clock import FakeClock
+from componentbase.tasks import Background
+from kubeclient.informer import Informer
+from kubeclient.resources import PODS
+from kubeclient.store import DETECTOR_VARIABLE
+
+
+@pytest.mark.parametrize(("detector", "timers"), [("", 0), ("1", 1)])
+def test_timers(monkeypatch: pytest.MonkeyPatch, detector: str, timers: int) -> None:
+    monkeypatch.setenv(DETECTOR_VARIABLE, detector)
+    monkeypatch.setattr(Informer, "_list", lambda _: asyncio.Event().wait())
+
+    async def scenario() -> None:
+        clock = FakeClock()
+        async with Background("test") as tasks:
+            tasks.spawn("informer", Informer(cast("Any", None), PODS, clock=clock).run())
+            await clock.settle()
+            assert clock.sleeping == timers
+
+    asyncio.run(scenario())
