@@ -52,6 +52,16 @@ class RealClock:
         return asyncio.get_running_loop().call_later(seconds, callback)
 
 
+def until_beat(now: float, period: float) -> float:
+    """Seconds from the monotonic time `now` to the next multiple of `period`.
+
+    Waking up costs more than most periodic work. Loops that sleep this long wake together, in all processes
+    of a machine. A timer may fire a little early, so a beat that is about to come counts as past.
+    """
+    early = min(0.005, period / 10)
+    return ((now + early) // period + 1) * period - now
+
+
 class _FakeTimer:
     def __init__(self, callback: Callable[[], None]) -> None:
         self.callback = callback

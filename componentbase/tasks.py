@@ -16,7 +16,7 @@ from typing import Any
 import uvloop
 
 from componentbase.backoff import Backoff
-from componentbase.clock import Clock, RealClock
+from componentbase.clock import Clock, RealClock, until_beat
 
 log = logging.getLogger(__name__)
 
@@ -187,11 +187,14 @@ async def forever(
     interval: float,
     *,
     jitter: float = 0.0,
+    on_beat: bool = False,
     backoff: Backoff | None = None,
     clock: Clock | None = None,
     rng: Callable[[], float] | None = None,
 ) -> None:
     """Run `step` again and again, with `interval` seconds between, and up to `jitter` times more.
+
+    With `on_beat`, steps begin at multiples of `interval` instead (see `until_beat`).
 
     If a step fails, this is logged, and the delay of `backoff` is used instead. A
     failure never ends the loop.
@@ -211,6 +214,8 @@ async def forever(
         else:
             backoff.reset()
             delay = pause.next() if interval > 0 else 0.0
+            if on_beat and interval > 0:
+                delay = until_beat(clock.monotonic(), interval)
         await clock.sleep(delay)
 
 

@@ -18,7 +18,7 @@ from typing import Any, Self
 from apimachinery import objects as o
 from apimachinery.errors import StatusError, is_not_found
 from componentbase import metrics
-from componentbase.clock import Clock, RealClock
+from componentbase.clock import Clock, RealClock, until_beat
 from componentbase.flags import Flags, Values
 from kubeclient.resources import LEASES
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -183,10 +183,15 @@ class LeaderElector:
             raise failures[0]
 
     async def _renew(self) -> None:
-        """Renew the lease periodically. Returns when it could not be renewed in time."""
+        """Renew the lease periodically. Returns when it could not be renewed in time.
+
+        All leaders of a machine renew at the same moment, so the store can commit their writes together.
+        """
         renewed_at = self._clock.monotonic()
         while True:
-            await self._clock.sleep(self._retry_period)
+            now = self._clock.monotonic()
+            left = renewed_at + self._renew_deadline - now
+            await self._clock.sleep(min(until_beat(now, self._retry_period), left))
             left = renewed_at + self._renew_deadline - self._clock.monotonic()
             if left > 0 and await self._try_within(left):
                 renewed_at = self._clock.monotonic()

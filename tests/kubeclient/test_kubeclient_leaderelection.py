@@ -264,3 +264,19 @@ def test_unusable_timings_are_refused() -> None:
     client: Any = LeaseStore()
     with pytest.raises(ValueError, match="lease_duration > renew_deadline"):
         LeaderElector(client, namespace="n", name="x", identity="a", lease_duration=5)
+
+
+def test_a_leader_renews_on_the_beat_and_gives_up_at_its_deadline() -> None:
+    async def test() -> None:
+        for unreachable, seconds, writes, leading in ((False, 1.5, 2, {"a"}), (True, 10, 1, set())):
+            all_ = Candidates(FakeClock())
+            all_.clock.advance(0.5)
+            async with asyncio.TaskGroup() as group:
+                task = group.create_task(all_.elector("a").run(all_.work("a")))
+                await all_.clock.settle()
+                all_.store.unreachable = unreachable
+                await all_.pass_time(seconds)
+                assert (all_.store.writes, all_.leading) == (writes, leading)
+                task.cancel()
+
+    on_loop(test)

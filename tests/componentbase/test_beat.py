@@ -1,0 +1,32 @@
+"""Loops that wake together."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from componentbase.clock import FakeClock, until_beat
+from componentbase.tasks import Background, forever
+
+
+@pytest.mark.parametrize(("now", "seconds"), [(0.0, 2.0), (4.5, 1.5), (5.9, 0.1), (5.999, 2.001)])
+def test_the_time_until_the_next_beat(now: float, seconds: float) -> None:
+    assert until_beat(now, 2.0) == pytest.approx(seconds)
+
+
+def test_a_loop_joins_the_beat_after_its_first_step() -> None:
+    clock, steps = FakeClock(), list[float]()
+
+    async def step() -> None:
+        steps.append(clock.monotonic())
+
+    async def scenario() -> None:
+        async with Background("test") as tasks:
+            tasks.spawn("loop", forever("step", step, 1.0, on_beat=True, clock=clock))
+            for _ in range(8):
+                clock.advance(0.25)
+                await clock.settle()
+
+    asyncio.run(scenario())
+    assert steps == [0.25, 1.0, 2.0]
