@@ -338,7 +338,10 @@ class Channel:
         keepalive: Keepalive = _CLIENT_KEEPALIVE,
         limits: Limits = _CLIENT_LIMITS,
         connect_timeout: float = _CONNECT_SECONDS,
+        unix: str = "",
     ) -> None:
+        """With `unix`, calls go in plain text to the socket at this path. Host and port are only a name."""
+        self._unix, self._address = unix, unix or f"{host}:{port}"
         if tls is not None:
             tls.set_alpn_protocols(["h2"])
         self._host, self._port, self._tls = host, port, tls
@@ -443,7 +446,7 @@ class Channel:
                     connection = await self._connected()
                 return connection
         except TimeoutError:
-            text = f"failed to connect to {self._host}:{self._port}: no answer in time"
+            text = f"failed to connect to {self._address}: no answer in time"
             raise RpcError(Code.UNAVAILABLE, text, sent=False) from None
 
     async def _connected(self) -> _Dialled:
@@ -483,16 +486,19 @@ class Channel:
         name = self._host if self._tls is not None else None
         try:
             async with asyncio.timeout(self._patience):
-                _, connection = await loop.create_connection(
-                    make, self._host, self._port, ssl=self._tls, server_hostname=name
-                )
+                if self._unix:
+                    _, connection = await loop.create_unix_connection(make, self._unix)
+                else:
+                    _, connection = await loop.create_connection(
+                        make, self._host, self._port, ssl=self._tls, server_hostname=name
+                    )
                 await connection.greeted()
             self._patience = self._connect_timeout
             return connection
         except (OSError, TimeoutError) as error:
             if isinstance(error, TimeoutError):
                 self._patience = min(2 * self._patience, _PATIENCE * self._connect_timeout)
-            text = f"failed to connect to {self._host}:{self._port}: {str(error) or 'no answer in time'}"
+            text = f"failed to connect to {self._address}: {str(error) or 'no answer in time'}"
             raise RpcError(Code.UNAVAILABLE, text, sent=False) from None
         finally:
             if made is not None and not made.core.settled:
