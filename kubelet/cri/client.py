@@ -12,9 +12,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-import grpc
-import grpc.aio
-
+from kubelet.cri.channel import StubChannel
 from kubelet.cri.imagevolumes import NAMESPACE, TIMEOUT, ImageVolumes, chain_in
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.pb import api_pb2_grpc as stubs
@@ -24,9 +22,6 @@ from kubelet.cri.port import (
     ExecResult,
     Handler,
     NotFound,
-    RuntimeFailure,
-    TimedOut,
-    Unavailable,
     Unimplemented,
     telling,
 )
@@ -35,23 +30,7 @@ Response = TypeVar("Response")
 
 CALL_TIMEOUT = 120.0  # seconds; also the default of Kubernetes' runtimeRequestTimeout
 PULL_TIMEOUT = 600.0
-MAX_MESSAGE = 16 << 20
 MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
-FAILURES = {
-    grpc.StatusCode.NOT_FOUND: NotFound,
-    grpc.StatusCode.UNIMPLEMENTED: Unimplemented,
-    grpc.StatusCode.DEADLINE_EXCEEDED: TimedOut,
-    grpc.StatusCode.UNAVAILABLE: Unavailable,
-}
-
-
-async def answered(call: Awaitable[Response]) -> Response:
-    """Wait for a gRPC call and return its response. Converts its errors. Raises `RuntimeFailure`."""
-    try:
-        return await call
-    except grpc.aio.AioRpcError as error:
-        details = error.details() or error.code().name
-        raise FAILURES.get(error.code(), RuntimeFailure)(details) from error
 
 
 @telling
@@ -72,24 +51,18 @@ class CriRuntime:
             if not each.startswith("unix://"):
                 raise ValueError(f"container runtime endpoint {each!r}: only unix:// is supported")
         self.endpoint, self._image_endpoint, self._timeout = endpoint, image_endpoint or endpoint, timeout
-        self._image_channel: grpc.aio.Channel | None = None
+        self._image_channel: StubChannel | None = None
         self._images = ImageVolumes(images, self._snapshotter, self._chain, self._snapshots)
         # The snapshotter of an old containerd; "" for a runtime that mounts images itself.
         self._containerd: str | None = None
-        self._channel: grpc.aio.Channel | None = None
+        self._channel: StubChannel | None = None
         self._stubs: tuple[Any, Any] | None = None
 
     def _connect(self) -> tuple[Any, Any]:
         if self._stubs is None:
-            options = [
-                ("grpc.max_receive_message_length", MAX_MESSAGE),
-                ("grpc.max_reconnect_backoff_ms", 3000),
-                ("grpc.default_authority", "localhost"),
-                ("grpc.enable_http_proxy", 0),
-            ]
-            self._channel = self._image_channel = grpc.aio.insecure_channel(self.endpoint, options=options)
+            self._channel = self._image_channel = StubChannel(self.endpoint)
             if self._image_endpoint != self.endpoint:
-                self._image_channel = grpc.aio.insecure_channel(self._image_endpoint, options=options)
+                self._image_channel = StubChannel(self._image_endpoint)
             generated: Any = stubs  # the generated stubs have no types
             self._stubs = (
                 generated.RuntimeServiceStub(self._channel),
@@ -104,13 +77,13 @@ class CriRuntime:
         timeout: float | None = None,
     ) -> Response:
         """Call a method of the runtime. The default of `timeout` is from the configuration."""
-        return await answered(pick(*self._connect())(request, timeout=timeout or self._timeout))
+        return await pick(*self._connect())(request, timeout=timeout or self._timeout)
 
     async def _snapshots(self, method: str, request: object) -> Any:
         self._connect()
         generated: Any = snapshot_stubs
         stub = generated.SnapshotsStub(self._channel)
-        return await answered(getattr(stub, method)(request, timeout=TIMEOUT, metadata=NAMESPACE))
+        return await getattr(stub, method)(request, timeout=TIMEOUT, metadata=NAMESPACE)
 
     async def _chain(self, image: str) -> str:
         request = pb.ImageStatusRequest(image=pb.ImageSpec(image=image), verbose=True)
