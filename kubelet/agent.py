@@ -63,6 +63,7 @@ RELIST = 1.0
 UPKEEP = PERIOD
 MANIFESTS = CHECK
 HOUSEKEEPING = 2.0
+SEARCH = 60.0  # seconds between searches for directories and cgroups, while no pod ends and none are found
 Pod = Mapping[str, Any]
 
 
@@ -147,6 +148,7 @@ class Kubelet:
         )
         self.pod_informer, self.service_informer = self._informers()
         self._following = False
+        self._search_at = 0.0
 
     # Each part has its own factory method, because a hollow node (`kubelet.hollow`) replaces some of them.
 
@@ -389,10 +391,12 @@ class Kubelet:
         self.objects.forget_pod(uid)
         self.images.forget_pod(uid)
         await self._sweep_groups(self.workers.uids() - {uid})
+        self._search_at = 0.0
 
     async def _sweep_groups(self, keep: set[str]) -> None:
-        if self.settings.config.cgroups_per_qos:
-            await asyncio.to_thread(cgroups.sweep, self.node_facts.cgroup_root, keep)
+        root = self.node_facts.cgroup_root
+        if self.settings.config.cgroups_per_qos and await asyncio.to_thread(cgroups.sweep, root, keep):
+            self._search_at = 0.0
 
     async def before_admission(self, pod: Pod) -> None:
         """Read the Node again if its labels do not match. The scheduler may have seen newer ones."""
@@ -501,7 +505,14 @@ class Kubelet:
             self.workers.remove(
                 {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": []}}
             )
+        if self.clock.monotonic() >= self._search_at:
+            await self._remove_leftovers()
+
+    async def _remove_leftovers(self) -> None:
+        """Remove directories and cgroups of pods that are gone. If there are any, look again next time."""
+        self._search_at = self.clock.monotonic() + SEARCH
         for uid in await asyncio.to_thread(self.volumes.uids) - self.workers.uids() - self.cache.uids():
+            self._search_at = 0.0
             try:
                 await self.volumes.remove(uid)
             except Exception as error:
@@ -541,7 +552,7 @@ class Kubelet:
         async with asyncio.TaskGroup() as group:
             for name, work in works.items():
                 group.create_task(kept(name, work, self.clock), name=name)
-            relist = forever("relist", self.cache.relist, RELIST, backoff=Backoff(0.2, 3.0))
+            relist = forever("relist", self.cache.relist, RELIST, on_beat=True, backoff=Backoff(0.2, 3.0))
             group.create_task(relist, name="relist")
             rotate = forever("log rotation", self._rotate_logs, self.settings.config.log_interval)
             group.create_task(rotate, name="log-rotation")
@@ -560,7 +571,8 @@ class Kubelet:
         async with asyncio.TaskGroup() as group:
             group.create_task(forever("upkeep", self.upkeep.once, UPKEEP, clock=self.clock), name="upkeep")
             check = min(MANIFESTS, self.settings.config.file_check)
-            group.create_task(forever("manifests", self._look_at_manifests, check), name="manifests")
+            look = forever("manifests", self._look_at_manifests, check, on_beat=True)
+            group.create_task(look, name="manifests")
             while not self.service_informer.synced:
                 await self.clock.sleep(0.02)
             if not self._following:
@@ -570,7 +582,8 @@ class Kubelet:
                 )
             follow = kept("pod informer", self.pod_informer.run, self.clock)
             group.create_task(follow, name="pod-informer")
-            group.create_task(forever("housekeeping", self._housekeeping, HOUSEKEEPING), name="housekeeping")
+            tidy = forever("housekeeping", self._housekeeping, HOUSEKEEPING, on_beat=True)
+            group.create_task(tidy, name="housekeeping")
 
 
 def _apply_all(groups: Mapping[str, cgroups.Figures]) -> None:

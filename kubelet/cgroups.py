@@ -146,16 +146,21 @@ def _make(hierarchy: Path, path: str, version: int) -> Path:
     return directory
 
 
-def sweep(root: str, keep: Iterable[str], mount: Path = MOUNT) -> None:
-    """Remove the cgroups of pods that are not in `keep`. Cgroups that still have processes stay. Blocking."""
-    known = set(keep)
+def sweep(root: str, keep: Iterable[str], mount: Path = MOUNT) -> bool:
+    """Remove the cgroups of pods that are not in `keep`. True if there were any. Blocking.
+
+    Cgroups that still have processes stay.
+    """
+    known, found = set(keep), False
     for hierarchy in hierarchies(mount):
         for tier in TIERS:
             parent = hierarchy / root.strip("/") / "kubepods" / tier
             with contextlib.suppress(OSError):
                 for entry in parent.glob("pod*"):
                     if entry.name.removeprefix("pod") not in known:
+                        found = True
                         _remove(entry)
+    return found
 
 
 def _remove(directory: Path) -> None:

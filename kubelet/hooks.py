@@ -25,6 +25,11 @@ class Outcome:
     ok: bool | None
     detail: str = ""
 
+    @property
+    def refused(self) -> bool:
+        """True if nothing listened, so the container has not noticed the attempt."""
+        return self.ok is False and self.detail.endswith("connect: connection refused")
+
 
 class NoPort(ValueError):
     """The container has no port of that name or number."""

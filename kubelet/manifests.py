@@ -15,6 +15,7 @@ from typing import Any
 from apimachinery.errors import StatusError
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
+from kubelet.folders import holds_nothing
 from kubelet.pods.static import CONFIG_MIRROR, ManifestError, is_static, mirror_of, mirrors, static_pod
 
 log = logging.getLogger(__name__)
@@ -71,7 +72,8 @@ class Manifests:
     async def once(self) -> None:
         """Read the directory once and correct the mirror pods."""
         if self._directory:
-            self._take(await asyncio.to_thread(self._read))
+            unused = not self._said and holds_nothing(self._directory)
+            self._take({} if unused else await asyncio.to_thread(self._read))
             self.scanned = True
         if self.mirrors_known and self._node_object():
             await self._reconcile()

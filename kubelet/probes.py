@@ -24,6 +24,7 @@ log = logging.getLogger(__name__)
 
 STARTUP, LIVENESS, READINESS = "startupProbe", "livenessProbe", "readinessProbe"
 KINDS = (STARTUP, LIVENESS, READINESS)
+EAGER_PAUSES = (0.1, 0.1, 0.1, 0.1, 0.12, 0.15, 0.18)  # seconds; together less than the shortest period
 Key = tuple[str, str]  # container id, kind of probe
 
 
@@ -143,18 +144,39 @@ class Probes:
         delay = float(probe.get("initialDelaySeconds") or 0)
         period, timeout = float(probe.get("periodSeconds") or 10), float(probe.get("timeoutSeconds") or 1)
         await self._clock.sleep(max(0.0, current.started_at + delay - self._clock.now()))
+
+        async def ask() -> Outcome:
+            try:
+                return await self._ask(self._runtime, container, container_id, ip, probe, timeout)
+            except Exception as error:  # a probe that cannot run is tried again
+                return Outcome(None, reason(error))
+
+        eager = kind == READINESS and tally.success_threshold == 1 and "exec" not in probe
         while True:
             if kind == STARTUP or STARTUP not in container or self._verdict(container_id, STARTUP):
-                try:
-                    outcome = await self._ask(self._runtime, container, container_id, ip, probe, timeout)
-                except Exception as error:  # a probe that cannot run is tried again
-                    outcome = Outcome(None, reason(error))
+                outcome = await ask()
                 self._count(tally, outcome, pod, container, kind)
                 if kind == STARTUP and tally.verdict:
                     return
-                await self._clock.sleep(period)
+                due = self._clock.monotonic() + period
+                if eager and outcome.refused and await self._begins_to_answer(ask):
+                    self._count(tally, Outcome(True), pod, container, kind)
+                eager = False
+                await self._clock.sleep(max(0.0, due - self._clock.monotonic()))
             else:
                 await self._clock.sleep(min(period, 1.0))
+
+    async def _begins_to_answer(self, ask: Callable[[], Awaitable[Outcome]]) -> bool:
+        """Repeat a first readiness probe while nothing listens. True if it succeeds.
+
+        Most servers open their port a moment after their start, and would then wait for a whole period.
+        Kubernetes, too, probes a container that is not ready more often than its period says.
+        """
+        for pause in EAGER_PAUSES:
+            await self._clock.sleep(pause)
+            if not (outcome := await ask()).refused:
+                return bool(outcome.ok)
+        return False
 
     def _count(
         self, tally: Tally, outcome: Outcome, pod: Mapping[str, Any], container: Mapping[str, Any], kind: str

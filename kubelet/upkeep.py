@@ -96,7 +96,7 @@ class Upkeep:
         except RuntimeFailure as error:  # evicting pods can still free space
             log.warning("images not collected: %s", error)
         pods = self._pods.pods()
-        stats = await self._stats()
+        stats = await self._stats() if found or any(map(_limited, pods)) else {}
         over = [pod for pod in pods if await self._exceeds(pod, stats)]
         if found and settled and not over:
             left = await self._look()

@@ -27,6 +27,7 @@ from kubeclient.resources import CSINODES, NODES
 from kubeclient.rest import RestClient
 from kubelet.csi.csinode import drivers_of, listed, new_csi_node, node_patch, renamed
 from kubelet.csi.driver import QUICK, Driver
+from kubelet.folders import holds_nothing
 from kubelet.kept import reason
 from kubelet.volumes.payload import VolumeError
 
@@ -72,7 +73,7 @@ class Drivers:
     async def run(self) -> None:
         """Look for plugins until cancelled."""
         try:
-            await forever("plugin registration", self.scan, SCAN, clock=self._clock)
+            await forever("plugin registration", self.scan, SCAN, on_beat=True, clock=self._clock)
         finally:
             for plugin in self._plugins.values():
                 await self._close(plugin)
@@ -82,7 +83,8 @@ class Drivers:
         """Register new plugins and forget those that have left."""
         if not self._node():
             return
-        found = await asyncio.to_thread(_sockets, self._folder)
+        unused = holds_nothing(self._folder) and self._folder.is_dir()
+        found = {} if unused else await asyncio.to_thread(_sockets, self._folder)
         for path in [p for p, plugin in self._plugins.items() if found.get(p) != plugin.identity]:
             await self._leave(path)
         for path, identity in found.items():

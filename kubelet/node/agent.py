@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable
 from typing import Any
@@ -25,6 +26,7 @@ from kubelet.node.status import (
     changes,
     conditions,
     essence,
+    lacks_network,
     node_object,
     node_status,
     runtime_problems,
@@ -34,6 +36,7 @@ log = logging.getLogger(__name__)
 
 LEASE_NAMESPACE = "kube-node-lease"
 QUICK = 0.25  # seconds until the first repeated check of a runtime that is not ready
+STARTING, NETWORK_LOOK = 120.0, 0.1  # for how long, and how often, a new kubelet looks for a missing network
 
 
 class NodeAgent:
@@ -68,6 +71,7 @@ class NodeAgent:
         self._reported: Object | None = None
         self._reported_at = 0.0
         self._cordoned = False
+        self._lacks_network = False
         self.ready = False
         self.abilities: Abilities | None = None  # None until the runtime has answered
 
@@ -125,6 +129,7 @@ class NodeAgent:
 
     async def _report_for_ever(self) -> None:
         backoff, waiting = Backoff(0.2, self._update_every), Backoff(QUICK, self._update_every, 1.3)
+        starting_until = self._clock.monotonic() + STARTING
         while True:
             try:
                 await self.report()
@@ -135,13 +140,25 @@ class NodeAgent:
             except Exception as error:
                 log.warning("node status not reported: %s", reason(error))
                 pause = backoff.next()
-            await self._clock.sleep(pause)
+            if self._lacks_network and self._clock.monotonic() < starting_until:
+                await self._wait_for_network(pause)
+            else:
+                await self._clock.sleep(pause)
+
+    async def _wait_for_network(self, seconds: float) -> None:
+        """Sleep for `seconds`, or until the runtime has a network. It costs the API nothing."""
+        end = self._clock.monotonic() + seconds
+        while self._lacks_network and (left := end - self._clock.monotonic()) > 0:
+            await self._clock.sleep(min(NETWORK_LOOK, max(left, 0.001)))
+            with contextlib.suppress(RuntimeFailure):
+                self._lacks_network = lacks_network(await self._runtime.status())
 
     async def _status(self) -> Object:
         runtime = version = None
         images: list[Any] = []
         try:
             runtime = await self._runtime.status()
+            self._lacks_network = lacks_network(runtime)
             await self.ask_abilities()
             version = await self._runtime.version()
             images = await self._runtime.list_images()

@@ -101,6 +101,11 @@ def allocatable(spec: NodeSpec, machine: Machine) -> dict[str, str]:
     return out
 
 
+def lacks_network(status: pb.RuntimeStatus) -> bool:
+    """True if the runtime cannot give pods a network yet."""
+    return not any(each.type == "NetworkReady" and each.status for each in status.conditions)
+
+
 def runtime_problems(status: pb.RuntimeStatus | None, able: Abilities, relisting: bool) -> list[str]:
     """The reasons why the node is not ready, worded as in Kubernetes; empty if it is ready."""
     if status is None:

@@ -1,0 +1,123 @@
+"""What a kubelet does early, and what it leaves out while nothing happens."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from componentbase.clock import FakeClock
+from componentbase.tasks import Background
+from kubelet import cgroups
+from kubelet.agent import SEARCH, Kubelet, Settings
+from kubelet.config import KubeletConfig
+from kubelet.cri.fake import FakeRuntime
+from kubelet.folders import holds_nothing
+from kubelet.hooks import Outcome
+from kubelet.node.agent import NETWORK_LOOK
+from kubelet.probes import Probes
+from tests.kubelet.builders import container, pod, sandbox, seen, view
+
+REFUSED = Outcome(False, "dial tcp 10.0.0.1:80: connect: connection refused")
+FAILED, GOOD = Outcome(False, "HTTP probe failed with statuscode: 503"), Outcome(True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "threshold", "outcomes"),
+    [
+        ("readinessProbe", 1, [REFUSED, REFUSED, GOOD]),
+        ("readinessProbe", 1, [REFUSED, FAILED]),
+        ("readinessProbe", 1, [REFUSED] * 8),
+        ("readinessProbe", 1, [FAILED]),
+        ("readinessProbe", 2, [REFUSED]),
+        ("livenessProbe", 1, [REFUSED]),
+    ],
+)
+def test_the_attempts_in_the_first_period(kind: str, threshold: int, outcomes: list[Outcome]) -> None:
+    clock, ask, unhealthy = FakeClock(), AsyncMock(side_effect=outcomes), Mock()
+
+    async def scenario() -> None:
+        async with Background("test") as tasks:
+            probes = Probes(FakeRuntime(clock.now), clock, tasks, Mock(), unhealthy, ask)
+            made = pod(container() | {kind: {"httpGet": {}, "successThreshold": threshold}})
+            probes.sync(made, view(sandbox(), seen()), "10.0.0.1")
+            for _ in range(40):
+                await clock.settle()
+                clock.advance(0.25)
+            assert (ask.call_count, unhealthy.call_count) == (len(outcomes), 1)
+            assert any(probes.ready().values()) == (GOOD in outcomes)
+            await clock.settle()
+            assert ask.call_count == len(outcomes) + 1, "the period begins at the first attempt"
+
+    asyncio.run(scenario())
+
+
+def test_folders_that_hold_nothing(tmp_path: Path) -> None:
+    assert holds_nothing(tmp_path) and holds_nothing(tmp_path / "file")
+    (tmp_path / "file").touch()
+    assert not holds_nothing(tmp_path) and not holds_nothing(tmp_path / "file")
+
+
+async def idle_kubelet(root: Path, clock: FakeClock) -> Any:
+    """A kubelet without pods, none of whose loops runs."""
+    client = AsyncMock()
+    client.get.return_value = client.patch.return_value = {}
+    settings = Settings(KubeletConfig(eviction_hard={}), "node", ("10.0.0.1",), root)
+    made = Kubelet(settings, client, FakeRuntime(clock.now), clock, Mock())
+    made.pod_informer = Mock(synced=True)
+    await made.cache.relist()
+    return made
+
+
+def test_a_new_node_is_ready_soon_after_its_network(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        made = await idle_kubelet(tmp_path, clock := FakeClock())
+        made.runtime.network_ready = False
+        async with Background("test") as tasks:
+            tasks.spawn("status", made.node._report_for_ever())
+            for _ in range(10):
+                clock.advance(10)
+                await clock.settle()
+            assert not made.node.ready
+            made.runtime.network_ready = True
+            clock.advance(NETWORK_LOOK)
+            await clock.settle()
+            assert made.node.ready
+
+    asyncio.run(scenario())
+
+
+def test_leftovers_are_searched_when_there_may_be_some(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cgroups, "sweep", sweep := Mock(side_effect=[True, *[False] * 9]))
+
+    async def scenario() -> None:
+        made = await idle_kubelet(tmp_path, clock := FakeClock())
+
+        async def searches() -> int:
+            before = sweep.call_count
+            for _ in range(3):
+                await made._housekeeping()
+            return sweep.call_count - before
+
+        assert await searches() == 2, "until nothing is found"
+        await made.released(pod(container()))
+        assert await searches() == 1
+        clock.advance(SEARCH)
+        assert await searches() == 1
+
+    asyncio.run(scenario())
+
+
+def test_no_statistics_are_read_without_pressure_or_limits(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        made = await idle_kubelet(tmp_path, FakeClock())
+        made.runtime.container_stats = AsyncMock()
+        await made.upkeep.once()
+        made.runtime.container_stats.assert_not_called()
+
+    asyncio.run(scenario())
