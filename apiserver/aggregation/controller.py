@@ -34,11 +34,12 @@ from apiserver.request.info import RequestInfo
 from apiserver.request.options import DeleteOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import StorageError
+from componentbase.clock import until_beat
 
 logger = logging.getLogger("apiserver.aggregation")
 
 
-LOOK_SECONDS = 1.0  # how often the endpoints of extension servers are compared
+LOOK_SECONDS = 1.0  # the endpoints of extension servers are compared at most this often
 RECHECK_SECONDS, RETRY_SECONDS = 30.0, 5.0  # time until the next check, if available or not
 RETRY_PASS_SECONDS = 1.0
 
@@ -72,6 +73,10 @@ class Aggregator:
         assert kind is not None and definitions is not None
         self._kind: Kind = kind
         self._definitions: Kind = definitions
+        self._routes = (
+            scheme.resource("", "v1", "services"),
+            scheme.resource("discovery.k8s.io", "v1", "endpointslices"),
+        )
         self._registry = registry
         self._cacher = registry.cacher
         self._backends = Backends(registry.cacher, scheme)
@@ -82,6 +87,7 @@ class Aggregator:
         self._unreadable: dict[str, str] = {}
         self._registered = False
         self._wake = asyncio.Event()
+        self._look: asyncio.TimerHandle | None = None
         self.changed: Callable[[], None] = lambda: None  # called when their documents have changed
 
     # -- lookups --------------------------------------------------------------------------------------------
@@ -114,23 +120,41 @@ class Aggregator:
         """Maintain the APIServices. Ends only by cancellation."""
         await self._cacher.ready.wait()
         leave = [self._cacher.of(kind).on_change(self._wake.set) for kind in (self._kind, self._definitions)]
+        leave += [self._cacher.of(kind).on_change(self._look_soon) for kind in self._routes if kind]
         try:
             while True:
                 self._wake.clear()
-                pause = LOOK_SECONDS if self._extensions else None
+                self._cancel_look()
                 try:
                     await self._register()
                     await self._follow()
-                    pause = LOOK_SECONDS if self._extensions else None
+                    pause = self._until_due()
                 except* (StatusError, StorageError) as failed:  # the checks run in a task group
                     logger.warning("APIServices: %s", failed.exceptions[0])
                     pause = RETRY_PASS_SECONDS
                 await self._sleep(pause)
         finally:
+            self._cancel_look()
             for stop in leave:
                 stop()
             for extension in self._extensions.values():
                 await extension.remote.close()
+
+    def _look_soon(self) -> None:
+        """A Service or its endpoints have changed. Many changes lead to one pass."""
+        if self._extensions and self._look is None:
+            pause = until_beat(time.monotonic(), LOOK_SECONDS)
+            self._look = asyncio.get_running_loop().call_later(pause, self._wake.set)
+
+    def _cancel_look(self) -> None:
+        if self._look is not None:
+            self._look.cancel()
+            self._look = None
+
+    def _until_due(self) -> float | None:
+        """Seconds until the next check of an extension server; None if there is no server."""
+        now = time.monotonic()
+        return min((max(each.due - now, LOOK_SECONDS) for each in self._extensions.values()), default=None)
 
     async def _sleep(self, seconds: float | None) -> None:
         try:

@@ -28,6 +28,7 @@ CONNECT_SECONDS, CHECK_SECONDS = 10.0, 5.0
 MAX_DOCUMENT = 16 << 20  # bytes
 _OWN = ("x-remote-user", "x-remote-group", "x-remote-uid")
 _OWN_EXTRA = "x-remote-extra-"
+IDLE = 45.0  # seconds for which a connection is kept: the next check then needs no handshake
 _ANSWER_HOP = frozenset({"connection", "keep-alive", "transfer-encoding", "content-type", "date", "server"})
 
 
@@ -61,7 +62,7 @@ class Remote:
         self._client = httpx.AsyncClient(
             verify=self._context,
             timeout=httpx.Timeout(CONNECT_SECONDS, read=None),
-            limits=httpx.Limits(max_connections=None, max_keepalive_connections=32),
+            limits=httpx.Limits(max_connections=None, max_keepalive_connections=32, keepalive_expiry=IDLE),
             trust_env=False,
         )
         self.available = False
