@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from componentbase.peerverify import LenientContext, lenient
+from componentbase.peerverify import LenientContext, lenient, send_chain_as_given
 
 PemSource = str | Path | bytes
 
@@ -56,6 +56,7 @@ def server_context(
         context.verify_mode = ssl.CERT_REQUIRED if require_client else ssl.CERT_OPTIONAL
     if report_unverified:
         lenient(context)
+    _omit_root(context)
     return context
 
 
@@ -90,6 +91,7 @@ def client_context(
         _load_ca(context, ca)
     if cert is not None:
         _load_chain(context, cert, key)
+        _omit_root(context)
     return context
 
 
@@ -113,6 +115,12 @@ def _harden(context: ssl.SSLContext) -> None:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_COMPRESSION | ssl.OP_NO_RENEGOTIATION
     context.set_alpn_protocols(["http/1.1"])
+
+
+def _omit_root(context: ssl.SSLContext) -> None:
+    """Do not send the root CA in handshakes. An intermediate CA among the trusted ones may be needed."""
+    if all(ca["subject"] == ca["issuer"] for ca in context.get_ca_certs()):
+        send_chain_as_given(context)
 
 
 def _load_ca(context: ssl.SSLContext, ca: PemSource) -> None:
