@@ -7,7 +7,6 @@ even when everything is programmed again. Rendering is pure; `Nft` does the I/O.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 from collections.abc import Iterable, Mapping
@@ -15,6 +14,7 @@ from dataclasses import dataclass, field
 
 import orjson
 
+from componentbase import programs
 from componentbase.tasks import deadline
 from kubeproxy import rules as r
 from kubeproxy.rules import AddressKey, AddressSet, Chain, Key, Rule, RuleSet, ServiceKey, SlotKey, Target
@@ -350,21 +350,8 @@ async def capture(*argv: str, stdin: str | None = None) -> tuple[int, bytes, str
 
     Raises OSError, TimeoutError.
     """
-    process = await asyncio.create_subprocess_exec(
-        *argv,
-        stdin=asyncio.subprocess.PIPE if stdin is not None else asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    try:
-        async with deadline(COMMAND_TIMEOUT + len(stdin or "") / SLOWEST, argv[0]):
-            output, complaint = await process.communicate(stdin.encode() if stdin is not None else None)
-    except BaseException:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-        raise
-    return process.returncode or 0, output, complaint.decode("utf-8", "replace").strip()
+    async with deadline(COMMAND_TIMEOUT + len(stdin or "") / SLOWEST, argv[0]):
+        return await programs.run(argv, stdin.encode() if stdin is not None else None)
 
 
 async def run_command(*argv: str, stdin: str | None = None) -> tuple[int, str]:

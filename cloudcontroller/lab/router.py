@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 import orjson
 
 from cloudcontroller.cloud import Balancer, CloudError, Route
+from componentbase import programs
 
 NODE_ROUTES = "201"  # rtnetlink protocol numbers 200-255 are free for such uses
 BALANCER_ROUTES = "202"
@@ -86,26 +87,14 @@ class Router:
     async def _run(self, *arguments: str, stdin: bytes | None = None) -> bytes:
         command = ("nsenter", f"--net={self._netns}", *arguments)
         try:
-            process = await asyncio.create_subprocess_exec(
-                *command,
-                stdin=asyncio.subprocess.DEVNULL if stdin is None else asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.PIPE,
-            )
-        except OSError as error:
-            raise CloudError(f"{' '.join(command)}: {error}") from error
-        try:
             async with asyncio.timeout(TIMEOUT):
-                output, complaint = await process.communicate(stdin)
+                status, output, complaint = await programs.run(command, stdin)
         except TimeoutError:
             raise CloudError(f"{' '.join(command)}: no answer within {TIMEOUT:g}s") from None
-        finally:
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
-        if process.returncode:
-            text = complaint.decode("utf-8", "replace").strip()
-            raise CloudError(f"{' '.join(command)}: exit {process.returncode}: {text}")
+        except OSError as error:
+            raise CloudError(f"{' '.join(command)}: {error}") from error
+        if status:
+            raise CloudError(f"{' '.join(command)}: exit {status}: {complaint}")
         return output
 
 

@@ -1,0 +1,30 @@
+"""Runs a program from an event loop.
+
+uvloop would fork the whole daemon for it, which costs more than most programs. `subprocess` uses vfork.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+from collections.abc import Sequence
+
+
+async def run(argv: Sequence[str], stdin: bytes | None = None) -> tuple[int, bytes, str]:
+    """Run a program to its end. Returns its exit status, stdout and stderr. Raises OSError.
+
+    The caller sets the deadline. When it is cancelled, the program is killed, and has ended on return.
+    """
+    process = _start(argv, subprocess.DEVNULL if stdin is None else subprocess.PIPE)
+    ended = asyncio.get_running_loop().run_in_executor(None, process.communicate, stdin)
+    try:
+        output, complaint = await asyncio.shield(ended)
+    except BaseException:
+        process.kill()
+        await asyncio.to_thread(process.wait)
+        raise
+    return process.returncode, output, complaint.decode("utf-8", "replace").strip()
+
+
+def _start(argv: Sequence[str], stdin: int) -> subprocess.Popen[bytes]:
+    return subprocess.Popen(argv, stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
