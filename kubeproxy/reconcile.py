@@ -74,15 +74,26 @@ class Reconciler:
             await self._wait()
             self.taken_up()
             try:
+                before, started = self.programmed, self._clock.monotonic()
                 await self._sync()
                 backoff.reset()
-                await self._clock.sleep(self._min_sync_period)
+                await self._clock.sleep(self._pause(before, self._clock.monotonic() - started))
             except FAILURES as error:
                 self._on_failure()
                 self._anew()
                 delay = backoff.next()
                 log.error("%s not programmed: %s", self._what, error, extra={"retry": f"{delay:.1f}s"})
                 await self._clock.sleep(delay)
+
+    def _pause(self, before: object, seconds: float) -> float:
+        """The pause after a sync that took `seconds`.
+
+        One that changed no rule, as for a new endpoint that is not ready yet, must not delay the next change.
+        Its pause only bounds the CPU time of such syncs.
+        """
+        if self.programmed != before:
+            return self._min_sync_period
+        return min(self._min_sync_period, 20 * seconds)
 
     async def _wait(self) -> None:
         """Wait for a change. At every sync period, check that our table still exists."""

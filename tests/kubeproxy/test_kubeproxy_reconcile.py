@@ -1,0 +1,32 @@
+"""The pause between two syncs."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from typing import Any, cast
+
+from componentbase.clock import FakeClock
+from componentbase.tasks import Background
+from kubeproxy.reconcile import Reconciler
+
+
+def test_only_a_sync_that_changed_rules_delays_the_next() -> None:
+    clock, rules, times = FakeClock(), iter("aabc"), list[float]()
+
+    async def sync() -> None:
+        times.append(clock.monotonic())
+        reconciler.programmed = next(rules)
+
+    reconciler = Reconciler("rules", sync, cast("Any", None), clock, min_sync_period=1.0, sync_period=30.0)
+
+    async def scenario() -> None:
+        async with Background("test") as tasks:
+            tasks.spawn("loop", reconciler.run(cast("Any", SimpleNamespace(synced=True))))
+            for _ in range(10):
+                reconciler.touch()
+                await clock.settle()
+                clock.advance(0.25)
+
+    asyncio.run(scenario())
+    assert times == [0.0, 1.0, 1.25, 2.25]
