@@ -7,9 +7,10 @@ apiserver --list+watch--> informers --> Records --> UDP and TCP :53
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -74,7 +75,7 @@ async def run(values: flags.Values) -> None:
             serial=int(time.time()),
             version=view.version,
         )
-        pages[values.ready_listen] = Page("/ready", lambda: view.ready() and not leaving.is_set())
+        pages[values.ready_listen] = ReadyPage(factory, lambda: view.ready() and not leaving.is_set())
         logger.info("starting", extra={"domain": values.domain, "listen": values.listen})
         async with asyncio.TaskGroup() as group:
             listening = asyncio.Event()
@@ -139,6 +140,22 @@ class Page:
             await respond(send, 200, b"OK")
         else:
             await respond(send, 503, b"kubernetes")
+
+
+class ReadyPage(Page):
+    """`/ready`. It waits a moment for the first lists, because a probe that fails returns a period later."""
+
+    PATIENCE = 0.5  # seconds; less than the timeout of a probe
+
+    def __init__(self, factory: InformerFactory, good: Callable[[], bool]) -> None:
+        super().__init__("/ready", good)
+        self._factory = factory
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        if not self._factory.synced:
+            with contextlib.suppress(TimeoutError):
+                await self._factory.wait_synced(self.PATIENCE)
+        await super().__call__(scope, receive, send)
 
 
 class MetricsPage(Page):
