@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import importlib.util
+import io
 import json
 import marshal
 import os
@@ -18,6 +19,7 @@ import shutil
 import subprocess
 import sys
 import sysconfig
+import zipfile
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from importlib import metadata
@@ -29,6 +31,7 @@ from deploy.images.oci import Entry, Image
 HOME = "/usr/lib/hardway"
 VERSION = f"python{sys.version_info.major}.{sys.version_info.minor}"
 STDLIB = f"{HOME}/lib/{VERSION}"
+STDLIB_ZIP = f"{HOME}/lib/{VERSION.replace('.', '')}.zip"  # Python looks here by itself
 SITE = f"{HOME}/site"
 # Large parts of the standard library that no daemon imports.
 LEFT_OUT = frozenset(
@@ -39,6 +42,8 @@ LEFT_OUT = frozenset(
 )
 # Extension modules that only Python's own tests or a display need.
 UNUSED = re.compile(r"(_tkinter|_test\w*|_ctypes_test|_xx\w*|xx\w*)\.cpython-")
+# Parts of the standard library that no daemon in a pod needs. Most bring large shared libraries.
+NOT_IN_PODS = re.compile(rf"{STDLIB}/(distutils/|lib-dynload/(_g?dbm|nis|readline|_curses\w*|_crypt)\.)")
 LIBRARY = re.compile(r"\.so(\.\d+)*$")
 SOURCES = frozenset({".py", ".html", ".js", ".css"})
 TIMEOUT = 60.0
@@ -207,9 +212,29 @@ def python_entries(modules: Sequence[str], packages: Sequence[str], root: Path) 
     debug information.
     """
     loaded = {file.resolve() for file in loaded_files(modules, root)}
-    entries = entries_with(with_requirements(top_level(loaded, site_directories())), packages, root)
+    others = with_requirements(top_level(loaded, site_directories()))
+    entries = zip_stdlib(entries_with(others, packages, root, without=NOT_IN_PODS), loaded)
     used = (entry for entry in entries if entry.source is not None and entry.source.resolve() in loaded)
     return [*map(without_debugging, entries), *compiled(used)]
+
+
+def zip_stdlib(entries: Iterable[Entry], loaded: set[Path]) -> list[Entry]:
+    """Move the modules of the standard library into one file: each worker pays for each file and byte.
+
+    Sources are compressed. The `loaded` modules also have bytecode, which is not, so Python needs no zlib
+    to start.
+    """
+    others, packed = [], io.BytesIO()
+    with zipfile.ZipFile(packed, "w") as archive:
+        for entry in entries:
+            name = entry.path.removeprefix(f"{STDLIB}/")
+            if entry.source is None or name == entry.path or not name.endswith(".py"):
+                others.append(entry)
+                continue
+            archive.writestr(zipfile.ZipInfo(name), entry.source.read_bytes(), zipfile.ZIP_DEFLATED)
+            if entry.source.resolve() in loaded:
+                archive.writestr(zipfile.ZipInfo(f"{name}c"), bytecode(entry.source))
+    return [*others, Entry(STDLIB_ZIP, 0o644, content=packed.getvalue())]
 
 
 def without_debugging(entry: Entry) -> Entry:
@@ -219,10 +244,16 @@ def without_debugging(entry: Entry) -> Entry:
     return replace(entry, source=None, content=elf.loadable(entry.source.read_bytes()))
 
 
-def entries_with(others: Iterable[Path], packages: Sequence[str], root: Path) -> list[Entry]:
-    """The interpreter, installed packages (`others`), and `packages` of ours. Raises PackingError."""
+def entries_with(
+    others: Iterable[Path], packages: Sequence[str], root: Path, *, without: re.Pattern[str] | None = None
+) -> list[Entry]:
+    """The interpreter, installed packages (`others`), and `packages` of ours. Raises PackingError.
+
+    Paths of the standard library that match `without` are left out.
+    """
     interpreter = Path(sys.executable).resolve()
-    entries = [Entry(f"{HOME}/bin/python3", 0o755, source=interpreter), *_stdlib_entries()]
+    entries = [Entry(f"{HOME}/bin/python3", 0o755, source=interpreter)]
+    entries += (entry for entry in _stdlib_entries() if not (without and without.match(entry.path)))
     for package in others:
         entries += _tree(package, SITE, frozenset({"__pycache__", "tests", "test"}))
     entries += _own_packages(packages, root)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import importlib.util
 import os
 import subprocess
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -78,11 +77,13 @@ def test_the_packed_interpreter_needs_nothing_of_the_machine(tmp_path: Path) -> 
     compiled = {entry.path for entry in entries if entry.path.endswith(".pyc")}
     assert importlib.util.cache_from_source(f"{python.SITE}/pki/layout.py") in compiled
     assert not any("/setuptools/" in entry.path for entry in entries)
+    assert not any(entry.path.startswith(python.STDLIB) and entry.path.endswith(".py") for entry in entries)
+    assert not any("readline" in entry.path for entry in entries)
     archive, tree = tmp_path / "layer.tar", tmp_path / "tree"
     with archive.open("wb") as file:
         write_layer(entries, file)
-    with tarfile.open(archive) as layer:
-        layer.extractall(tree, filter="fully_trusted")
+    tree.mkdir()
+    subprocess.run(["tar", "-xf", archive, "-C", tree], check=True)
     code = "import ssl, sqlite3, pki.layout; print(pki.layout.__file__)"
     environment = {
         "PYTHONHOME": python.HOME,
