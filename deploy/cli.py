@@ -44,6 +44,7 @@ from deploy.machines.ssh import HostTrouble
 from deploy.network import NetworkError
 from deploy.outside import reach, router
 from deploy.outside.reach import NotReachable
+from deploy.readiness import not_isolated
 from deploy.rootless import RootlessError
 from deploy.state import Busy, State
 from deploy.status import Looker
@@ -87,7 +88,7 @@ def _up(context: Context) -> int:
     with context.state.lock():
         run = Raise(context.topology, context.state, report, timeout=timeout)
         missed = run.run()
-    for sentence, nodes in run.not_isolated().items():
+    for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
         print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")
     kubeconfig = context.admin_kubeconfig
     if missed:

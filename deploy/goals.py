@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 INTERVAL = 0.05
+PATIENCE = 10.0
 LOG_LINES = 8
 LOG_WIDTH = 220
 
@@ -20,6 +21,7 @@ class Goal:
     `probe` returns None when the goal is reached, else a message that says what is lacking. If it also does
     work towards the goal, `acts` is set. `logs` are shown if the goal is missed. `early` goals need no API.
     `after` is the name of a goal that must be reached first: a probe that must fail only takes CPU time.
+    `prefers` are goals that should be reached first. They delay this one by at most PATIENCE seconds.
     """
 
     name: str
@@ -28,6 +30,7 @@ class Goal:
     acts: bool = False
     early: bool = False
     after: str = ""
+    prefers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -95,9 +98,17 @@ def pursue(
     deadline = clock() + timeout
     pending: dict[str, Goal] = {goal.name: goal for goal in goals}
     lacking: dict[str, str] = {}
+    possible_at: dict[str, float] = {}
+
+    def awaited(goal: Goal) -> str:
+        if goal.after in pending:
+            return goal.after
+        first = next((name for name in goal.prefers if name in pending), "")
+        return first if first and clock() < possible_at.setdefault(goal.name, clock()) + PATIENCE else ""
+
     while pending:
         for name, goal in list(pending.items()):
-            answer = goal.probe() if goal.after not in pending else f"waits for: {goal.after}"
+            answer = f"waits for: {other}" if (other := awaited(goal)) else goal.probe()
             if answer is None:
                 del pending[name]
                 on_reached(goal)

@@ -1,19 +1,35 @@
 """Daemons that need the API start once it answers.
 
 Started with the store and the apiservers, they would take CPU time from them, and then sleep between tries.
+The balancer, too, would find the apiservers not ready, and ask again only after two seconds.
+The clients on all controllers but the first only stand by, so they come last.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from deploy.control import Control, HostDown, Refused
+from deploy.goals import Goal
 from deploy.units import Unit
 
+BALANCER = "balancer started"
+FIRST = "clients of the API started"
+STANDBY = "standby daemons started"
 CLIENTS = frozenset(
-    {"controllers", "scheduler", "cloudcontroller", "metricsserver", "addonmanager", "kubelet", "kubeproxy"}
+    {
+        "controllers",
+        "scheduler",
+        "cloudcontroller",
+        "metricsserver",
+        "addonmanager",
+        "kubelet",
+        "kubeproxy",
+        "haproxy",
+    }
 )
 
 
@@ -31,9 +47,13 @@ def start(controls: Iterable[Control]) -> str | None:
     """Start the held units of all hosts. Returns what went wrong, or None."""
     try:
         for control in controls:
-            for name, unit in control.call("status")["units"].items():
-                if is_held(unit):
-                    control.call("start", unit=name)
+            if any(map(is_held, control.call("status")["units"].values())):
+                control.call("release")
     except (HostDown, Refused) as error:
         return str(error)
     return None
+
+
+def goal(name: str, controls: Iterable[Control], *, after: str = "", prefers: Iterable[str] = ()) -> Goal:
+    """The goal that starts the held units of these hosts."""
+    return Goal(name, partial(start, list(controls)), acts=True, after=after, prefers=tuple(prefers))

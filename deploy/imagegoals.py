@@ -109,7 +109,7 @@ class ImageGoal(abc.ABC):
 
     @abc.abstractmethod
     def begin(self) -> None:
-        """Start at once on a new host, which has no images, if the archive is there already."""
+        """Start at once on a new host, which has no images, if the archive is there. Safe to repeat."""
 
     @abc.abstractmethod
     def _advance(self) -> str | None:
@@ -138,9 +138,9 @@ class ImageImport(ImageGoal):
         return (self.run.state.log(self.host.name, "containerd"),)
 
     def begin(self) -> None:
-        if self.building.work.lacking() is None:
+        if self._process is None and self.building.work.lacking() is None:
             with contextlib.suppress(HostDown):
-                self._process = self._import(patience=START_TIMEOUT)
+                self._process = self._import(starting=True)
 
     def _advance(self) -> str | None:
         if (lacking := self.building.work.lacking()) is not None:
@@ -178,9 +178,10 @@ class ImageImport(ImageGoal):
             return "containerd does not answer"
         return set(output.split()) if process.returncode == 0 else f"containerd: {output.strip()[-200:]}"
 
-    def _import(self, patience: int = 2) -> subprocess.Popen[str]:
+    def _import(self, *, starting: bool = False) -> subprocess.Popen[str]:
         path = f"{hosts.IMAGES}/{self.building.archive.path.name}"
-        return self._ctr("images", "import", path, patience=patience)
+        return self._ctr("images", "import", path, starting=starting)
 
-    def _ctr(self, *arguments: str, patience: int = 2) -> subprocess.Popen[str]:
-        return nodes.ctr(self.run.control(self.host), *arguments, patience=patience)
+    def _ctr(self, *arguments: str, starting: bool = False) -> subprocess.Popen[str]:
+        patience = START_TIMEOUT if starting else 2
+        return nodes.ctr(self.run.control(self.host), *arguments, patience=patience, starting=starting)

@@ -1,10 +1,12 @@
-"""Questions to the API while a cluster comes up. Each returns what is lacking, or None."""
+"""Questions to the API while a cluster comes up. Probes return what is lacking, or None."""
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 
 from deploy.api import Api, APIError, Unreachable
+from deploy.runtimes import NOT_ISOLATED
 
 
 def refused(action: Callable[[], object]) -> str | None:
@@ -47,3 +49,14 @@ def deployment_lacking(api: Api, namespace: str, name: str) -> str | None:
     if observed and ready >= wanted and updated >= wanted:
         return None
     return f"{ready} of {wanted} replicas ready, {updated} up to date"
+
+
+def not_isolated(api: Api) -> dict[str, list[str]]:
+    """Everything that the runtimes do not isolate, as the nodes report it: sentence -> nodes."""
+    said: dict[str, list[str]] = {}
+    with contextlib.suppress(Unreachable, APIError):
+        for node in api.get("/api/v1/nodes")["items"]:
+            text = (node["metadata"].get("annotations") or {}).get(NOT_ISOLATED) or ""
+            for sentence in filter(None, text.split("; ")):
+                said.setdefault(sentence, []).append(node["metadata"]["name"])
+    return said

@@ -64,6 +64,11 @@ class Life:
             raise ValueError(f"already {self.phase.value}")
         self.phase, self.due = Phase.WAITING, now + HOLD
 
+    def release(self, now: float) -> None:
+        """Let the unit start now if it is held. One that has died keeps its delay."""
+        if self.phase is Phase.WAITING and not self.last_exit:
+            self.due = now
+
     def become_stopping(self, now: float, grace: float) -> None:
         """Record that the unit was asked to end within `grace` seconds from `now`."""
         if self.phase is Phase.WAITING:

@@ -303,6 +303,8 @@ class Supervisor:
         if action == "shutdown":
             self.ending = True
             return {}
+        if action == "release":
+            return self._command_release()
         if action == "reload":
             return self._command_reload()
         name = str(request.get("unit"))
@@ -327,6 +329,12 @@ class Supervisor:
         else:
             return {"error": f"unknown command {action!r}"}
         return {"unit": name, **self.lives[name].to_json(self.clock())}
+
+    def _command_release(self) -> dict[str, Any]:
+        """Make all held units due. They start after the answer, and before the next command."""
+        for life in self.lives.values():
+            life.release(self.clock())
+        return {}
 
     def _command_reload(self) -> dict[str, Any]:
         """Read every service file again. A stopped unit whose file is gone is forgotten."""

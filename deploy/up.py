@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import gc
 import os
 import socket
 import time
@@ -69,6 +68,8 @@ STATIC_PODS_TIMEOUT = 300.0
 RENEWAL_TIMEOUT = 30.0
 MERGE = "application/merge-patch+json"
 CONTAINERD = "var-lib/containerd"  # its images, below a host's state
+METRICS = "30-metrics-server"  # this add-on has no pods
+DNS_APPLIED = "add-on 20-cluster-dns applied"
 DNS_READY = "cluster DNS ready"
 # Nobody needs their pods to use the cluster. Beside those of cluster DNS, they would take CPU time from them.
 AFTER_DNS = frozenset({"30-local-path", "40-webui"})
@@ -204,8 +205,6 @@ class Raise:
             raise UpError(
                 f"importing the daemons started {threads - 1} threads: forking now would not be safe"
             )
-        gc.collect()
-        gc.freeze()
         self.report.step(f"imported {len(names)} daemons in {time.monotonic() - started:.2f} s")
 
     # -- hosts --------------------------------------------------------------------------------------------
@@ -319,26 +318,37 @@ class Raise:
                     sock.close()
         self.report.step(f"hosts up: {', '.join(names)}")
 
-    def raise_workers(self, workers: Sequence[Host], inventory: Inventory, images: Images) -> None:
-        """Start the workers and the router.
+    def raise_all(self, down: Sequence[Host], inventory: Inventory, images: Images) -> None:
+        """Start the workers and the router, then the other hosts.
 
-        They come first: containerd starts, and imports images, while the daemons of the controllers are
-        imported. That import needs one core, so only as many workers begin as there are others.
+        New workers import images while the daemons of the controllers are imported. That needs one core, so
+        only as many workers begin as there are others. The rest begins while the store finds its leader.
         """
+        workers = [host for host in down if host.role == "worker"]
         new = [host for host in workers if not (self.state.host(host.name) / CONTAINERD).exists()]
-        gateway = beside.units(self.topology, os.environ, "")
-        self.warm([*(unit for host in workers for unit in self.units(host)), *gateway])
-        self.raise_hosts(workers, inventory)
-        for host in new[: (os.cpu_count() or 1) - 1]:
-            for building in (images.basic, images.dns):
-                self.image_goal(host, building).begin()
+        imports = [self.image_goal(host, each) for host in new for each in (images.basic, images.dns)]
+        if workers or not router.control(self.state).is_up():
+            gateway = beside.units(self.topology, os.environ, "")
+            self.warm([*(unit for host in workers for unit in self.units(host)), *gateway])
+            self.raise_hosts(workers, inventory)
+        for goal in imports:
+            if goal.host in new[: (os.cpu_count() or 1) - 1]:
+                goal.begin()
+        if others := [host for host in down if host not in workers]:
+            self.warm(unit for host in others for unit in self.units(host))
+            self.raise_hosts(others, inventory)
+        for goal in imports:
+            goal.begin()
 
     # -- goals --------------------------------------------------------------------------------------------
 
     def goals(self, inventory: Inventory, images: Images) -> Iterator[Goal]:
         """The goals of all steps, in their order. Together they make the cluster usable."""
-        for step in self.steps:
-            yield from self.goals_of(step, inventory, images)
+        goals = [goal for step in self.steps for goal in self.goals_of(step, inventory, images)]
+        yield from goals
+        if self.holds and (others := self.topology.by_role("controller")[1:]):
+            names = [goal.name for goal in goals]
+            yield held.goal(held.STANDBY, map(self.control, others), after=self.api_answers, prefers=names)
 
     def goals_of(self, step: Step, inventory: Inventory, images: Images) -> Iterator[Goal]:
         """The goals of one step."""
@@ -375,13 +385,17 @@ class Raise:
         balancer = self.topology.by_role("balancer")[0]
         front = partial(refused, partial(api.get, "/readyz"))
         haproxy = (self.state.log(balancer.name, "haproxy"),)
-        yield Goal(self.api_answers, front, haproxy)
         if self.holds:
-            start = partial(held.start, list(map(self.control, self.topology.hosts)))
-            yield Goal("clients of the API started", start, acts=True, after=self.api_answers)
+            servers = [f"{host.name}: apiserver ready" for host in self.topology.by_role("controller")]
+            yield held.goal(held.BALANCER, [self.control(balancer)], prefers=servers)
+        yield Goal(self.api_answers, front, haproxy, after=held.BALANCER)
         for name in CONTROL_PLANE.addons:
             apply = partial(self.apply_addon, api, name, [])
             yield Goal(f"add-on {name} applied", apply, acts=True, after=self.api_answers)
+        if self.holds:  # a client that lacks its role would wait for seconds
+            roles = [f"add-on {name} applied" for name in (*CONTROL_PLANE.addons, METRICS)]
+            needed = [self.topology.by_role("controller")[0], *self.topology.by_role("worker")]
+            yield held.goal(held.FIRST, map(self.control, needed), after=self.api_answers, prefers=roles)
 
     @property
     def api_answers(self) -> str:
@@ -394,19 +408,25 @@ class Raise:
             name = f"{probe.host.name}: {image.name} imported"
             yield Goal(name, probe, probe.logs, acts=True, early=True)
         folders = Folders(self.topology, self.state)
+        usable = tuple(f"{host.name}: node Ready" for host in self.topology.nodes)
         for name in CLUSTER_DNS.addons:
             if folders.is_removed(name):
                 continue
-            apply = partial(self.apply_addon, api, name, imports)
+            apply = partial(self.apply_addon, api, name, [] if name == METRICS else imports)
             after = DNS_READY if name in AFTER_DNS else self.api_answers
-            yield Goal(f"add-on {name} applied", apply, acts=True, after=after)
+            goal = Goal(f"add-on {name} applied", apply, acts=True, after=after)
+            # Otherwise all pods of cluster DNS would go to the node that is ready first.
+            yield replace(goal, prefers=usable) if goal.name == DNS_APPLIED else goal
+            if goal.name == DNS_APPLIED and self.holds:
+                service = partial(refused, partial(applying.settle_services, api, self.addon(name)))
+                yield Goal("Service of cluster DNS applied", service, acts=True, after=after)
         logs = tuple(
             self.log(host, unit)
             for host in self.topology.by_role("controller")
             for unit in ("controllers", "scheduler")
         )
         ready = partial(deployment_lacking, api, "kube-system", "clusterdns")
-        yield Goal(DNS_READY, ready, logs, after="add-on 20-cluster-dns applied")
+        yield Goal(DNS_READY, ready, logs, after=DNS_APPLIED)
         for host in self.topology.nodes:
             # Ask through this host's kube-proxy: the Deployment's status may be older than a crash.
             network_plan = self.topology.network
@@ -500,31 +520,14 @@ class Raise:
 
     def addon_values(self) -> dict[str, str]:
         """The values of this cluster for the manifests of add-ons."""
+        authority = (self.state.root / "pki" / "ca.pem").read_bytes()  # of the metrics-servers, too
         return {
             "CLUSTER_DNS": self.topology.network.cluster_dns,
             "CLUSTER_DOMAIN": self.topology.network.cluster_domain,
             "DNS_IMAGE": self.dns_image,
-            **self.metrics_values(),
-        }
-
-    def metrics_values(self) -> dict[str, str]:
-        """The port of the metrics-servers, and the CA that signed their certificates."""
-        authority = (self.state.root / "pki" / "ca.pem").read_bytes()
-        return {
             "METRICS_PORT": str(METRICS_PORT),
             "CLUSTER_CA": base64.b64encode(authority).decode(),
         }
-
-    def not_isolated(self) -> dict[str, list[str]]:
-        """Everything that the runtimes do not isolate, as the nodes report it: sentence -> nodes."""
-        said: dict[str, list[str]] = {}
-        api = Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
-        with contextlib.suppress(Unreachable, APIError):
-            for node in api.get("/api/v1/nodes")["items"]:
-                text = (node["metadata"].get("annotations") or {}).get(runtimes.NOT_ISOLATED) or ""
-                for sentence in filter(None, text.split("; ")):
-                    said.setdefault(sentence, []).append(node["metadata"]["name"])
-        return said
 
     def run(self) -> Sequence[Missed]:
         """Bring the cluster up and return the goals that were missed. Raises UpError, and errors of the
@@ -546,12 +549,7 @@ class Raise:
         if self.topology.runtime == "embedded" and not any(self.topology.runs_pods(host) for host in up):
             kept.tidy(self.state.root)
         Folders(self.topology, self.state).spread()
-        workers = [host for host in down if host.role == "worker"]
-        if workers or not router.control(self.state).is_up():
-            self.raise_workers(workers, inventory, images)
-        if others := [host for host in down if host not in workers]:
-            self.warm(unit for host in others for unit in self.units(host))
-            self.raise_hosts(others, inventory)
+        self.raise_all(down, inventory, images)
         self.tell_the_hosts(up)
         self.start_stopped_units(up)
         self.renew_certificates(up, inventory, images)

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import os
 from collections.abc import Iterable
@@ -14,6 +15,7 @@ from collections.abc import Iterable
 LATER = {
     "apiserver": ("apiserver.rest.shell", "apiserver.auth.pb.externaljwt_pb2", "httpx"),
     "controllers": ("pki.selfsigned",),
+    "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
     "kubelet": ("kubelet.directed", "kubelet.embedded.registry", "kubelet.server.app"),
 }
 # Numeric libraries start one thread per core when they are imported; a parent that forks must have one
@@ -25,12 +27,15 @@ def import_daemons(packages: Iterable[str]) -> list[str]:
     """Import daemons with all that they need later. Returns a message for each that cannot be imported."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
     troubles = []
+    gc.disable()  # imports make many objects and little garbage
     for package in packages:
         try:
             for module in (f"{package}.app", *LATER.get(package, ())):
                 importlib.import_module(module)
         except Exception as error:
             troubles.append(f"{package} cannot be imported: {type(error).__name__}: {error}")
+    gc.freeze()  # a collection in a forked process would copy the shared pages
+    gc.enable()
     return troubles
 
 

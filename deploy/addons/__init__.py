@@ -24,4 +24,4 @@ def render(name: str, values: Mapping[str, str]) -> str:
 
 def load(name: str, values: Mapping[str, str]) -> list[dict[str, Any]]:
     """The objects of one add-on. Raises KeyError for a `${NAME}` without a value."""
-    return [document for document in yaml.safe_load_all(render(name, values)) if document]
+    return [document for document in yaml.load_all(render(name, values), yaml.CSafeLoader) if document]

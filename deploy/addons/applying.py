@@ -25,6 +25,14 @@ def settle(api: Api, objects: Iterable[Object]) -> None:
         _settle(api, obj)
 
 
+def settle_services(api: Api, objects: Iterable[Object]) -> None:
+    """Apply only the Services, well before their pods. Raises Unreachable, APIError.
+
+    kube-proxy pauses after a change of its rules. That pause is then over when the pods become ready.
+    """
+    settle(api, (obj for obj in objects if obj["kind"] == "Service"))
+
+
 def _settle(api: Api, obj: Object) -> None:
     metadata = obj["metadata"]
     path = collection_path(str(obj["kind"]), metadata.get("namespace"))

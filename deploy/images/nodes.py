@@ -14,18 +14,33 @@ from deploy.control import HostDown
 from deploy.images import kept
 from deploy.images.kept import Kept
 from deploy.place import Place
+from deploy.units import CONTAINERD_SOCKET
 
 LIST_TIMEOUT = 10.0
 
 
 def ctr(
-    control: Place, *arguments: str, stdin: int = subprocess.DEVNULL, patience: int = 2
+    control: Place,
+    *arguments: str,
+    stdin: int = subprocess.DEVNULL,
+    patience: int = 2,
+    starting: bool = False,
 ) -> subprocess.Popen[str]:
     """Start `ctr` on a host, as `Place.start` does. Raises HostDown.
 
-    It waits up to `patience` seconds until containerd listens.
+    It waits up to `patience` seconds until containerd listens. If containerd is `starting`, its socket is
+    awaited first: after a failed attempt, `ctr` would sleep for a second.
     """
-    return control.start(["ctr", "--connect-timeout", f"{patience}s", "-n", "k8s.io", *arguments], stdin)
+    command = ["ctr", "--connect-timeout", f"{patience}s", "-n", "k8s.io", *arguments]
+    if starting:
+        command = after_socket(CONTAINERD_SOCKET.removeprefix("unix://"), command)
+    return control.start(command, stdin)
+
+
+def after_socket(path: str, command: list[str], tries: int = 40) -> list[str]:
+    """A command line that runs `command` once the socket exists, or after `tries` looks, 50 ms apart."""
+    wait = f'n=0; until [ -S "$0" ] || [ $((n += 1)) -ge {tries} ]; do sleep 0.05; done'
+    return ["sh", "-c", f'{wait}; exec "$@"', path, *command]
 
 
 class Silent(Exception):

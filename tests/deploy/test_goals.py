@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.goals import INTERVAL, Goal, Missed, Reporter, pursue, tail
+from deploy.goals import INTERVAL, PATIENCE, Goal, Missed, Reporter, pursue, tail
 
 
 class Time:
@@ -112,3 +112,18 @@ def test_tail(text: str | None, lines: list[str], tmp_path: Path) -> None:
     if text is not None:
         path.write_text(text)
     assert tail(path, 2) == lines
+
+
+@pytest.mark.parametrize(("answer", "delay"), [(None, 0.0), ("broken", PATIENCE)])
+def test_a_preferred_goal_delays_another_only_for_a_while(answer: str | None, delay: float) -> None:
+    time, reached = Time(), dict[str, float]()
+    goals = [Goal("late", lambda: None, prefers=("early",)), Goal("early", lambda: answer)]
+    pursue(
+        goals,
+        timeout=60,
+        on_reached=lambda goal: reached.update({goal.name: time.now}),
+        clock=time,
+        sleep=time.sleep,
+    )
+    assert list(reached)[-1] == "late"
+    assert reached["late"] == pytest.approx(100 + delay, abs=2 * INTERVAL)

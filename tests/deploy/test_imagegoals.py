@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -68,3 +69,15 @@ def test_nothing_begins_before_the_archive_is_built(importing: Run) -> None:
     goal.begin()
     assert goal() == "it is not finished"
     assert given == []
+
+
+def test_an_import_begins_only_once(importing: Run) -> None:
+    goal, given = importing(0)
+    goal.begin()
+    goal.begin()
+    assert given == ["import"]
+
+
+def test_a_command_runs_even_if_the_socket_never_comes(tmp_path: Path) -> None:
+    command = nodes.after_socket(str(tmp_path / "absent"), ["echo", "two  words"], tries=1)
+    assert subprocess.check_output(command, timeout=30) == b"two  words\n"

@@ -83,3 +83,12 @@ def test_illegal_moves_raise_and_change_nothing() -> None:
 )
 def test_exit_in_words(status: int, text: str) -> None:
     assert describe_exit(status) == text
+
+
+def test_only_a_held_unit_is_released() -> None:
+    held, dead = Life(), Life()
+    held.become_held(0.0)
+    delay = dead.become_unstartable("no memory", 1.0)
+    for life in (held, dead):
+        life.release(1.0)
+    assert (held.next_event(), dead.next_event()) == (1.0, 1.0 + delay)

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from deploy.goals import Reporter
+from deploy import held
+from deploy.goals import Reporter, pursue
 from deploy.state import State
 from deploy.topology import TOPOLOGIES, Host, load
 from deploy.units import TABLE
-from deploy.up import Raise, UpError
+from deploy.up import DNS_APPLIED, Raise, UpError
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 CONTROLLER = LAB.by_role("controller")[0]
@@ -60,3 +63,26 @@ def test_a_host_that_lacks_a_unit(
     else:
         run.refuse_bare([CONTROLLER])
     assert ("started by an earlier version and has no addonmanager" in capsys.readouterr().out) == warned
+
+
+def test_daemons_start_when_they_can_succeed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Raise, "control", Mock())
+    run = Raise(LAB, State("lab", tmp_path), Reporter(), holds=True)
+    goals = [replace(goal, probe=lambda: None) for goal in run.goals(run.certificates(), Mock())]
+    order: list[str] = []
+    assert not pursue(
+        reversed(goals),
+        timeout=1,
+        on_reached=lambda goal: order.append(goal.name),
+        clock=lambda: 0.0,
+        sleep=Mock(),
+    )
+    for earlier, later in (
+        ("controller-2: apiserver ready", held.BALANCER),
+        ("add-on 12-cloud-controller-manager applied", held.FIRST),
+        ("add-on 15-network-policy applied", held.FIRST),
+        ("Service of cluster DNS applied", DNS_APPLIED),
+        ("worker-2: node Ready", DNS_APPLIED),
+    ):
+        assert order.index(earlier) < order.index(later)
+    assert order[-1] == held.STANDBY
