@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -34,8 +35,12 @@ def pss(pid: int) -> int:
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time of a process, and of its children that have ended."""
+    """User and system time of a process, and of its children that have ended.
+
+    The process's own time comes from its CPU clock, in nanoseconds. That of children is in clock ticks.
+    """
     with contextlib.suppress(OSError):
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        return sum(int(field) for field in fields[11:15]) / TICKS
+        own = time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
+        return own + sum(int(field) for field in fields[13:15]) / TICKS
     return 0.0
