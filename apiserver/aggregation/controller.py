@@ -129,8 +129,8 @@ class Aggregator:
                     await self._register()
                     await self._follow()
                     pause = self._until_due()
-                except* (StatusError, StorageError) as failed:  # the checks run in a task group
-                    logger.warning("APIServices: %s", failed.exceptions[0])
+                except (StatusError, StorageError) as error:
+                    logger.warning("APIServices: %s", error)
                     pause = RETRY_PASS_SECONDS
                 await self._sleep(pause)
         finally:
@@ -212,11 +212,11 @@ class Aggregator:
             self.changed()
         for item, service in wanted.items():
             await self._adopt(item, service)
-        async with asyncio.TaskGroup() as group:
-            for item, service in wanted.items():
-                group.create_task(
-                    self._judge(item, service), name=f"apiservice-{service['metadata']['name']}"
-                )
+        # After a task group has failed, Python 3.11.2 turns each timeout of this task into a cancellation.
+        checks = (self._judge(item, service) for item, service in wanted.items())
+        for failure in await asyncio.gather(*checks, return_exceptions=True):
+            if failure is not None:
+                raise failure
 
     async def _adopt(self, item: GroupVersion, service: Object) -> None:
         """Create or replace the extension server if the APIService's spec is new or has changed."""
