@@ -13,6 +13,7 @@ import json
 import lzma
 import os
 import shutil
+import subprocess
 import sys
 import tarfile
 from collections.abc import Callable
@@ -81,8 +82,8 @@ def test_archives_of_all_kinds_can_be_run(
 
 def test_a_layout_directory_and_an_archive_are_the_same_image(images: Path, tmp_path: Path) -> None:
     archive = archives.oci(tmp_path / "web.tar")
-    with tarfile.open(archive) as tar:
-        tar.extractall(tmp_path / "layout", filter="data")
+    (tmp_path / "layout").mkdir()
+    subprocess.run(["/bin/tar", "-xf", archive, "-C", tmp_path / "layout"], check=True)
     assert load(images, archive, tmp_path / "layout") == 0
     assert names(images) == [(archives.NAME,)]
     assert kept.archives(images)[0].digest == read_archive(archive)[0].digest
