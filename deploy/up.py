@@ -69,6 +69,7 @@ RENEWAL_TIMEOUT = 30.0
 MERGE = "application/merge-patch+json"
 CONTAINERD = "var-lib/containerd"  # its images, below a host's state
 METRICS = "30-metrics-server"  # this add-on has no pods
+DNS_SERVICE = "Service of cluster DNS applied"  # before other Services, which could take its address
 DNS_APPLIED = "add-on 20-cluster-dns applied"
 DNS_READY = "cluster DNS ready"
 # Nobody needs their pods to use the cluster. Beside those of cluster DNS, they would take CPU time from them.
@@ -413,13 +414,13 @@ class Raise:
             if folders.is_removed(name):
                 continue
             apply = partial(self.apply_addon, api, name, [] if name == METRICS else imports)
-            after = DNS_READY if name in AFTER_DNS else self.api_answers
+            after = DNS_READY if name in AFTER_DNS else DNS_SERVICE
             goal = Goal(f"add-on {name} applied", apply, acts=True, after=after)
             # Otherwise all pods of cluster DNS would go to the node that is ready first.
             yield replace(goal, prefers=usable) if goal.name == DNS_APPLIED else goal
-            if goal.name == DNS_APPLIED and self.holds:
+            if goal.name == DNS_APPLIED:
                 service = partial(refused, partial(applying.settle_services, api, self.addon(name)))
-                yield Goal("Service of cluster DNS applied", service, acts=True, after=after)
+                yield Goal(DNS_SERVICE, service, acts=True, after=self.api_answers)
         logs = tuple(
             self.log(host, unit)
             for host in self.topology.by_role("controller")

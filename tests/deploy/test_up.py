@@ -82,6 +82,7 @@ def test_daemons_start_when_they_can_succeed(tmp_path: Path, monkeypatch: pytest
         ("add-on 12-cloud-controller-manager applied", held.FIRST),
         ("add-on 15-network-policy applied", held.FIRST),
         ("Service of cluster DNS applied", DNS_APPLIED),
+        ("Service of cluster DNS applied", "add-on 30-metrics-server applied"),
         ("worker-2: node Ready", DNS_APPLIED),
     ):
         assert order.index(earlier) < order.index(later)
