@@ -15,6 +15,7 @@ from typing import Any
 
 import uvloop
 
+from componentbase import timeouts
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
 
@@ -32,6 +33,7 @@ def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = SHUTDOWN
     Returns the exit status: 0 after a return or a signal, 1 after an exception, which is logged. A second
     signal, or a shutdown longer than `shutdown_grace` seconds, ends the process at once.
     """
+    timeouts.correct()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_supervise(main, shutdown_grace))
 
