@@ -16,6 +16,7 @@ import json
 import os
 import shutil
 import tarfile
+import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -83,7 +84,7 @@ def keep(image: Found, directory: Path, on_bytes: Callable[[int], None]) -> Kept
     path = directory / f"loaded-{mark}.tar"
     archive = Kept(image.references, digest, path)
     if path.exists():
-        path.touch()  # now the newest archive with these names
+        _make_newest(path)
         return archive
     unfinished = path.with_name(f"{path.name}.part")
     try:
@@ -92,6 +93,7 @@ def keep(image: Found, directory: Path, on_bytes: Callable[[int], None]) -> Kept
             tar.close()
             file.flush()
             os.fsync(file.fileno())
+        _make_newest(unfinished)
         unfinished.replace(path)
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
@@ -101,6 +103,14 @@ def keep(image: Found, directory: Path, on_bytes: Callable[[int], None]) -> Kept
     finally:
         unfinished.unlink(missing_ok=True)
     return archive
+
+
+def _make_newest(path: Path) -> None:
+    """Give a file a later time than all archives have. The clock of files is coarse, and can be set back."""
+    stamp = max(
+        [time.time_ns(), *(each.stat().st_mtime_ns + 1_000_000 for each in path.parent.glob(PATTERN))]
+    )
+    os.utime(path, ns=(stamp, stamp))
 
 
 def _write(image: Found, tar: tarfile.TarFile, on_bytes: Callable[[int], None]) -> None:

@@ -9,6 +9,7 @@ Everything here blocks.
 from __future__ import annotations
 
 import logging
+import os
 import shutil
 import tarfile
 import threading
@@ -56,6 +57,10 @@ class ImageStore:
         if image is not None:
             self._removed(image).parent.mkdir(parents=True, exist_ok=True)
             self._removed(image).touch()
+            # The time of an archive may be ahead of the coarse clock of files.
+            stamp = max(each.written for each in (image, *self._archived()) if each.id == image.id)
+            if stamp > self._removed(image).stat().st_mtime_ns:
+                os.utime(self._removed(image), ns=(stamp, stamp))
             shutil.rmtree(self.root / _folder_name(image), ignore_errors=True)
             self.pulled.forget(image.id)
 

@@ -205,6 +205,15 @@ def test_a_name_moves_to_the_newer_image(images: Path, tmp_path: Path) -> None:
     assert names(images) == [(one, two)]
 
 
+def test_the_later_load_counts_whatever_the_clock_says(images: Path, tmp_path: Path) -> None:
+    assert load(images, archives.oci(tmp_path / "first.tar", text=b"first")) == 0
+    (first,) = kept.current(images)
+    os.utime(first.path, (0, first.path.stat().st_mtime + 3600))
+    assert load(images, archives.oci(tmp_path / "second.tar", text=b"second")) == 0
+    (second,) = kept.current(images)
+    assert second.digest != first.digest
+
+
 def test_the_embedded_runtime_obeys_the_newer_archive(images: Path, tmp_path: Path) -> None:
     store = ImageStore(tmp_path / "trees", images)
 
