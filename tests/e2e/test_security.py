@@ -78,7 +78,8 @@ def _opened(path: Path) -> Iterator[Path]:
             yield path
         elif stat.S_ISREG(mode):
             os.close(os.open(path, os.O_RDONLY))
-            yield path
+            if path.name != "maps" or path.read_bytes():  # anybody can open the empty map of an ended process
+                yield path
         elif stat.S_ISLNK(mode) and path.is_relative_to("/proc"):
             path.stat()
             yield path

@@ -22,8 +22,7 @@ from pathlib import Path
 from deploy.faults import delay, disk, fsync, network, process
 from deploy.faults.fault import Fault
 from etcdlite.client import EtcdClient, EtcdError
-from etcdlite.wal.codec import decode_metadata
-from etcdlite.wal.records import HEADER_BYTES, read_records
+from etcdlite.wal.records import HEADER_BYTES
 from tests.robustness.lab import DIES_WITH_US, PEER_PORT
 from tests.robustness.members import ETCD, Member
 
@@ -131,10 +130,12 @@ def _begin_record(segment: Path, chance: random.Random) -> None:
     """Append what a crash can leave after the last record: the beginning of another one, or zeros."""
     data = segment.read_bytes()
     first = data[: HEADER_BYTES + int.from_bytes(data[:4], "little")]
-    chain = decode_metadata(first[HEADER_BYTES:])[1]
+    end = 0
+    while any(data[end : end + HEADER_BYTES]):  # reserved zeros may follow the records
+        end += HEADER_BYTES + int.from_bytes(data[end : end + 4], "little")
     begun = first[: chance.randrange(1, len(first))]
     with segment.open("ab") as file:
-        file.truncate(max(record.end for record in read_records(segment.name, data, chain, last=True)))
+        file.truncate(min(end, len(data)))
         file.write(begun if chance.random() < 0.5 else bytes(chance.randrange(1, 2000)))
 
 

@@ -16,11 +16,12 @@ from tests.etcdlite.server import members
 
 
 async def leader_last(cluster: list[members.MemberProcess]) -> list[members.MemberProcess]:
-    async with EtcdClient([each.client_url for each in cluster]) as client:
-        leads = {}
-        for each in cluster:
-            status = await client.status(each.client_url)
-            leads[each.client_url] = status.leader == status.header.member_id
+    leads = {}
+    for each in cluster:
+        async with EtcdClient([each.client_url], timeout=30) as one:
+            await one.range(b"k")  # the real etcd listens before it has a leader
+            status = await one.status()
+        leads[each.client_url] = status.leader == status.header.member_id
     return sorted(cluster, key=lambda each: leads[each.client_url])
 
 
