@@ -7,7 +7,7 @@ verification, records the result, and lets the handshake go on. It is installed 
 libssl that the ssl module uses.
 
 It must fail closed. A certificate counts as verified only while its digest is in the list of accepted ones.
-Sessions are never resumed. An error inside the callback ends the handshake.
+That holds for resumed sessions too. An error inside the callback ends the handshake.
 """
 
 from __future__ import annotations
