@@ -135,7 +135,7 @@ def deployment_runs(context: Context) -> str:
         pod for pod in client.get(f"{context.base}/pods?labelSelector=app%3Dweb")["items"] if _ready(pod)
     ]
     nodes = {pod["spec"]["nodeName"] for pod in context.pods}
-    if len(nodes) != 2:
+    if len(nodes) != 2 and len(context.workers) > 1:
         raise Failed(f"two replicas should be on two nodes, they are on {sorted(nodes)}")
     return "2 replicas on " + ", ".join(sorted(nodes))
 
@@ -206,15 +206,17 @@ def unbound_user(context: Context) -> str:
 
 def kubelet_confined(context: Context) -> str:
     """The first worker's credentials must not change other nodes or read secrets of other nodes' pods."""
-    other = context.workers[1]
-    node = context.client.get(f"/api/v1/nodes/{other}")
-    node["metadata"].setdefault("labels", {})["owned"] = "by-another"
+    nodes = "/api/v1/nodes"
     with Curl(context.kubelet_kubeconfig, server=context.outside_server) as kubelet:
-        tried = {
-            f"update node {other}": kubelet.request("PUT", f"/api/v1/nodes/{other}", node),
-            f"delete node {other}": kubelet.request("DELETE", f"/api/v1/nodes/{other}"),
-            "read a secret": kubelet.request("GET", f"{context.base}/secrets/hush"),
-        }
+        stranger = {"metadata": {"name": context.namespace}}
+        tried = {"read a secret": kubelet.request("GET", f"{context.base}/secrets/hush")}
+        if len(context.workers) == 1:
+            tried["create another node"] = kubelet.request("POST", f"{nodes}?dryRun=All", stranger)
+        for other in context.workers[1:2]:
+            node = context.client.get(f"{nodes}/{other}")
+            node["metadata"].setdefault("labels", {})["owned"] = "by-another"
+            tried[f"update node {other}"] = kubelet.request("PUT", f"{nodes}/{other}", node)
+            tried[f"delete node {other}"] = kubelet.request("DELETE", f"{nodes}/{other}")
     let_in = [what for what, (code, _) in tried.items() if code != 403]
     if let_in:
         raise Failed(f"not refused: {', '.join(f'{what} ({tried[what][0]})' for what in let_in)}")

@@ -177,3 +177,4 @@ def test_a_service_opens_for_a_user_without_root(tmp_path: Path) -> None:
         assert machine.run(f"curl --fail {url}/hostname").startswith("web-")
         assert fetch(machine, "www.example.org", 30) == f"hello {MACHINE}"
         assert fetch(machine, LINK_LOCAL) == ""
+        assert "11 passed, 0 failed" in machine.run("hardway --name own smoke"), "one worker is enough"

@@ -1,4 +1,4 @@
-"""What a kubelet does early, and what it leaves out while nothing happens."""
+"""A kubelet notices readiness early, and skips work while nothing happens."""
 
 from __future__ import annotations
 
