@@ -374,10 +374,11 @@ def test_a_second_scheduler_with_its_own_profiles(placed: Placing, tmp_path: Pat
     """
     file = tmp_path / "config.yaml"
     file.write_text(yaml.safe_dump(profiles(placed.lab.kubeconfig)))
-    ballast = {"cpu": "300m"}
     both = on("worker-1", "worker-2")
-    placed.lab.kubectl("delete", "pods", "-n", NAMESPACE, "kept", "urgent", "--ignore-not-found")
-    placed.apply([pod("ballast", requests=ballast, affinity=on("worker-1"))])
+    # In a score, a pod without requests counts as 100m. The earlier pods were placed partly by chance.
+    placed.lab.kubectl("delete", "pods", "-n", NAMESPACE, "--all")
+    ballast = _free_cpu(placed, "worker-1")["worker-1"] * 2 // 3
+    placed.apply([pod("ballast", requests={"cpu": f"{ballast}m"}, affinity=on("worker-1"))])
 
     def loaded() -> bool:
         placed.look()
@@ -390,7 +391,7 @@ def test_a_second_scheduler_with_its_own_profiles(placed: Placing, tmp_path: Pat
     try:
         small = {"cpu": "10m"}
         names = {"packed": "packer", "level": "leveller", "shaped": "shaper"}
-        memory = {"cpu": "10m", "memory": matching_memory(placed, 300)}
+        memory = {"cpu": "10m", "memory": matching_memory(placed, ballast)}
         placed.apply([pod("balanced", requests=memory, affinity=both, schedulerName="balancer")])
         placed.apply(
             [
