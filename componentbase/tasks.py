@@ -106,33 +106,6 @@ async def deadline(seconds: float, what: str) -> AsyncIterator[None]:
         raise
 
 
-class Limit:
-    """Limits the time of a block, like `asyncio.timeout`, at a third of the cost. For hot paths."""
-
-    __slots__ = ("_expired", "_seconds", "_task", "_timer", "_was_cancelling")
-
-    def __init__(self, seconds: float) -> None:
-        self._seconds, self._expired = seconds, False
-
-    def __enter__(self) -> None:
-        task = asyncio.current_task()
-        assert task is not None
-        self._task, self._was_cancelling = task, task.cancelling()
-        self._timer = asyncio.get_running_loop().call_later(self._seconds, self._expire)
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._timer.cancel()
-        cancelled = kind is not None and issubclass(kind, asyncio.CancelledError)
-        if self._expired and self._task.uncancel() <= self._was_cancelling and cancelled:
-            raise TimeoutError from error
-
-    def _expire(self) -> None:
-        self._expired = True
-        self._task.cancel()
-
-
 def threads(count: int, name: str) -> ThreadPoolExecutor:
     """A pool whose threads already run, since the machine may refuse new ones later. Raises OSError."""
     pool = ThreadPoolExecutor(count, thread_name_prefix=name)

@@ -45,8 +45,9 @@ from apiserver.rest.meters import Meters
 from apiserver.rest.render import failed
 from apiserver.rest.websockets import take_token
 from componentbase import metrics
+from componentbase.deadlines import Limit, Timetable
 from componentbase.flags import parse_duration
-from componentbase.tasks import Limit, until_one_ends
+from componentbase.tasks import until_one_ends
 
 logger = logging.getLogger("apiserver.chain")
 
@@ -93,6 +94,7 @@ class Chain:
         self._impersonate = impersonate
         self._elsewhere = elsewhere
         self._longest = longest
+        self._limits = Timetable(Limit.expire)
         self._meters = Meters()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -146,7 +148,7 @@ class Chain:
             request.audit_id = request.headers.get("audit-id") or new_uid()
             if is_long_running(info):
                 return request, await self._answer(request, send)
-            with Limit(self._seconds(info)):
+            with Limit(self._limits, self._seconds(info) if info.query else self._longest):
                 return request, await self._answer(request, send)
         except StatusError as error:
             request = request or _placeholder(scope, receive)

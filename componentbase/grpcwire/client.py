@@ -127,9 +127,11 @@ class _Dialled(asyncio.Protocol):
 
     # -- output
 
-    def schedule(self) -> None:
-        """Write the content of `core.out` at the end of this turn of the loop, in one write."""
-        if not self._scheduled:
+    def schedule(self, *, at_once: bool = False) -> None:
+        """Write the content of `core.out` at the end of this turn of the loop, in one write, or `at_once`."""
+        if at_once:
+            self.flush()
+        elif not self._scheduled:
             self._scheduled = True
             self.loop.call_soon(self.flush)
         if self._timer is None:
@@ -399,7 +401,7 @@ class Channel:
         future: asyncio.Future[bytes] = loop.create_future()
         call = _UnaryCall(future)
         stream = connection.core.call(self._headers(path, timeout, metadata), call, message)
-        connection.schedule()
+        connection.schedule(at_once=not connection.deadlines)  # several calls share one write
         connection.deadlines.add(future, timeout)
         try:
             return await future

@@ -19,6 +19,7 @@ from types import TracebackType
 from typing import Any, Final, Protocol, Self, cast
 
 from componentbase import tlsutil
+from componentbase.deadlines import Timetable
 from componentbase.grpcwire import frames, rpc
 from componentbase.grpcwire.accepting import ServerConnection
 from componentbase.grpcwire.connection import Limits, Stream
@@ -31,7 +32,7 @@ log = logging.getLogger(__name__)
 
 _GREETING_SECONDS: Final = 20.0
 _CLOSING_SECONDS: Final = 0.5  # for the client to read the rest and close its end
-_DEADLINE_STEP: Final = 0.1
+_DEADLINE_MARGIN: Final = 0.05  # seconds; the client has an exact timer of its own
 _TELLING: Final = 3  # bytes of the preface that tell HTTP/2 from HTTP/1.1
 _KEEPALIVE_STEP: Final = 5.0
 _HIGH_WATER: Final = 256 << 10  # unsent bytes of a connection above which nothing more is read from it
@@ -135,9 +136,10 @@ class Call:
 
     def _done(self, _: object) -> None:
         self.task = None
-        self.connection.server.calls.pop(self, None)
+        self.connection.server.deadlines.remove(self)
 
     def on_reset(self, error: RpcError) -> None:
+        self.connection.server.deadlines.remove(self)
         if self.task is not None:
             self.task.cancel()
 
@@ -149,6 +151,10 @@ class Call:
         self.on_reset(error)
         self.connection.core.respond_status(self.stream, error.code, error.text)
         self.connection.schedule()
+
+    def expire(self) -> None:
+        """End the call, because its deadline has passed."""
+        self.fail(RpcError(Code.DEADLINE_EXCEEDED, "context deadline exceeded"))
 
     async def _run(self, message: bytes) -> None:
         try:
@@ -380,7 +386,7 @@ class _Accepted(asyncio.Protocol):
         kind = Call if type(method) is Unary else StreamCall
         call = stream.receiver = kind(self, stream, request, method)
         if request.timeout is not None:
-            self.server.expire_after(call, request.timeout)
+            self.server.deadlines.add(call, request.timeout + _DEADLINE_MARGIN)
         if isinstance(call, StreamCall):
             call.run()
 
@@ -454,14 +460,13 @@ class Server:
         self.methods, self.other = methods, other
         self.limits, self.keepalive = limits or Limits(), keepalive or Keepalive()
         self.connections: set[_Accepted] = set()
-        self.calls: dict[Call, float] = {}  # deadline of each call that has one, by loop time
+        self.deadlines = Timetable(Call.expire)
         self.serving = True
         self._services = {path.split("/")[1] for path in methods}
         self._grace = grace
         self._listeners: list[asyncio.Server] = []
         self._tasks = asyncio.TaskGroup()
         self._gone = asyncio.Event()
-        self._sweep: asyncio.TimerHandle | None = None
         self._keeper: asyncio.Task[None] | None = None
 
     async def __aenter__(self) -> Self:
@@ -505,23 +510,6 @@ class Server:
             return f"unknown method {method} for service {service}"
         return f"unknown service {service}"
 
-    # -- deadlines
-
-    def expire_after(self, call: Call, seconds: float) -> None:
-        """End the call after this time, within 0.1 s. The client has an exact timer of its own."""
-        loop = asyncio.get_running_loop()
-        self.calls[call] = loop.time() + seconds
-        if self._sweep is None:
-            self._sweep = loop.call_later(_DEADLINE_STEP, self._expire)
-
-    def _expire(self) -> None:
-        loop = asyncio.get_running_loop()
-        now = loop.time()
-        for call in [call for call, deadline in self.calls.items() if deadline <= now]:
-            del self.calls[call]
-            call.fail(RpcError(Code.DEADLINE_EXCEEDED, "context deadline exceeded"))
-        self._sweep = loop.call_later(_DEADLINE_STEP, self._expire) if self.calls else None
-
     async def _keep_alive(self) -> None:
         while True:
             await asyncio.sleep(min(_KEEPALIVE_STEP, self.keepalive.interval / 2))
@@ -548,8 +536,6 @@ class Server:
         for connection in list(self.connections):
             connection.abort()
         await self._all_gone()
-        if self._sweep is not None:
-            self._sweep.cancel()
         if self._keeper is not None:
             self._keeper.cancel()
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from componentbase.deadlines import Deadlines
+from componentbase.deadlines import Deadlines, Limit, Timetable
 
 
 def test_only_expired_waits_fail_whatever_their_order() -> None:
@@ -21,5 +21,25 @@ def test_only_expired_waits_fail_whatever_their_order() -> None:
             with pytest.raises(LookupError):
                 await asyncio.wait_for(future, 60)
         assert (late.done(), removed.done(), done.result()) == (False, False, 1)
+
+    asyncio.run(test())
+
+
+def test_a_limit_ends_only_its_own_block() -> None:
+    async def test() -> None:
+        timetable = Timetable(Limit.expire)
+
+        async def wait(seconds: float) -> None:
+            with pytest.raises(TimeoutError), Limit(timetable, seconds):
+                await asyncio.Event().wait()
+
+        with Limit(timetable, 0):
+            pass  # it has ended in time
+        async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+            long = tasks.create_task(wait(3600))
+            await tasks.create_task(wait(0))
+            assert long.cancel()
+        assert long.cancelled()
+        assert len(timetable) == 0
 
     asyncio.run(test())
