@@ -175,8 +175,10 @@ class TreeIndex:
 
     def put(self, key: bytes, at: Revision) -> tuple[int, int]:
         """Record a put. Returns the key's create revision and its new version. Revisions must ascend."""
-        self._dead.discard(key)
-        return self._touch(key, at).put(at)
+        found = self._touch(key, at)
+        if found.generations and found.generations[-1].ended:
+            self._dead.discard(key)
+        return found.put(at)
 
     def restore(self, changes: Iterable[tuple[Revision, bytes, Life | None]]) -> None:
         """Fill an empty index with ascending revisions, their keys, and the life of each put.
@@ -215,6 +217,13 @@ class TreeIndex:
         """One key as of `at`; None if it did not exist then."""
         found: KeyIndex | None = self._keys.get(key)
         return None if found is None else found.get(at)
+
+    def modified(self, key: bytes) -> int:
+        """The main revision of a key's last put; 0 if the key does not exist now."""
+        found: KeyIndex | None = self._keys.get(key)
+        if found is None or found.generations[-1].ended:
+            return 0
+        return main_of(found.generations[-1].revisions[-1])
 
     def scan(self, key: bytes, range_end: bytes, at: Revision) -> Iterator[Found]:
         """The keys of a range that existed at `at`, in order. `in_range` explains `range_end`."""

@@ -181,18 +181,6 @@ def may_put(request: rpc.TxnRequest) -> bool:
     return False
 
 
-def is_read_only(request: rpc.TxnRequest) -> bool:
-    """True if neither branch can change anything. Then the log does not need the transaction."""
-    for op in request.success[:] + request.failure[:]:
-        match op.WhichOneof("request"):
-            case "request_range":
-                continue
-            case "request_txn" if is_read_only(op.request_txn):
-                continue
-        return False
-    return True
-
-
 def check_branch(view: View, leases: Leases, branch: Branch) -> None:
     """Refuse a transaction before any change, if one of its operations would be refused.
 

@@ -50,11 +50,11 @@ class KV:
 
         A transaction that only reads is not put into the log.
         """
-        validate.check_txn(request, self._member.settings.max_txn_ops)
-        puts = txn.may_put(request)
+        kinds = validate.check_txn(request, self._member.settings.max_txn_ops)
+        puts = "request_put" in kinds
         if puts:
             self._member.check_space(request.ByteSize())
-        if puts or not txn.is_read_only(request):
+        if puts or "request_delete_range" in kinds:
             return await self._write(Request(txn=request))
         if not _all_serializable(request):
             await self._requests.confirm()

@@ -28,7 +28,7 @@ from etcdlite.auth import guard
 from etcdlite.auth.store import AuthStore
 from etcdlite.consensus.statemachine import Entry, SnapshotSource
 from etcdlite.lease.lessor import Lease, Lessor
-from etcdlite.mvcc import txn, wire
+from etcdlite.mvcc import swap, txn, wire
 from etcdlite.mvcc.backend import LOCAL_FAULTS, Backend
 from etcdlite.mvcc.errors import CorruptionAlarm, DatabaseFull, InternalError, NoSpace, StoreError, TooDeep
 from etcdlite.mvcc.store import Changes, Store
@@ -251,6 +251,8 @@ class Machine:
         self.counts["txn"] += 1
         if self.alarms and txn.may_put(request):
             self._refuse_without_space()
+        if (answer := swap.attempt(self.store, request)) is not None:
+            return answer
         view = self.store.view()
         branch = txn.decide(view, request)
         txn.check_branch(view, self.lessor, branch)

@@ -44,15 +44,20 @@ def check_delete(request: rpc.DeleteRangeRequest) -> None:
         raise errors.EmptyKey
 
 
-def check_txn(request: rpc.TxnRequest, max_ops: int) -> None:
-    """Check a transaction. Raises the errors of its operations, and TooManyOps, DuplicateKey, TooDeep."""
-    _check_shape(request, max_ops, _MOST_NESTED)
-    for operations in (request.success, request.failure):
-        if len(operations) > 1 or (operations and operations[0].HasField("request_txn")):
-            _written(operations)
+def check_txn(request: rpc.TxnRequest, max_ops: int) -> list[str]:
+    """Check a transaction. Returns the kinds of all operations in it, such as "request_put".
+
+    Raises the errors of its operations, and TooManyOps, DuplicateKey, TooDeep.
+    """
+    kinds: list[str] = []
+    _check_shape(request, max_ops, _MOST_NESTED, kinds)
+    if len(kinds) - kinds.count("request_range") > 1:
+        _written(request.success)
+        _written(request.failure)
+    return kinds
 
 
-def _check_shape(request: rpc.TxnRequest, max_ops: int, deeper: int) -> None:
+def _check_shape(request: rpc.TxnRequest, max_ops: int, deeper: int, kinds: list[str]) -> None:
     if deeper < 0:
         raise TooDeep
     compares, success, failure = request.compare[:], request.success[:], request.failure[:]
@@ -63,11 +68,12 @@ def _check_shape(request: rpc.TxnRequest, max_ops: int, deeper: int) -> None:
         if not compare.key:
             raise errors.EmptyKey
     for op in success + failure:
-        _check_op(op, max_ops - count, deeper - 1)
+        kinds.append(_check_op(op, max_ops - count, deeper - 1, kinds))
 
 
-def _check_op(op: rpc.RequestOp, max_ops: int, deeper: int) -> None:
-    match op.WhichOneof("request"):
+def _check_op(op: rpc.RequestOp, max_ops: int, deeper: int, kinds: list[str]) -> str:
+    """Check an operation and return its kind. Those of nested operations are added to `kinds`."""
+    match kind := op.WhichOneof("request"):
         case "request_range":
             check_range(op.request_range)
         case "request_put":
@@ -75,9 +81,10 @@ def _check_op(op: rpc.RequestOp, max_ops: int, deeper: int) -> None:
         case "request_delete_range":
             check_delete(op.request_delete_range)
         case "request_txn":
-            _check_shape(op.request_txn, max_ops, deeper)
+            _check_shape(op.request_txn, max_ops, deeper, kinds)
         case _:
             raise KeyNotFound
+    return str(kind)
 
 
 def check_alarm(request: rpc.AlarmRequest) -> None:
