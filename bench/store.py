@@ -181,6 +181,28 @@ async def _longest_gap(cluster: Cluster) -> float:
     return longest
 
 
+def _comeback(cluster: Cluster) -> Iterator[Result]:
+    """Kill each member in turn and start its program again, until it answers a linearizable read."""
+    asyncio.run(_ask(_client(cluster)))
+    took = []
+    for number, url in [*enumerate(cluster.urls)] * 3:
+        time.sleep(1.0)
+        client = _client(cluster, url)
+        cluster.kill(number)
+        started = time.monotonic()
+        cluster.start()
+        took.append(asyncio.run(_ask(client)) - started)
+    note = f"slowest {max(took):.2f} s"
+    yield Result("killed member answers again", statistics.median(took), "s", 2.0, less=True, note=note)
+
+
+async def _ask(client: EtcdClient) -> float:
+    """Read a key. Returns the time of the answer."""
+    async with client:
+        await client.range(b"k")
+        return time.monotonic()
+
+
 def _restart(cluster: Cluster) -> Iterator[Result]:
     asyncio.run(_fill(cluster))
     yield Result("memory with 100,000 keys of 1 KiB", cluster.memory() / MIB, "MiB", 1.0, less=True)
@@ -199,10 +221,14 @@ def _restart(cluster: Cluster) -> Iterator[Result]:
     yield Result("idle CPU of a member", share, "%", 1.0, less=True)
 
 
-def _client(cluster: Cluster) -> EtcdClient:
+def _client(cluster: Cluster, *urls: str) -> EtcdClient:
     pki = cluster.pki
     return EtcdClient(
-        cluster.urls, ca=pki / "ca.pem", cert=pki / "member.pem", key=pki / "member-key.pem", timeout=60.0
+        urls or cluster.urls,
+        ca=pki / "ca.pem",
+        cert=pki / "member.pem",
+        key=pki / "member-key.pem",
+        timeout=60.0,
     )
 
 
@@ -230,6 +256,7 @@ MEASUREMENTS: tuple[Callable[[Cluster], Iterator[Result]], ...] = (
     _watch_latency,
     _fanout,
     _failover,
+    _comeback,
     _restart,
 )
 

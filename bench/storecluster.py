@@ -90,8 +90,10 @@ class Cluster:
         ]
 
     def start(self) -> None:
-        """Start all members, and wait until each one accepts connections."""
+        """Start all members that do not run, and wait until each one accepts connections."""
         for number in range(SIZE):
+            if self.processes[number] is not None:
+                continue
             with (self._folder / f"m{number}.log").open("ab") as log:
                 command = self._command(number)
                 self.processes[number] = subprocess.Popen(

@@ -15,6 +15,7 @@ from collections.abc import Iterable
 LATER = {
     "apiserver": ("apiserver.rest.shell", "apiserver.auth.pb.externaljwt_pb2", "httpx"),
     "controllers": ("pki.selfsigned",),
+    "etcdlite": ("componentbase.http.server",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
     "kubelet": ("kubelet.directed", "kubelet.embedded.registry", "kubelet.server.app"),
 }

@@ -1,8 +1,12 @@
 """`python -m etcdlite`: one member of the store."""
 
+import gc
 import sys
 
-from etcdlite.app import main
-
 if __name__ == "__main__":
+    gc.disable()  # imports make many objects and little garbage
+    from etcdlite.app import main
+
+    gc.freeze()
+    gc.enable()
     sys.exit(main(sys.argv[1:]))
