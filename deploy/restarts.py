@@ -10,7 +10,7 @@ from typing import Any
 FIRST_DELAY = 0.1
 LONGEST_DELAY = 5.0
 HOLD = 90.0  # a held unit then starts by itself: the process that would tell it may have died
-# A unit that ran this long was healthy: after its next death, the delay starts again at FIRST_DELAY.
+# A unit that ran this long was healthy: it starts again at once, and the next delay is FIRST_DELAY.
 STABLE = 10.0
 
 
@@ -89,7 +89,7 @@ class Life:
             self.phase = Phase.STOPPED
             return None
         if now - self.started >= STABLE:
-            self.delay = FIRST_DELAY
+            self.delay = 0.0
         self.restarts += 1
         return self._wait(now)
 
@@ -102,7 +102,7 @@ class Life:
 
     def _wait(self, now: float) -> float:
         """Schedule the next start. The delay doubles each time."""
-        wait, self.delay = self.delay, min(self.delay * 2, LONGEST_DELAY)
+        wait, self.delay = self.delay, min(self.delay * 2 or FIRST_DELAY, LONGEST_DELAY)
         self.phase, self.due = Phase.WAITING, now + wait
         return wait
 

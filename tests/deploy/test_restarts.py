@@ -35,7 +35,10 @@ def test_a_death_is_followed_by_a_start_soon_then_later() -> None:
 def test_a_long_life_forgives() -> None:
     life = Life(delay=3.2)
     life.become_running(10, 0.0)
-    assert die(life, STABLE) == 0.1
+    assert die(life, STABLE) == 0.0
+    assert (life.phase, life.next_event()) == (Phase.WAITING, STABLE)
+    life.become_running(11, STABLE)
+    assert die(life, STABLE + 1) == 0.1
 
 
 def test_a_stop_is_kept() -> None:
