@@ -142,6 +142,10 @@ oom_score = 0
 [grpc]
   address = "{CONTAINERD_SOCKET.removeprefix("unix://")}"
 
+# The collector looks for garbage every (duration of a run / pause_threshold): about once a second.
+[plugins."io.containerd.gc.v1.scheduler"]
+  pause_threshold = 0.002
+
 [plugins."io.containerd.internal.v1.opt"]
   path = "/var/lib/containerd/opt"
 
