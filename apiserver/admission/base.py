@@ -15,6 +15,7 @@ from apiserver.registry.call import Call
 from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry
 from apiserver.storage.cacher import Cacher
+from apiserver.storage.watchcache import ResourceCache
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,11 @@ class Context:
         kind = self.scheme.resource(group, version, resource)
         entry = self.cacher.of(kind).get(relative_key(kind, namespace, name)) if kind else None
         return entry.decoded() if entry else None
+
+    def objects(self, group: str, resource: str, version: str = "v1") -> ResourceCache:
+        """The watch cache of a built-in kind; an empty one if the kind is not served."""
+        kind = self.scheme.resource(group, version, resource)
+        return self.cacher.of(kind) if kind else ResourceCache()
 
     async def current(self, group: str, resource: str, namespace: str, name: str) -> Object | None:
         """An object from the watch cache, or from the store if the cache does not have it yet."""
@@ -59,7 +65,8 @@ class Plugin:
     """The base class. Both methods may raise StatusError; only `mutate` may change `call.obj`.
 
     If `connects` is set, the plugin also sees connections (exec, attach, portforward, proxy). If it names
-    `resources`, the chain does not ask it about others.
+    `resources`, the chain does not ask it about others. If it has a `configuration`, the chain does not ask
+    it while that cache is empty.
     """
 
     connects = False
@@ -67,6 +74,7 @@ class Plugin:
 
     def __init__(self, context: Context) -> None:
         self.context = context
+        self.configuration: ResourceCache | None = None
 
     def handles(self, call: Call) -> bool:
         return True

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from apimachinery import selectors
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
-from apiserver.admission.base import Plugin
+from apiserver.admission.base import Context, Plugin
 from apiserver.admission.webhookrules import GROUP
 from apiserver.registry.call import Call
 
@@ -30,14 +30,13 @@ class BoundPolicies(Plugin):
     policies = ""
     bindings = ""
 
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.configuration = context.objects(GROUP, self.bindings, self.version)
+
     def handles(self, call: Call) -> bool:
-        """True if there are bindings.
-        Policies never apply to policies: otherwise a policy that refuses everything could not be deleted.
-        """
-        kind = self._kind(self.bindings)
-        if call.kind.group == GROUP and call.kind.resource in POLICY_RESOURCES:
-            return False
-        return kind is not None and bool(self.context.cacher.of(kind).entries)
+        """Policies never apply to policies: otherwise one that refuses everything could not be deleted."""
+        return call.kind.group != GROUP or call.kind.resource not in POLICY_RESOURCES
 
     def _kind(self, resource: str) -> Kind | None:
         return self.context.scheme.resource(GROUP, self.version, resource)

@@ -27,6 +27,8 @@ _COLLECTION = ("ownerReferences", "finalizers", "managedFields", "resourceVersio
 class EscalationCheck(Plugin):
     """The plugin for this check. It is always on and cannot be disabled."""
 
+    resources = (*ROLES, *BINDINGS)
+
     def handles(self, call: Call) -> bool:
         return call.kind.group == GROUP and call.obj is not None and MASTERS not in call.user.groups
 

@@ -5,8 +5,12 @@ some namespaces from deletion.
 from __future__ import annotations
 
 import time
+from functools import lru_cache
+
+import orjson
 
 from apimachinery import errors
+from apimachinery.objects import Object
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.registry.call import Call
 
@@ -21,6 +25,7 @@ LIVE_LOOKUP_SECONDS = 30.0
 class NamespaceLifecycle(Plugin):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
+        self._namespaces = context.objects("", "namespaces")
         self._ending: dict[str, float] = {}  # deleted through this server -> end of that time
 
     async def mutate(self, call: Call) -> None:
@@ -33,13 +38,14 @@ class NamespaceLifecycle(Plugin):
             return
         if call.kind.resource in REVIEWS:
             return
+        cached = None if call.namespace in self._ending else self._namespaces.get(call.namespace)
+        if cached is not None and _is_active(cached.rest):
+            return
         look_up = self.context.live if call.namespace in self._ending else self.context.current
         namespace = await look_up("", "namespaces", "", call.namespace)
         if namespace is None:
             raise errors.not_found("", "namespaces", call.namespace)
-        if (namespace.get("status") or {}).get("phase") == "Terminating" or "deletionTimestamp" in namespace[
-            "metadata"
-        ]:
+        if _is_terminating(namespace):
             why = f"unable to create new content in namespace {call.namespace} because it is being terminated"
             error = forbid(call, why)
             error.status["details"]["causes"] = [
@@ -58,3 +64,14 @@ class NamespaceLifecycle(Plugin):
             now = time.monotonic()
             self._ending = {name: until for name, until in self._ending.items() if until > now}
             self._ending[call.name] = now + LIVE_LOOKUP_SECONDS
+
+
+def _is_terminating(namespace: Object) -> bool:
+    phase = (namespace.get("status") or {}).get("phase")
+    return phase == "Terminating" or "deletionTimestamp" in namespace["metadata"]
+
+
+@lru_cache(64)
+def _is_active(rest: bytes) -> bool:
+    """True if the namespace with this `Entry.rest` is not terminating."""
+    return not _is_terminating(orjson.loads(b"{" + rest))

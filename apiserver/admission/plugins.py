@@ -125,7 +125,9 @@ class _ByResource:
         }
 
     def of(self, call: Call) -> Sequence[Plugin]:
-        return self._named.get(call.kind.resource, self._general)
+        """The plugins that may concern a call."""
+        plugins = self._named.get(call.kind.resource, self._general)
+        return [each for each in plugins if each.configuration is None or each.configuration.entries]
 
 
 class AdmissionChain:

@@ -18,6 +18,8 @@ class Privileged(Plugin):
     It is always on, because Kubernetes refuses them in the validation of pods.
     """
 
+    resources = ("pods", *(resource for _, resource in TEMPLATES))
+
     def handles(self, call: Call) -> bool:
         if self.context.allow_privileged or call.obj is None:
             return False

@@ -18,7 +18,7 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.quantity import ZERO, Quantity
 from apimachinery.scheme import Kind
-from apiserver.admission.base import Plugin, forbid, is_create
+from apiserver.admission.base import Context, Plugin, forbid, is_create
 from apiserver.admission.limits import pod_total
 from apiserver.kinds.resourcenames import COUNTED
 from apiserver.registry.call import Call
@@ -59,6 +59,10 @@ class Counted:
 
 
 class ResourceQuota(Plugin):
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.configuration = context.objects("", "resourcequotas")
+
     def handles(self, call: Call) -> bool:
         if not call.kind.namespaced or call.kind.group == "authorization.k8s.io":
             return False

@@ -13,7 +13,6 @@ from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
-from apimachinery.scheme import Kind
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts, met
 from apiserver.admission.matching import as_matched, namespace_labels, selected, take
@@ -24,6 +23,7 @@ from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
 from apiserver.registry.patching import clone
 from apiserver.registry.webhookclient import CallFailed, WebhookClient
+from apiserver.storage.watchcache import ResourceCache
 
 REVIEWS = ("v1", "v1beta1")  # supported versions of AdmissionReview
 
@@ -45,19 +45,11 @@ class Webhooks(Plugin):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._client = WebhookClient(Backends(context.cacher, context.scheme))
-
-    def handles(self, call: Call) -> bool:
-        kind = self._configurations()
-        return kind is not None and bool(self.context.cacher.of(kind).entries)
-
-    def _configurations(self) -> Kind | None:
-        return self.context.scheme.resource(GROUP, "v1", self.resource)
+        self.configuration: ResourceCache = context.objects(GROUP, self.resource)
 
     def _hooks(self) -> list[Object]:
         """All webhooks, in the order of their configurations' names."""
-        kind = self._configurations()
-        assert kind is not None
-        entries = self.context.cacher.of(kind).scan()
+        entries = self.configuration.scan()
         return [hook for entry in entries for hook in entry.decoded().get("webhooks") or ()]
 
     async def _seen(self, hook: Object, call: Call, budget: Budget) -> Call | None:

@@ -30,6 +30,8 @@ MAX_PODS = 3000  # pods checked when the labels of a namespace change
 
 
 class PodSecurity(Plugin):
+    resources = ("namespaces", "pods", *(resource for _, resource in TEMPLATES))
+
     def handles(self, call: Call) -> bool:
         if call.obj is None:
             return False
