@@ -1,6 +1,7 @@
 """The RBAC authorizer. It indexes the roles and bindings in the watch cache by subject.
 
-When a request needs the index, the changes since the last request are applied to it.
+When a request needs the index, the changes since the last request are applied to it. Permissions for all
+objects of a resource are remembered until any role or binding changes.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from apiserver.storage.watchcache import Entry, Event, Follower
 GROUP, VERSION = "rbac.authorization.k8s.io", "v1"
 RESOURCES = ("clusterroles", "roles", "clusterrolebindings", "rolebindings")
 ROLE_KINDS = ("ClusterRole", "Role")  # of the first resources; the others are bindings
+REMEMBERED = 4096  # permissions
+LONGEST_KEY = 1024  # characters; clients choose the names in it
 
 
 class Grant(NamedTuple):
@@ -89,6 +92,9 @@ class RBAC:
         self._followers = [Follower(cacher.of(kind)) for kind in kinds if kind is not None]
         self._index = Index()
         self._whole = False  # false while the index changes, so that an error does not leave a part
+        self._allowed: dict[tuple[object, ...], tuple[Decision, str]] = {}
+        for follower in self._followers:
+            follower.cache.on_change(self._allowed.clear)
 
     @property
     def index(self) -> Index:
@@ -133,13 +139,26 @@ class RBAC:
             self._index.drop_binding(entry)
 
     def authorize(self, wanted: Attributes) -> tuple[Decision, str]:
-        namespace = wanted.namespace if wanted.is_resource else ""
-        for grant, rule in self.index.rules(wanted.user, namespace):
+        user, namespace = wanted.user, wanted.namespace if wanted.resource else ""
+        key = (
+            user.name,
+            user.groups,
+            wanted.verb,
+            wanted.group,
+            wanted.resource,
+            wanted.subresource,
+            namespace,
+        )
+        if (known := self._allowed.get(key)) is not None:
+            return known
+        for grant, rule in self.index.rules(user, namespace):
             if rule.allows(wanted):
-                return (
-                    Decision.ALLOW,
-                    f'RBAC: allowed by binding "{grant.binding}" of {grant.role_kind} "{grant.role_name}"',
-                )
+                why = f'RBAC: allowed by binding "{grant.binding}" of {grant.role_kind} "{grant.role_name}"'
+                if wanted.resource and not rule.names and len(repr(key)) <= LONGEST_KEY:
+                    if len(self._allowed) >= REMEMBERED:
+                        self._allowed.clear()
+                    self._allowed[key] = Decision.ALLOW, why
+                return Decision.ALLOW, why
         return Decision.NO_OPINION, ""
 
     def rules_for(self, user: User, namespace: str) -> list[Rule]:

@@ -179,6 +179,15 @@ class Issuer:
         return await self._sign(claims), float(now + seconds)
 
 
+class _Checked(NamedTuple):
+    """A token with a valid signature. It stands for `user` as long as all `bound` objects exist."""
+
+    until: float  # when it must be verified again
+    claims: dict[str, Any]
+    user: User | None = None
+    bound: Sequence[tuple[str, str, str, str | None]] = ()  # resource, namespace, name, uid
+
+
 class Verifier:
     """The verifier of tokens. `find_uid` reads the watch cache."""
 
@@ -199,12 +208,15 @@ class Verifier:
         self.audiences = list(audiences)
         self._find_uid = find_uid
         self._clock = clock
-        self._checked: dict[tuple[str, tuple[str, ...]], tuple[float, dict[str, Any]]] = {}
+        self._checked: dict[tuple[str, tuple[str, ...]], _Checked] = {}
 
     def user(self, token: str, audiences: Sequence[str] | None = None) -> User | None:
-        claims = self._claims(token, audiences or self.audiences)
-        if claims is not None:
-            return self._bound_user(claims)
+        checked = self._check(token, audiences or self.audiences)
+        if checked is not None:
+            for resource, namespace, name, uid in checked.bound:
+                if self._find_uid(resource, namespace, name) != uid:
+                    return None
+            return checked.user
         meant = not audiences or not set(audiences).isdisjoint(self.audiences)
         return self._legacy(token) if self._legacy and meant else None
 
@@ -213,8 +225,8 @@ class Verifier:
 
         Legacy tokens have no audience; they are for this server.
         """
-        claims = self._claims(token, audiences) or {"aud": self.audiences}
-        given = claims.get("aud", [])
+        checked = self._check(token, audiences)
+        given = self.audiences if checked is None else checked.claims.get("aud", [])
         return [name for name in audiences if name in ([given] if isinstance(given, str) else given)]
 
     def audiences_of(self, token: str) -> list[str]:
@@ -232,20 +244,21 @@ class Verifier:
             return [found] if isinstance(found, str) else list(found)
         return []
 
-    def _claims(self, token: str, audiences: Sequence[str]) -> dict[str, Any] | None:
-        """The claims of a valid token.
+    def _check(self, token: str, audiences: Sequence[str]) -> _Checked | None:
+        """The content of a valid token.
         The result is cached for some seconds; the bound objects are checked every time.
         """
         key, now = (token, tuple(audiences)), self._clock()
-        expires, known = self._checked.get(key, (0.0, None))
-        if known is not None and now < expires:
+        known = self._checked.get(key)
+        if known is not None and now < known.until:
             return known
         claims = self._verified(token, audiences)
-        if claims is not None:
-            if len(self._checked) >= CACHE_SIZE:
-                self._checked.clear()
-            self._checked[key] = (now + CACHE_SECONDS, claims)
-        return claims
+        if claims is None:
+            return None
+        if len(self._checked) >= CACHE_SIZE:
+            self._checked.clear()
+        known = self._checked[key] = _read(claims, now + CACHE_SECONDS)
+        return known
 
     def _verified(self, token: str, audiences: Sequence[str]) -> dict[str, Any] | None:
         import jwt
@@ -272,22 +285,23 @@ class Verifier:
                 continue
         return None
 
-    def _bound_user(self, claims: Mapping[str, Any]) -> User | None:
-        private = claims.get(CLAIM)
-        if not isinstance(private, dict):
-            return None
-        namespace, account = private.get("namespace", ""), private.get("serviceaccount") or {}
-        name, uid = account.get("name", ""), account.get("uid", "")
-        if not uid or self._find_uid("serviceaccounts", namespace, name) != uid:
-            return None
-        for kind, resource in (("pod", "pods"), ("secret", "secrets"), ("node", "nodes")):
-            ref = private.get(kind)
-            # The token of a pod also names its node, but it is bound to the pod only.
-            if ref and not (kind == "node" and "pod" in private):
-                where = "" if kind == "node" else namespace
-                if self._find_uid(resource, where, ref.get("name", "")) != ref.get("uid"):
-                    return None
-        return service_account(namespace, name, uid, _extra(claims, private))
+
+def _read(claims: dict[str, Any], until: float) -> _Checked:
+    """The user and the bound objects in the claims of a token."""
+    private = claims.get(CLAIM)
+    if not isinstance(private, dict):
+        return _Checked(until, claims)
+    namespace, account = private.get("namespace", ""), private.get("serviceaccount") or {}
+    name, uid = account.get("name", ""), account.get("uid", "")
+    if not uid:
+        return _Checked(until, claims)
+    bound = [("serviceaccounts", namespace, name, uid)]
+    for kind, resource in (("pod", "pods"), ("secret", "secrets"), ("node", "nodes")):
+        ref = private.get(kind)
+        # The token of a pod also names its node, but it is bound to the pod only.
+        if ref and not (kind == "node" and "pod" in private):
+            bound.append((resource, "" if kind == "node" else namespace, ref.get("name", ""), ref.get("uid")))
+    return _Checked(until, claims, service_account(namespace, name, uid, _extra(claims, private)), bound)
 
 
 def _extra(claims: Mapping[str, Any], private: Mapping[str, Any]) -> dict[str, list[str]]:

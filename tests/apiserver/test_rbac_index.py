@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from typing import Any, cast
 
 import orjson
 import pytest
 
 from apimachinery.scheme import Scheme
+from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.rbac import RBAC, RESOURCES
+from apiserver.request.user import User
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import Entry, ResourceCache
 
@@ -100,3 +103,51 @@ def test_an_object_that_cannot_be_read_leaves_no_half_index(monkeypatch: pytest.
         with pytest.raises(orjson.JSONDecodeError):
             _ = rbac.index
     assert rbac.index.grants == {}
+
+
+GET_POD = Attributes(User("c", ("a",)), "get", "", "pods", "default", "web")
+
+
+def allowing(**rule: list[str]) -> tuple[Caches, RBAC]:
+    """An authorizer that has just allowed GET_POD."""
+    caches = Caches()
+    caches.put(
+        "roles", "x", {"rules": [{"verbs": ["get"], "apiGroups": [""], "resources": ["pods"], **rule}]}
+    )
+    caches.put("rolebindings", "x", {"roleRef": {"kind": "Role", "name": "x"}, "subjects": USERS})
+    rbac = caches.rbac()
+    assert rbac.authorize(GET_POD)[0] is Decision.ALLOW
+    return caches, rbac
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"user": User("c")},
+        {"verb": "delete"},
+        {"group": "apps"},
+        {"resource": "secrets"},
+        {"subresource": "exec"},
+        {"namespace": "other"},
+        {"resource": "", "path": "/metrics"},
+    ],
+)
+def test_a_remembered_permission_allows_nothing_else(other: dict[str, Any]) -> None:
+    _, rbac = allowing()
+    assert rbac.authorize(replace(GET_POD, **other))[0] is Decision.NO_OPINION
+
+
+def test_a_permission_for_one_name_is_not_remembered_for_others() -> None:
+    _, rbac = allowing(resourceNames=["web"])
+    assert rbac.authorize(replace(GET_POD, name="db"))[0] is Decision.NO_OPINION
+
+
+@pytest.mark.parametrize("resource", ["roles", "rolebindings"])
+@pytest.mark.parametrize("listed_again", [False, True])
+def test_a_permission_ends_at_once_with_its_role_or_binding(resource: str, listed_again: bool) -> None:
+    caches, rbac = allowing()
+    if listed_again:
+        caches.of(resource).reset({}, caches.revision)
+    else:
+        caches.put(resource, "x", None)
+    assert rbac.authorize(GET_POD)[0] is Decision.NO_OPINION
