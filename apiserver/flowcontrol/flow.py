@@ -16,6 +16,7 @@ from apimachinery import errors
 from apimachinery.objects import Object
 from apiserver.flowcontrol import classify, defaults, levels
 from apiserver.flowcontrol.classify import Schema
+from apiserver.flowcontrol.counts import COUNTS, LABELS, Count
 from apiserver.flowcontrol.levels import Level
 from apiserver.flowcontrol.queues import Seats, Ticket
 from apiserver.request.info import RequestInfo
@@ -26,18 +27,11 @@ QUEUE_SECONDS = 15.0  # a quarter of the request timeout, as in Kubernetes
 REMEMBERED = 8192  # cached classifications
 LONG_RUNNING = frozenset({"exec", "attach", "portforward", "log", "proxy"})
 
-_NAMES = ("flow_schema", "priority_level")
-DISPATCHED = metrics.counter(
-    "apiserver_flowcontrol_dispatched_requests", "Number of requests executed after they were seated.", _NAMES
-)
 REJECTED = metrics.counter(
-    "apiserver_flowcontrol_rejected_requests", "Number of requests rejected.", (*_NAMES, "reason")
+    "apiserver_flowcontrol_rejected_requests", "Number of requests rejected.", (*LABELS, "reason")
 )
 WAITING = metrics.gauge(
-    "apiserver_flowcontrol_current_inqueue_requests", "Number of requests waiting in queues.", _NAMES
-)
-EXECUTING = metrics.gauge(
-    "apiserver_flowcontrol_current_executing_requests", "Number of requests executing.", _NAMES
+    "apiserver_flowcontrol_current_inqueue_requests", "Number of requests waiting in queues.", LABELS
 )
 NOMINAL = metrics.gauge(
     "apiserver_flowcontrol_nominal_limit_seats", "Nominal number of execution seats.", ("priority_level",)
@@ -45,7 +39,7 @@ NOMINAL = metrics.gauge(
 WAITED = metrics.histogram(
     "apiserver_flowcontrol_request_wait_duration_seconds",
     "How long requests waited in their queues.",
-    (*_NAMES, "execute"),
+    (*LABELS, "execute"),
 )
 
 
@@ -60,8 +54,7 @@ class Place:
     schema: Schema
     level: Level
     headers: list[tuple[bytes, bytes]]
-    executing: Any
-    dispatched: Any
+    count: Count
 
 
 class FlowControl:
@@ -116,8 +109,7 @@ class FlowControl:
             (b"x-kubernetes-pf-flowschema-uid", schema.uid.encode()),
             (b"x-kubernetes-pf-prioritylevel-uid", schema.level_uid.encode()),
         ]
-        names = schema.name, level.name
-        return Place(schema, level, headers, EXECUTING.labels(*names), DISPATCHED.labels(*names))
+        return Place(schema, level, headers, COUNTS[schema.name, level.name])
 
     async def start(self, place: Place, user: User, info: RequestInfo) -> Ticket | None:
         """Wait for a seat. Returns None if the level has no limit. Raises 429.
@@ -134,15 +126,14 @@ class FlowControl:
             raise _rejected(place, "queue-full" if place.level.queues else "concurrency-limit")
         if not ticket.started:
             await self._wait(place, ticket, now)
-        place.executing.inc()
-        place.dispatched.inc()
+        place.count.dispatched += 1
         return ticket
 
     def finish(self, place: Place, ticket: Ticket | None) -> None:
         seats = place.level.seats
         if ticket is None or seats is None:
             return
-        place.executing.dec()
+        place.count.finished += 1
         seats.finish(ticket, self._clock())
         if seats.waiting:
             self._dispatch(place.level, seats)
