@@ -34,10 +34,24 @@ def parse_json(body: bytes, *, find_duplicates: bool = False) -> tuple[Any, tupl
             document = orjson.loads(body)
         except orjson.JSONDecodeError as error:
             raise bad_request(f"couldn't get version/kind; json parse error: {_explain(error)}") from None
+    if (
+        len(body) <= _SMALL
+        and body.count(b"{") + body.count(b"[") < MAX_DEPTH
+        and _is_canonical(body, document)
+    ):
+        return document, ()
     keys = _count_keys(document)
     if not find_duplicates or _written_once(body, keys):
         return document, ()
     return document, _duplicates(body)
+
+
+_SMALL = 64 << 10  # bytes; a larger body seldom has so few brackets that its depth needs no check
+
+
+def _is_canonical(body: bytes, document: Any) -> bool:
+    """True if encoding the document gives the body again, as with most programs. Then no key is duplicate."""
+    return orjson.dumps(document) == body.rstrip()
 
 
 _ESCAPE = re.compile(rb"\\(u[dD][89abAB]..\\u[dD][c-fC-F]..|u[dD][89a-fA-F]..|.)", re.DOTALL)
@@ -59,7 +73,7 @@ def _explain(error: orjson.JSONDecodeError) -> str:
     return "unexpected end of JSON input" if error.pos >= len(error.doc.rstrip()) else str(error)
 
 
-_BEFORE_COLON = (b" :", b"\t:", b"\n:", b"\r:")
+_SPACED_COLON = re.compile(rb":(?<=[ \t\n\r]:)")
 
 
 def _written_once(body: bytes, keys: int) -> bool:
@@ -69,7 +83,7 @@ def _written_once(body: bytes, keys: int) -> bool:
     least the number of written keys, and that is at least the number of keys in the document. If both ends
     are equal, no key was written twice.
     """
-    return body.count(b'":') == keys and not any(found in body for found in _BEFORE_COLON)
+    return body.count(b'":') == keys and not _SPACED_COLON.search(body)
 
 
 def _count_keys(document: Any) -> int:

@@ -45,6 +45,7 @@ STRIPPED: FieldSet = {
     "f:kind": {},
     "f:metadata": {".": {}, **{"f:" + name: {} for name in NOBODYS.split()}},
 }
+_NOBODYS = frozenset(NOBODYS.split())
 NOTHING: FieldSet = {}
 
 
@@ -71,15 +72,30 @@ class Write:
 
 def update(write: Write, live: Object | None, new: Object) -> Object:
     """The new object with updated managedFields. `live` is None at a creation."""
+    if live is None and not _of(new):
+        return with_entries(new, _first_entries(write, new))
     current = _of(live)
     entries = _chosen(current, _of(new), bool(write.subresource))
     known = owners.decode(entries) or {}
     if live is not None and not known:
         return with_entries(new, None)
+    new = with_entries(new, current)  # the entries themselves are no change
     after = _updated(write, live or {}, new, known)
     if after is known and entries is current:
-        return with_entries(new, current)
+        return new
     return with_entries(new, owners.encode(owners.capped(after), known, entries))
+
+
+def _first_entries(write: Write, new: Object) -> list[Object]:
+    """The entries of a new object without other managers: the writer owns all that it has set."""
+    ownable = {name: value for name, value in new.items() if name not in ("apiVersion", "kind", "metadata")}
+    if metadata := {name: value for name, value in metadata_of(new).items() if name not in _NOBODYS}:
+        ownable["metadata"] = metadata
+    fields = fieldset.difference(walk.compare(write.kind, {}, ownable).changed, STRIPPED)
+    if write.ignored:
+        fields = fieldset.recursive_difference(fields, write.ignored)
+    owned = Owned(fields, write.api_version, write.now)
+    return [owners.encode_one(write.as_manager(UPDATE), owned)] if fields else []
 
 
 def _chosen(live: Any, new: Any, from_live: bool) -> Any:
@@ -101,9 +117,9 @@ def _updated(write: Write, live: Object, new: Object, known: Owners) -> Owners:
     if not changes:
         return known
     taken = fieldset.difference(changes.changed, STRIPPED)
-    after, _ = _take(write, known, changes, live, new, None)
+    me = write.as_manager(UPDATE)
+    after, _ = _take(write, known, changes, live, new, me if taken else None)
     if taken:
-        me = write.as_manager(UPDATE)
         before = known.get(me)
         # The writer keeps its previous fields, except removed ones.
         mine = fieldset.difference(before.fields, changes.removed) if before else NOTHING
@@ -333,8 +349,8 @@ def with_entries(obj: Object, entries: Any) -> Object:
 
 
 def without_entries(obj: Object) -> Object:
-    metadata = obj.get("metadata") or {}
-    kept = {name: value for name, value in metadata.items() if name != "managedFields"}
+    kept = dict(obj.get("metadata") or {})
+    kept.pop("managedFields", None)
     return {**obj, "metadata": kept}
 
 
@@ -347,7 +363,7 @@ def keep_times(new: Object, old: Object) -> Object:
     after, before = _of(new), _of(old)
     if after is before or not after or not before or len(after) != len(before):
         return new
-    if any(value != old.get(name) for name, value in new.items() if name != "metadata"):
+    if {**new, "metadata": None} != {**old, "metadata": None}:
         return new  # the common case
     if any(not _same_but_time(*pair) for pair in zip(after, before, strict=True)):
         return new

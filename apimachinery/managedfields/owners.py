@@ -102,7 +102,7 @@ def encode(owners: Owners, before: Owners, entries: Any) -> list[dict[str, Any]]
     for manager, owned in sorted(owners.items(), key=_rank):
         known, entry = before.get(manager), stored.get(manager)
         if known is None or entry is None or known.fields is not owned.fields:
-            out.append(_encoded(manager, owned))
+            out.append(encode_one(manager, owned))
         elif known is owned:
             out.append(entry)
         else:
@@ -110,7 +110,8 @@ def encode(owners: Owners, before: Owners, entries: Any) -> list[dict[str, Any]]
     return out
 
 
-def _encoded(manager: Manager, owned: Owned) -> dict[str, Any]:
+def encode_one(manager: Manager, owned: Owned) -> dict[str, Any]:
+    """The entry of one manager."""
     out: dict[str, Any] = {
         "manager": manager.name,
         "operation": manager.operation,
@@ -118,9 +119,12 @@ def _encoded(manager: Manager, owned: Owned) -> dict[str, Any]:
         "time": owned.time,
         "fieldsType": FIELDS_TYPE,
         "fieldsV1": fieldset.ordered(owned.fields),
-        "subresource": manager.subresource,
     }
-    return {name: value for name, value in out.items() if value or name == "fieldsV1"}
+    if not owned.time:
+        del out["time"]
+    if manager.subresource:
+        out["subresource"] = manager.subresource
+    return out
 
 
 def _rank(item: tuple[Manager, Owned]) -> tuple[str, str, str, str, str]:

@@ -224,8 +224,10 @@ def compare(kind: Type, old: Any, new: Any) -> Comparison:
     found = _compare(kind, old, new)
     if found is None:
         return Comparison({}, {}, {})
-    added, modified, removed = (fieldset.below(node) if node else {} for node in found)
-    return Comparison(added, modified, removed)
+    added, modified, removed = found
+    return Comparison(
+        fieldset.below(added or {}), fieldset.below(modified or {}), fieldset.below(removed or {})
+    )
 
 
 def _compare(kind: Type, old: Any, new: Any) -> Difference | None:
@@ -259,7 +261,7 @@ def _compare_maps(kind: Map, old: Mapping[str, Any], new: Mapping[str, Any]) -> 
     parts: Parts = ({}, {}, {})
     for name, value in new.items():
         before = old.get(name, ABSENT)
-        if before is value:
+        if before is value or (type(value) is str and before == value):
             continue
         _compare_field(kind, name, before, value, parts)
     for name, value in old.items():

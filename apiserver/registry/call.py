@@ -61,7 +61,8 @@ class Call:
 
     def warn(self, texts: Iterable[str]) -> None:
         """Add warnings for the client. Each text is added once, even if the write is tried several times."""
-        self.warnings += [text for text in dict.fromkeys(texts) if text not in self.warnings]
+        if texts:
+            self.warnings += [text for text in dict.fromkeys(texts) if text not in self.warnings]
 
     def is_for(self, group: str, resource: str) -> bool:
         return self.kind.group == group and self.kind.resource == resource

@@ -43,6 +43,19 @@ STATUS_LIKE = ("status", "approval")
 OWN_RULES = ("binding", "finalize", "ephemeralcontainers", "resize")
 
 
+@dataclass(slots=True)
+class Replacement:
+    """The `Compute` of a PUT. It needs no copy of the stored object. `on_create` may refuse a creation."""
+
+    obj: Object
+    on_create: Callable[[], None]
+
+    async def __call__(self, stored: Object) -> Object:
+        if not stored:
+            self.on_create()
+        return clone(self.obj)
+
+
 class Admission(Protocol):
     """The admission chain. It mutates before validation and validates before the store is written."""
 
@@ -270,7 +283,7 @@ class Registry:
     ) -> tuple[Object, Reservation | None]:
         """The checked next state of the object, and the reservation made for it."""
         kind = call.kind
-        new = await compute(clone(old))
+        new = await compute(old if isinstance(compute, Replacement) else clone(old))
         metadata.check_namespace(kind, new, call.namespace)
         metadata.check_name(new, call.name)
         if (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, TypeVar
 
 from apimachinery import codec, errors
@@ -31,6 +31,7 @@ class Form:
     version: str = "v1"  # of `meta.k8s.io`, for a shape
 
 
+@lru_cache(32)  # clients repeat a few headers
 def accept(header: str, *, shapes: tuple[str, ...] = (TABLE, PARTIAL, PARTIAL_LIST)) -> Form:
     """The best supported form for an Accept header. Raises 406 if there is none.
     Protobuf comes last: clients that accept both get JSON, which needs no conversion.

@@ -9,7 +9,7 @@ import orjson
 
 from apimachinery import errors, field, table
 from apimachinery.errors import StatusError
-from apimachinery.managedfields.manager import metadata_of
+from apimachinery.managedfields.manager import metadata_of, with_entries, without_entries
 from apimachinery.managedfields.owners import name_from_agent
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
@@ -18,7 +18,7 @@ from apiserver.extensions.decoding import prune_unknown
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry import metadata, patching
 from apiserver.registry.call import Call, ObjectType, Writer
-from apiserver.registry.registry import Registry
+from apiserver.registry.registry import Registry, Replacement
 from apiserver.request import negotiate, options, protobuf
 from apiserver.request.message import JSON, Answer, Request, Stream
 from apiserver.rest import render, websockets
@@ -93,12 +93,7 @@ class Verbs:
         form, include = self._form(request, kind)
         call = self.call(request, kind, "update")
         obj = await self.read(request, kind, call)
-
-        async def replaced(stored: Object) -> Object:
-            if not stored:
-                request.authorize(replace(request.info, verb="create"))
-            return patching.clone(obj)
-
+        replaced = Replacement(obj, lambda: request.authorize(replace(request.info, verb="create")))
         updated, created = await self.registry.update(call, replaced)
         return render.object_response(kind, updated, form, include, 201 if created else 200)
 
@@ -212,9 +207,12 @@ class Verbs:
 
     def patched(self, patch: patching.Patch, stored: Object, kind: Kind, call: Call) -> Object:
         """The patched object, checked against its schema. Raises 422 if it does not fit."""
-        made = patch(stored)
+        made, entries = patch(stored), metadata_of(stored).get("managedFields")
         try:
-            return self.decode(made, kind, call, patch.duplicates)
+            if not entries or entries is not metadata_of(made).get("managedFields"):
+                return self.decode(made, kind, call, patch.duplicates)
+            # The patch has not touched the stored entries, so they need no check.
+            return with_entries(self.decode(without_entries(made), kind, call, patch.duplicates), entries)
         except StatusError as error:
             raise patch.misfit(made, str(error.status["message"])) from error
 
@@ -224,11 +222,12 @@ class Verbs:
         decoded, warnings = decode(kind, obj, strict=call.options.field_validation, duplicates=duplicates)
         if metadata_of(obj).get("managedFields") == []:
             decoded["metadata"]["managedFields"] = [{}]  # both mean that nobody owns a field
-        call.warnings += [text for text in warnings if text not in call.warnings]
+        if warnings:
+            call.warnings += [text for text in warnings if text not in call.warnings]
         if isinstance(kind, CustomKind):
             decoded = prune_unknown(decoded, kind, call.options.field_validation, call.warnings)
-        rest = {name: value for name, value in decoded.items() if name not in ("kind", "apiVersion")}
-        return {"kind": kind.kind, "apiVersion": kind.api_version, **rest}
+        head = {"kind": kind.kind, "apiVersion": kind.api_version}
+        return {**head, **decoded, **head}  # first in order, and with these values
 
     @staticmethod
     async def _configuration(request: Request, call: Call) -> Object:

@@ -11,7 +11,8 @@ from apimachinery.objects import Object
 
 def to_storage(obj: Object) -> bytes:
     """Encode for the store, without the resourceVersion: that is the revision of the key."""
-    metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
+    metadata = obj["metadata"].copy()
+    metadata.pop("resourceVersion", None)
     return orjson.dumps({**obj, "metadata": metadata})
 
 
