@@ -15,6 +15,7 @@ import random
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 from types import TracebackType
 from typing import Any, NamedTuple, Self
@@ -316,7 +317,7 @@ class RestClient:
         content_type: str = "application/json",
     ) -> dict[str, Any]:
         content = orjson.dumps(body) if body is not None else None
-        backoff = Backoff(0.05, 2.0, rng=self._rng)
+        backoff: Backoff | None = None
         attempt = 0
         while True:
             attempt += 1
@@ -328,6 +329,7 @@ class RestClient:
                 may_repeat = method == "GET" or isinstance(error, NotSent)
                 if not may_repeat or attempt >= _ATTEMPTS:
                     raise
+                backoff = backoff or Backoff(0.05, 2.0, rng=self._rng)
                 await self._clock.sleep(backoff.next())
                 continue
             if status < 400:
@@ -348,8 +350,9 @@ class RestClient:
             code = str(answer.status)
             return answer.status, answer.headers, answer.content
         finally:
-            _requests.labels(code, method).inc()
-            _duration.labels(method).observe(self._clock.monotonic() - started)
+            count, observe = _meters(code, method)
+            count()
+            observe(self._clock.monotonic() - started)
 
     def _request(
         self,
@@ -381,6 +384,12 @@ class RestClient:
         except ConnectionFailed as error:
             what = f"{request.method} {self._target.server}{request.path}: {error}"
             raise (NotSent if isinstance(error, NotSent) else ConnectionFailed)(what) from error
+
+
+@lru_cache(256)
+def _meters(code: str, method: str) -> tuple[Callable[[], None], Callable[[float], None]]:
+    """The functions that count a request and record its duration."""
+    return _requests.labels(code, method).inc, _duration.labels(method).observe
 
 
 async def _lines(stream: Stream) -> AsyncIterator[bytes]:
