@@ -6,6 +6,7 @@ It accepts these headers because of this server's front-proxy certificate.
 from __future__ import annotations
 
 import base64
+import contextlib
 import random
 import ssl
 from collections.abc import Iterator, Sequence
@@ -146,7 +147,8 @@ class Remote:
         try:
             answer = await self._send("GET", path, headers, b"", self.addresses())
             if answer.status_code != 200:
-                await answer.aclose()
+                with contextlib.suppress(webhookanswers.Unusable):  # an unread body ends the connection
+                    await webhookanswers.document(answer, MAX_DOCUMENT)
                 raise Failed(f"bad status from https://{self.host}{path}: {answer.status_code}")
             return await webhookanswers.document(answer, MAX_DOCUMENT)
         except webhookanswers.Unusable as error:

@@ -86,9 +86,11 @@ async def until(api: Harness, reason: str) -> Object:
 
 
 @contextlib.asynccontextmanager
-async def aggregated(directory: Path) -> AsyncIterator[tuple[Harness, Extension]]:
+async def aggregated(
+    directory: Path, kind: type[Extension] = Extension
+) -> AsyncIterator[tuple[Harness, Extension]]:
     """An apiserver with a working APIService for the sample extension server."""
-    credentials, port, app = Credentials(directory), free_port(), Extension()
+    credentials, port, app = Credentials(directory), free_port(), kind()
     async with credentials.serve(app, port), harness(*credentials.flags) as api:
         await expose(api, port)
         await api.ok("POST", SERVICES, api_service(caBundle=credentials.bundle))
@@ -272,3 +274,19 @@ def test_an_extension_of_another_authority_is_not_spoken_to(tmp_path: Path) -> N
             assert "unable to load root certificates" in found["message"]
 
     asyncio.run(main())
+
+
+def test_a_missing_document_costs_no_new_connection(tmp_path: Path) -> None:
+    clients: list[tuple[str, int]] = []
+
+    class WithoutSchemas(Extension):
+        async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+            clients.append(scope["client"])
+            self.healthy = not scope["path"].startswith("/openapi/")
+            await super().__call__(scope, receive, send)
+
+    async def test() -> None:
+        async with aggregated(tmp_path, WithoutSchemas):
+            assert len(clients) >= 3 and len(set(clients)) == 1
+
+    asyncio.run(test())
