@@ -135,11 +135,8 @@ async def _run_check(entry: _Entry) -> str:
     try:
         outcome = entry.check()
         if inspect.isawaitable(outcome):
-            await asyncio.wait_for(_await(outcome), CHECK_TIMEOUT)
+            async with asyncio.timeout(CHECK_TIMEOUT):
+                await outcome
     except Exception as error:
         return f"{type(error).__name__}: {error}"
     return ""
-
-
-async def _await(outcome: Awaitable[None]) -> None:
-    await outcome

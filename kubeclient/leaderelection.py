@@ -162,7 +162,9 @@ class LeaderElector:
         extra = {"lease": f"{self._namespace}/{self._name}"}
         log.info("waiting for the lease", extra=extra)
         while not await self._try_acquire_or_renew():
-            await self._clock.sleep(self._retry_period * (1 + JITTER * self._rng()))
+            pause = self._retry_period * (1 + JITTER * self._rng())
+            on_beat = pause - (self._clock.monotonic() + pause) % (self._retry_period / 2)  # see `until_beat`
+            await self._clock.sleep(max(on_beat, self._retry_period))
         log.info("lease acquired", extra=extra)
 
     async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]]) -> None:

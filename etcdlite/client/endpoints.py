@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 
 from componentbase import tlsutil
 from componentbase.backoff import Backoff
+from componentbase.clock import until_beat
 from componentbase.grpcwire.client import Channel, ClientStream
 from componentbase.grpcwire.status import Code, RpcError
 from componentbase.tasks import until_one_ends
@@ -179,7 +180,7 @@ class EndpointSet:
                 next_search = now() + pauses.next()
                 await self._search(used, stuck=not used.status.leader)
             await self._release_others()
-            await asyncio.sleep(PROBE_INTERVAL)
+            await asyncio.sleep(until_beat(now(), PROBE_INTERVAL))
 
     async def _replace_if_silent(self, used: Endpoint) -> None:
         """Leave a frozen leader as soon as there is a new one. This runs while a probe waits."""

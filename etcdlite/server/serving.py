@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
 
+from componentbase.clock import until_beat
 from componentbase.grpcwire.connection import Limits
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Server
@@ -183,7 +184,7 @@ class EtcdServer:
         settings = self.member.settings
         may_rest = settings.follower_rest and not settings.enable_v2  # requests of v2 do not catch up
         while True:
-            await asyncio.sleep(_REVIEW_INTERVAL)
+            await asyncio.sleep(until_beat(time.monotonic(), _REVIEW_INTERVAL))
             watched = self.watch.streams > 0 or any(self.machine.hub.count)
             self.member.rest.review(busy=watched or not (may_rest and self._follows))
             self.machine.resting = self.member.rest.may_lag
@@ -194,7 +195,7 @@ class EtcdServer:
         """Revoke expired leases while this member leads. Each round repeats what failed before."""
         while True:
             await self._leading.wait()
-            await asyncio.sleep(_LEASE_INTERVAL)
+            await asyncio.sleep(until_beat(time.monotonic(), _LEASE_INTERVAL))
             if not self._led:
                 continue
             if self.machine.v2.expired(time.time_ns()):
