@@ -1,8 +1,8 @@
 """`python -m bench [name ...]`: run the named measurements (by default all) and print their tables.
 
 `python -m bench turns REVISION` compares the store of the checkout with that of an older revision, or with
-`etcd`. `python -m bench apiturns REVISION` compares the API. `python -m bench soak MINUTES` watches the
-memory of all daemons for a long time.
+`etcd`. `python -m bench apiturns REVISION` compares the API, and `podturns` scheduler and controllers.
+`python -m bench soak MINUTES` watches the memory of all daemons for a long time.
 
 When it is interrupted or terminated, a measurement ends the processes that it has started.
 """
@@ -20,6 +20,7 @@ from bench import (
     dns,
     hollow,
     nodes,
+    podturns,
     proxy,
     scheduler,
     soak,
@@ -49,6 +50,8 @@ def main(names: list[str]) -> int:
         return turns.main(names[1:])
     if names[:1] == ["apiturns"]:
         return apiturns.main(names[1:])
+    if names[:1] == ["podturns"]:
+        return podturns.main(names[1:])
     if names[:1] == ["soak"]:
         return soak.main(names[1:])
     unknown = [name for name in names if name not in MEASUREMENTS]

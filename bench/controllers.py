@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 
 import uvloop
 
@@ -67,7 +67,13 @@ async def _gone(client: RestClient) -> bool:
     return False
 
 
-async def measure(running: plane.Plane) -> None:
+@contextlib.asynccontextmanager
+async def with_nodes(running: plane.Plane) -> AsyncIterator[tuple[RestClient, Informer]]:
+    """Start scheduler, controllers and hollow nodes. Yields a client and the pods when nodes are ready."""
+    running.start_scheduler()
+    running.start_controllers()
+    flags = {"hollow": "true", "hollow-nodes": str(HOLLOW), "kubeconfig": str(running.admin)}
+    running.start("hollow", "kubelet", flags)
     async with RestClient.from_kubeconfig(running.admin) as client, asyncio.TaskGroup() as group:
         nodes, pods = Informer(client, NODES), Informer(client, PODS, namespace=SPACE)
         tasks = [group.create_task(each.run()) for each in (nodes, pods)]
@@ -75,15 +81,18 @@ async def measure(running: plane.Plane) -> None:
             for task in tasks:
                 stack.callback(task.cancel)
             await _until("nodes", lambda: sum(map(_is_ready, nodes.store.list())) == HOLLOW)
-            share, memory = await idle(running)
-            show(
-                Row("idle manager: CPU", 100 * share, "% core"),
-                Row("idle manager: memory", memory, "MiB"),
-            )
-            await _deploy_and_delete(running, client, pods)
+            yield client, pods
 
 
-async def _deploy_and_delete(running: plane.Plane, client: RestClient, pods: Informer) -> None:
+async def measure(running: plane.Plane) -> None:
+    async with with_nodes(running) as (client, pods):
+        share, memory = await idle(running)
+        show(Row("idle manager: CPU", 100 * share, "% core"), Row("idle manager: memory", memory, "MiB"))
+        await deploy_and_delete(running, client, pods)
+
+
+async def deploy_and_delete(running: plane.Plane, client: RestClient, pods: Informer) -> tuple[float, float]:
+    """Print the times. Returns the seconds until all pods are ready, and until their namespace is gone."""
     await client.create(NAMESPACES, {"metadata": {"name": SPACE}})
     await asyncio.sleep(2)  # until its service account exists
     started, before = time.perf_counter(), running.cpu()
@@ -107,6 +116,7 @@ async def _deploy_and_delete(running: plane.Plane, client: RestClient, pods: Inf
     print(f"    CPU s until all exist: {spent(before, made)}")
     print(f"    CPU s from there to ready: {spent(made, full)}")
     print(f"    CPU s until all are gone: {spent(full, running.cpu())}", flush=True)
+    return ready, gone
 
 
 def _is_ready(obj: Object) -> bool:
@@ -118,8 +128,4 @@ def main() -> None:
     """Print the table."""
     heading("controllers (3 stores, 1 apiserver, scheduler, hollow nodes)")
     with plane.running() as running:
-        running.start_scheduler()
-        running.start_controllers()
-        flags = {"hollow": "true", "hollow-nodes": str(HOLLOW), "kubeconfig": str(running.admin)}
-        running.start("hollow", "kubelet", flags)
         uvloop.run(measure(running))
