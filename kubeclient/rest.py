@@ -10,6 +10,7 @@ Requests are sent again in these cases:
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import random
 import time
@@ -67,6 +68,7 @@ WATCH_IDLE = 150.0
 Servers send a bookmark every minute.
 """
 _WATCH_MINIMUM = 300
+_LONG_ANSWER = 64 << 10  # bytes
 _ATTEMPTS = 4
 _THROTTLED_ATTEMPTS = 10
 
@@ -333,8 +335,7 @@ class RestClient:
                 await self._clock.sleep(backoff.next())
                 continue
             if status < 400:
-                result: dict[str, Any] = orjson.loads(answer)
-                return result
+                return _decode(answer)
             delay = _retry_delay(method, status, headers, attempt)
             if delay is None:
                 raise _failure(status, headers, answer)
@@ -384,6 +385,19 @@ class RestClient:
         except ConnectionFailed as error:
             what = f"{request.method} {self._target.server}{request.path}: {error}"
             raise (NotSent if isinstance(error, NotSent) else ConnectionFailed)(what) from error
+
+
+def _decode(answer: bytes) -> dict[str, Any]:
+    """Decode JSON. A long list makes so many objects that the garbage collector would run many times."""
+    pause = len(answer) > _LONG_ANSWER and gc.isenabled()
+    if pause:
+        gc.disable()
+    try:
+        decoded: dict[str, Any] = orjson.loads(answer)
+    finally:
+        if pause:
+            gc.enable()
+    return decoded
 
 
 @lru_cache(256)
