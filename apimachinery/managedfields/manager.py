@@ -76,6 +76,8 @@ def update(write: Write, live: Object | None, new: Object) -> Object:
         return with_entries(new, _first_entries(write, new))
     current = _of(live)
     entries = _chosen(current, _of(new), bool(write.subresource))
+    if live and entries is current and _is_only_manager(write, current):
+        return _update_alone(write, live, with_entries(new, current), current[0])
     known = owners.decode(entries) or {}
     if live is not None and not known:
         return with_entries(new, None)
@@ -96,6 +98,27 @@ def _first_entries(write: Write, new: Object) -> list[Object]:
         fields = fieldset.recursive_difference(fields, write.ignored)
     owned = Owned(fields, write.api_version, write.now)
     return [owners.encode_one(write.as_manager(UPDATE), owned)] if fields else []
+
+
+def _is_only_manager(write: Write, entries: Any) -> bool:
+    """True if the stored entries are those of this writer alone, as with most leases and ConfigMaps."""
+    if not entries or len(entries) > 1 or write.subresource or write.ignored:
+        return False
+    entry = entries[0]
+    found = entry.get("manager"), entry.get("operation"), entry.get("apiVersion"), entry.get("subresource")
+    return found == (write.manager, UPDATE, write.api_version, None) and bool(entry.get("fieldsV1"))
+
+
+def _update_alone(write: Write, live: Object, new: Object, entry: Object) -> Object:
+    """Like `_updated`, without other managers that could lose fields."""
+    changes, before = walk.compare(write.kind, live, new), entry["fieldsV1"]
+    taken = fieldset.difference(changes.changed, STRIPPED)
+    fields = fieldset.union(fieldset.difference(before, changes.removed), taken)
+    if fields is not before:
+        entry = {**entry, "fieldsV1": fieldset.ordered(fields)}
+    if taken:
+        entry = {**entry, "time": write.now}
+    return with_entries(new, [entry] if fields else None)
 
 
 def _chosen(live: Any, new: Any, from_live: bool) -> Any:
@@ -342,16 +365,15 @@ def with_entries(obj: Object, entries: Any) -> Object:
     metadata = obj.get("metadata") or {}
     if metadata.get("managedFields") is entries and entries:
         return obj
-    out = without_entries(obj)
+    kept = dict(metadata)
+    kept.pop("managedFields", None)  # it comes last
     if entries:
-        out["metadata"]["managedFields"] = entries
-    return out
+        kept["managedFields"] = entries
+    return {**obj, "metadata": kept}
 
 
 def without_entries(obj: Object) -> Object:
-    kept = dict(obj.get("metadata") or {})
-    kept.pop("managedFields", None)
-    return {**obj, "metadata": kept}
+    return with_entries(obj, None)
 
 
 def keep_times(new: Object, old: Object) -> Object:
@@ -360,11 +382,11 @@ def keep_times(new: Object, old: Object) -> Object:
     Kubernetes does the same before it stores an update (`IgnoreManagedFieldsTimestampsTransformer`): a write
     that changes nothing keeps the resourceVersion.
     """
+    if {**new, "metadata": 0} != {**old, "metadata": 0}:
+        return new  # the common case
     after, before = _of(new), _of(old)
     if after is before or not after or not before or len(after) != len(before):
         return new
-    if {**new, "metadata": None} != {**old, "metadata": None}:
-        return new  # the common case
     if any(not _same_but_time(*pair) for pair in zip(after, before, strict=True)):
         return new
     ours, theirs = without_entries(new), without_entries(old)

@@ -232,6 +232,8 @@ def compare(kind: Type, old: Any, new: Any) -> Comparison:
 
 def _compare(kind: Type, old: Any, new: Any) -> Difference | None:
     """The difference of two existing values; None if they are equal."""
+    if type(kind) is Map and type(old) is dict and type(new) is dict:  # the common case; `match` is slower
+        return _compare_maps(kind, old, new)
     match kind:
         case Lazy():
             return None if old == new else _compare(resolve(kind), old, new)
@@ -264,9 +266,8 @@ def _compare_maps(kind: Map, old: Mapping[str, Any], new: Mapping[str, Any]) -> 
         if before is value or (type(value) is str and before == value):
             continue
         _compare_field(kind, name, before, value, parts)
-    for name, value in old.items():
-        if name not in new:
-            _compare_field(kind, name, value, ABSENT, parts)
+    for name in old.keys() - new.keys():
+        _compare_field(kind, name, old[name], ABSENT, parts)
     return _collected(parts)
 
 

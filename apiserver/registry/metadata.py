@@ -64,6 +64,14 @@ def causes(obj: Object, kind: Kind) -> list[Cause]:
     return found
 
 
+def update_causes(new: Object, old: Object, kind: Kind) -> list[Cause]:
+    """The faults in the metadata of an update. Unchanged metadata was checked when it was stored."""
+    if {**new["metadata"], "managedFields": None} == {**old["metadata"], "managedFields": None}:
+        return []
+    found = meta.validate_object_meta_update(new, old)
+    return found + [cause for cause in causes(new, kind) if cause.field != "metadata.name"]
+
+
 def fill_new(kind: Kind, obj: Object, *, now: float, uid: str, rng: Random) -> None:
     """Set name, uid, creation time and generation of a new object. System fields set
     by the client are dropped.
@@ -90,6 +98,8 @@ def keep_stored(kind: Kind, new: Object, old: Object, *, patched: bool = False) 
     Raises 409 if the update was meant for another object. A patch that changes the uid is a 422.
     """
     fields, stored = metadata(new), old["metadata"]
+    if fields == stored:
+        return
     uid = fields.get("uid")
     if uid and uid != stored["uid"]:
         if patched:

@@ -342,8 +342,7 @@ class Registry:
         strategy.stamp(new, old, now)
         if call.subresource != "binding":  # the user did not choose the pod's node
             metadata.bump_generation(kind, new, old, call.subresource)
-        causes = meta.validate_object_meta_update(new, old)
-        causes += [cause for cause in metadata.causes(new, kind) if cause.field != "metadata.name"]
+        causes = metadata.update_causes(new, old, kind)
         if call.subresource == "approval":
             causes += strategy.approval_validate_update(new, old)
         elif call.subresource == "status":

@@ -9,7 +9,7 @@ import orjson
 
 from apimachinery import errors, field, table
 from apimachinery.errors import StatusError
-from apimachinery.managedfields.manager import metadata_of, with_entries, without_entries
+from apimachinery.managedfields.manager import metadata_of
 from apimachinery.managedfields.owners import name_from_agent
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
@@ -207,12 +207,13 @@ class Verbs:
 
     def patched(self, patch: patching.Patch, stored: Object, kind: Kind, call: Call) -> Object:
         """The patched object, checked against its schema. Raises 422 if it does not fit."""
-        made, entries = patch(stored), metadata_of(stored).get("managedFields")
+        made = patch(stored)
         try:
-            if not entries or entries is not metadata_of(made).get("managedFields"):
+            if made.get("metadata") is not stored["metadata"]:
                 return self.decode(made, kind, call, patch.duplicates)
-            # The patch has not touched the stored entries, so they need no check.
-            return with_entries(self.decode(without_entries(made), kind, call, patch.duplicates), entries)
+            # The patch has not touched the stored metadata, so it needs no check.
+            decoded = self.decode({**made, "metadata": {"name": call.name}}, kind, call, patch.duplicates)
+            return {**decoded, "metadata": stored["metadata"]}
         except StatusError as error:
             raise patch.misfit(made, str(error.status["message"])) from error
 

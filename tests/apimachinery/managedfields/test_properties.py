@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import copy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
+from unittest import mock
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -193,3 +194,20 @@ def test_a_merge_holds_the_configuration_and_repeats_itself(live: Object, config
 def _with_parents(fields: fieldset.FieldSet) -> fieldset.FieldSet:
     paths = {path[:end] for path in fieldset.paths(fields) for end in range(1, len(path) + 1)}
     return fieldset.of(paths)
+
+
+@settings(max_examples=300, deadline=None)
+@given(DATA, st.lists(st.tuples(st.sampled_from("aaab"), DATA, DATA), max_size=5))
+def test_the_shortcuts_for_one_manager_change_no_result(
+    first: dict[str, str], steps: list[tuple[str, dict[str, str], dict[str, str]]]
+) -> None:
+    sent = config_map(first, uid="1", labels=first)
+    live = manager.update(write("a"), None, sent)
+    assert live == manager.update(write("a"), None, manager.with_entries(sent, [{}]))
+    for second, (name, data, labels) in enumerate(steps, 1):
+        new = config_map(data, **({"labels": labels} if labels else {}))
+        later = replace(write(name), now=f"2026-01-01T00:00:0{second}Z")
+        with mock.patch.object(manager, "_is_only_manager", return_value=False):
+            general = manager.update(later, live, new)
+        live = manager.update(later, live, new)
+        assert repr(live) == repr(general)
