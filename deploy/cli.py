@@ -191,10 +191,9 @@ def _install_packages(context: Context) -> int:
     absent = packages.missing(runtime="containerd" if root else "embedded", tests=context.arguments.tests)
     if not absent:
         print("every package is present")
-        return 0
-    if not root:
+    elif not root:
         print("not root; run: " + shlex.join(packages.install_command(absent)), file=sys.stderr)
-        return 1 if packages.fatal(absent) else 0
+        return 1 if packages.fatal(absent) else packages.install([])
     return packages.install(absent)
 
 

@@ -6,8 +6,11 @@ import os
 import shutil
 import subprocess
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+
+from deploy import debs
 
 ADMINISTRATION = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 
@@ -94,15 +97,19 @@ def install_command(packages: Sequence[Package]) -> list[str]:
 
 
 def install(packages: Sequence[Package]) -> int:
-    """Install packages with apt-get and return its exit code. Does nothing if `packages` is empty.
+    """Install packages with apt-get and return its exit code. `debs.WANTED` are downloaded meanwhile.
 
     RUNLEVEL=1 makes invoke-rc.d assume single-user mode. The packages are installed and configured, but no
     service is started on the machine itself.
     """
-    if not packages:
-        return 0
     environment = {**os.environ, "RUNLEVEL": "1", "DEBIAN_FRONTEND": "noninteractive"}
-    code = subprocess.run(["apt-get", "update"], env=environment, check=False).returncode
+    code = subprocess.run(["apt-get", "update"], env=environment, check=False).returncode if packages else 0
     if code != 0:
         return code
-    return subprocess.run(install_command(packages), env=environment, check=False).returncode
+    with ThreadPoolExecutor(1) as beside:
+        download = beside.submit(debs.download_wanted)
+        if packages:
+            code = subprocess.run(install_command(packages), env=environment, check=False).returncode
+    if cause := download.result():
+        print(f"the local registry, nginx and the toolbox need a download at their first use: {cause}")
+    return code

@@ -127,6 +127,7 @@ def test_packages_are_installed_without_starting_services(monkeypatch: pytest.Mo
         return Done()
 
     monkeypatch.setattr("deploy.packages.subprocess.run", fake_run)
+    monkeypatch.setattr("deploy.debs.download_wanted", lambda: "no network")  # which is not fatal
     package = Package("haproxy", "/absent", "balances")
     assert not package.present()
     assert packages.install([package]) == 0
@@ -154,6 +155,7 @@ def test_who_may_not_install_is_only_stopped_by_what_a_lab_needs(
     useless = Package("containerd", "/absent", "runs containers", "containerd")
     monkeypatch.setattr(packages, "PACKAGES", (absent, useless))
     monkeypatch.setattr("deploy.cli.os.geteuid", lambda: 12345)
+    monkeypatch.setattr("deploy.debs.download_wanted", lambda: "")
     assert run(tmp_path, "install-packages") == (0 if optional else 1)
     said = capsys.readouterr().err
     assert "not root; run: apt-get install" in said and "containerd" not in said

@@ -1,0 +1,213 @@
+"""The files of Debian packages that are not installed. No service appears on the machine, and no root is
+needed.
+
+`make up` downloads `WANTED` into the virtual environment, and the first use unpacks them. A user who cannot
+write there has a folder of their own. Each download and each tree gets its name by one rename, so two
+processes can work at once.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+
+WANTED = ("docker-registry", "nginx", "nginx-common", "bind9-dnsutils", "netcat-openbsd")
+SHARED = Path(sys.prefix) / "share/hardway/debs"
+STATUS = Path("/var/lib/dpkg/status")
+NAME = re.compile(r"[a-z0-9][a-z0-9+.-]+")  # Debian Policy 5.6.1
+LIBRARY = re.compile(r"lib.+|.+-libs")
+TIMEOUT = 120.0
+APT = (
+    *("apt-get", "--quiet", "--yes", "-o", "Debug::NoLocking=true"),
+    *("-o", "Acquire::Retries=0", "-o", "Acquire::http::Timeout=10"),
+)
+
+
+class DebError(Exception):
+    """The files of a package are not available; the message names the cause."""
+
+
+def unpacked(*names: str, spare: Path | None = None) -> Path:
+    """The root of a tree with the files of these packages, and of their libraries that the machine lacks.
+
+    It is `/` if all are installed. `spare` is a folder for a user who can write neither to the environment
+    nor to a home. With HARDWAY_OUTSIDE=none, nothing is downloaded. Blocks. Raises DebError.
+    """
+    for name in names:
+        if not NAME.fullmatch(name):
+            raise DebError(f"{name!r} is not the name of a Debian package")
+    places = folders(spare)
+    try:
+        files = _downloaded(names, places)
+        if files is None and _installed(names):
+            return Path("/")
+        if files is None and os.environ.get("HARDWAY_OUTSIDE") == "none":
+            raise DebError("not downloaded, and HARDWAY_OUTSIDE is none: run `hardway install-packages`")
+        return _tree(_with_libraries(names, files or _download(names, places)), places)
+    except (DebError, OSError) as error:
+        raise DebError(f"package {', '.join(names)}: {error}") from error
+
+
+def download_wanted() -> str:
+    """Download `WANTED` unless they are there. Returns the cause of a failure, or ""."""
+    places = folders()
+    try:
+        if _downloaded(WANTED, places) is None:
+            _download(WANTED, places)
+    except (DebError, OSError) as error:
+        return str(error)
+    return ""
+
+
+def folders(spare: Path | None = None) -> list[Path]:
+    """The places of downloads and trees, the best first. The system's own Python gets no files."""
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"))  # noqa: PTH111
+    places = [SHARED] if sys.prefix != sys.base_prefix else []
+    places += [cache / "hardway/debs"] if cache.is_absolute() else []
+    return [*places, spare] if spare else places
+
+
+def libraries_in(depends: str) -> list[str]:
+    """The packages of libraries in a `Depends` field, with all alternatives. Pure."""
+    found = (NAME.search(part) for part in re.split(r"[,|]", depends))
+    return [name.group() for name in found if name and LIBRARY.fullmatch(name.group())]
+
+
+def _run(command: Sequence[str | Path], given: bytes = b"") -> bytes:
+    """The output of a command. Raises DebError with its first error."""
+    environment = {**os.environ, "LC_ALL": "C"}
+    try:
+        done = subprocess.run(
+            command, input=given, env=environment, capture_output=True, timeout=TIMEOUT, check=False
+        )
+    except FileNotFoundError:
+        raise DebError(f"this machine has no {command[0]}") from None
+    except subprocess.TimeoutExpired:
+        raise DebError(f"{command[0]} did not end within {TIMEOUT:.0f} s") from None
+    if done.returncode != 0:
+        lines = done.stderr.decode(errors="replace").strip().splitlines()
+        errors = [line.removeprefix("E: ") for line in lines if line.startswith("E: ")]
+        raise DebError(f"{command[0]}: {(errors or lines or [f'exit code {done.returncode}'])[0]}")
+    return done.stdout
+
+
+def _installed(names: Sequence[str]) -> bool:
+    try:
+        states = _run(["dpkg-query", "--show", "--showformat=${db:Status-Status}\\n", *names])
+    except DebError:
+        return False
+    return set(states.split()) == {b"installed"}
+
+
+def _files(download: Path) -> dict[str, Path]:
+    return {file.name.partition("_")[0]: file for file in download.glob("*.deb")}
+
+
+def _downloaded(names: Sequence[str], places: Iterable[Path]) -> dict[str, Path] | None:
+    """The files of a download that has all these packages, by the names of the packages."""
+    for place in places:
+        with contextlib.suppress(OSError):
+            for download in sorted(place.glob("download-*")):
+                if (files := _files(download)).keys() >= set(names):
+                    return files
+    return None
+
+
+def _digest(names: Iterable[str]) -> str:
+    return hashlib.sha256(" ".join(sorted(names)).encode()).hexdigest()[:12]
+
+
+@contextlib.contextmanager
+def _workshop(places: Sequence[Path]) -> Iterator[Path]:
+    """A temporary folder in the first place that this user can write to."""
+    for place in places:
+        try:
+            place.mkdir(parents=True, exist_ok=True)
+            folder = tempfile.TemporaryDirectory(prefix="unfinished-", dir=place)
+        except OSError:
+            continue
+        with folder as name:
+            yield Path(name).absolute()
+        return
+    raise DebError(f"none of these folders is writable: {', '.join(map(str, places))}")
+
+
+def _publish(made: Path, target: Path) -> None:
+    """Give a finished folder its name. If another process was faster, its folder stays."""
+    for file in made.rglob("*"):
+        if file.is_file() and not file.is_symlink():
+            with file.open("rb") as opened:
+                os.fsync(opened.fileno())  # after a crash, every cluster would get half a file
+    try:
+        made.rename(target)
+    except OSError:
+        if not target.is_dir():
+            raise
+
+
+def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
+    """Download packages, and those that they need and the machine lacks."""
+    with _workshop(places) as folder:
+        made = folder / "archives"
+        (made / "partial").mkdir(parents=True)
+        apt = [*APT, "-o", f"Dir::Cache::archives={made}"]
+        if STATUS.exists():  # `make up` installs other packages meanwhile
+            apt += ["-o", f"Dir::State::status={shutil.copy(STATUS, folder)}"]
+        if Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2] == "1":
+            apt += ["-o", "APT::Sandbox::User=root"]  # a lab without root has no second user
+        fetch = ["install", "--download-only", "--reinstall", "--no-install-recommends", *names]
+        try:
+            _run([*apt, *fetch])
+        except DebError:
+            _with_new_lists(apt, fetch, folder / "lists")
+        if absent := set(names) - _files(made).keys():
+            raise DebError(f"apt-get has no file for {', '.join(sorted(absent))}")
+        shutil.rmtree(made / "partial")
+        target = folder.with_name(f"download-{_digest(names)}")
+        _publish(made, target)
+    return _files(target)
+
+
+def _with_new_lists(apt: Sequence[str], fetch: Sequence[str], lists: Path) -> None:
+    """Try again with lists of our own: those of the machine may be empty or old, and need root."""
+    (lists / "partial").mkdir(parents=True)
+    own = [*apt, "-o", f"Dir::State::lists={lists}"]
+    own += ["-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache="]
+    try:
+        _run([*own, "update", "--error-on=any"])
+    except DebError:
+        if not any(lists.glob("*_Packages*")):  # else the broken source may be one that we do not need
+            raise
+    _run([*own, *fetch])
+
+
+def _with_libraries(names: Sequence[str], files: Mapping[str, Path]) -> list[Path]:
+    """The files of these packages, and of the libraries among `files` that they need."""
+    chosen = list(dict.fromkeys(names))
+    for name in chosen:  # it grows meanwhile
+        needs = libraries_in(_run(["dpkg-deb", "--field", files[name], "Depends"]).decode())
+        chosen += [each for each in dict.fromkeys(needs) if each in files and each not in chosen]
+    return [files[name] for name in chosen]
+
+
+def _tree(files: Sequence[Path], places: Sequence[Path]) -> Path:
+    name = f"tree-{_digest(file.name for file in files)}"
+    for place in places:
+        if os.access(place / name, os.R_OK | os.X_OK):
+            return place / name
+    with _workshop(places) as folder:
+        made = folder / "tree"
+        made.mkdir()
+        for file in files:  # `dpkg-deb --extract` sets owners, which a lab without root does not have
+            content = _run(["dpkg-deb", "--fsys-tarfile", file])
+            _run(["tar", "--extract", "--no-same-owner", "--file=-", "--directory", made], content)
+        _publish(made, folder.with_name(name))
+    return folder.with_name(name)

@@ -1,0 +1,92 @@
+"""Debian packages without installing them. The real apt-get reads a repository in a folder of the test."""
+
+from __future__ import annotations
+
+import hashlib
+import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from deploy import debs
+from deploy.debs import DebError
+
+pytestmark = pytest.mark.skipif(shutil.which("apt-get") is None, reason="needs apt-get")
+
+DEPENDS = {"web": "libweb1 (>= 1), helper", "libweb1": "libdeep1", "libdeep1": "", "helper": "", "other": ""}
+
+
+def package(repository: Path, name: str) -> str:
+    """Build a package with one file. Returns its entry for the index."""
+    tree, file = repository / name, repository / f"{name}_1_all.deb"
+    fields = f"Package: {name}\nVersion: 1\nArchitecture: all\nMaintainer: test\nDescription: test\n"
+    fields += f"Depends: {DEPENDS[name]}\n" if DEPENDS[name] else ""
+    for path, text in (("DEBIAN/control", fields), (f"usr/{name}", name)):
+        (tree / path).parent.mkdir(0o755, parents=True)
+        (tree / path).write_text(text)
+    subprocess.run(["dpkg-deb", "-Znone", "--build", tree, file], check=True, capture_output=True)
+    digest = hashlib.sha256(file.read_bytes()).hexdigest()
+    return f"{fields}Filename: {file.name}\nSize: {file.stat().st_size}\nSHA256: {digest}\n"
+
+
+@pytest.fixture
+def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The only source of a machine whose lists are empty."""
+    folder, etc = tmp_path / "repository", tmp_path / "etc"
+    for each in (folder, etc, tmp_path / "lists"):
+        each.mkdir()
+    (folder / "Packages").write_text("\n".join(package(folder, name) for name in DEPENDS))
+    (etc / "sources.list").write_text(f"deb [trusted=yes] copy:{folder} ./\n")
+    (etc / "status").touch()
+    (etc / "config").write_text(
+        f'Dir::Etc "{etc}"; Dir::State::lists "{tmp_path}/lists"; Dir::Cache "{tmp_path}";'
+    )
+    monkeypatch.setenv("APT_CONFIG", str(etc / "config"))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.delenv("HARDWAY_OUTSIDE", raising=False)
+    monkeypatch.setattr(debs, "STATUS", etc / "status")
+    monkeypatch.setattr(debs, "SHARED", tmp_path / "shared")
+    monkeypatch.setattr(debs, "WANTED", ("web", "other"))
+    return folder
+
+
+def test_what_was_downloaded_is_unpacked_offline_with_its_libraries(
+    repository: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert debs.download_wanted() == ""
+    shutil.rmtree(repository)
+    monkeypatch.setenv("HARDWAY_OUTSIDE", "none")
+    assert debs.download_wanted() == ""
+    tree = debs.unpacked("web")
+    assert sorted(path.name for path in (tree / "usr").iterdir()) == ["libdeep1", "libweb1", "web"]
+    assert tree.parent == debs.SHARED
+
+
+@pytest.mark.usefixtures("repository")
+def test_several_at_once_get_one_tree_in_a_folder_that_they_can_write_to(tmp_path: Path) -> None:
+    debs.SHARED.touch()  # nobody can write below a file
+    with ThreadPoolExecutor(3) as pool:
+        (tree,) = set(pool.map(debs.unpacked, ["other"] * 3))
+    assert (tree / "usr/other").read_text() == "other"
+    assert tree.parent == tmp_path / "cache/hardway/debs"
+    assert sorted(path.name.partition("-")[0] for path in tree.parent.iterdir()) == ["download", "tree"]
+
+
+def test_errors_name_the_cause(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(DebError, match=r"package absent: .*Unable to locate package absent"):
+        debs.unpacked("absent")
+    with pytest.raises(DebError, match="not the name of a Debian package"):
+        debs.unpacked("--purge")
+    shutil.rmtree(repository)
+    assert "Failed to fetch" in debs.download_wanted()
+    assert list(debs.SHARED.iterdir()) == []
+    monkeypatch.setenv("HARDWAY_OUTSIDE", "none")
+    with pytest.raises(DebError, match="not downloaded, and HARDWAY_OUTSIDE is none"):
+        debs.unpacked("web")
+
+
+@pytest.mark.usefixtures("repository")
+def test_an_installed_package_serves_too() -> None:
+    assert debs.unpacked("dpkg") == Path("/")
