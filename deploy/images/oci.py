@@ -57,6 +57,8 @@ class Image:
     environment: Mapping[str, str] = field(default_factory=dict)
     user: str = ""
     working_dir: str = "/"
+    ports: tuple[str, ...] = ()
+    stop_signal: str = ""
 
 
 def _info(entry: Entry) -> tarfile.TarInfo:
@@ -118,6 +120,10 @@ def config_document(image: Image, layer_digest: str) -> dict[str, Any]:
         settings["Env"] = [f"{key}={value}" for key, value in image.environment.items()]
     if image.user:
         settings["User"] = image.user
+    if image.ports:
+        settings["ExposedPorts"] = {port: {} for port in image.ports}
+    if image.stop_signal:
+        settings["StopSignal"] = image.stop_signal
     return {
         "created": EPOCH,
         "architecture": ARCHITECTURES.get(image.machine, image.machine),

@@ -175,11 +175,20 @@ def parse_ldd(output: str) -> list[Path]:
     return [Path(name) for name in found]
 
 
-def libraries(binaries: Sequence[Path]) -> list[Path]:
-    """All shared libraries that `binaries` need, from `ldd`."""
+def libraries(binaries: Sequence[Path], *, needed_from: Sequence[Path] | None = None) -> list[Path]:
+    """All shared libraries that `binaries` need, from `ldd`.
+
+    With `needed_from`, those folders are searched first, and a missing library raises PackingError.
+    """
+    environment = dict(os.environ)
+    if needed_from is not None:
+        environment["LD_LIBRARY_PATH"] = os.pathsep.join(map(str, needed_from))
+    command = ["ldd", *map(str, binaries)]
     done = subprocess.run(
-        ["ldd", *map(str, binaries)], capture_output=True, text=True, timeout=TIMEOUT, check=False
+        command, env=environment, capture_output=True, text=True, timeout=TIMEOUT, check=False
     )
+    if needed_from is not None and (absent := re.findall(r"(\S+) => not found", done.stdout)):
+        raise PackingError(f"library {absent[0]} is not on this machine")
     return sorted(set(parse_ldd(done.stdout)))
 
 

@@ -52,6 +52,18 @@ class Archive:
     path: Path
 
 
+def shell_of(busybox: bytes) -> bytes:
+    """A copy of busybox for the shell, which looks for `wget` and `busybox` on the PATH. Pure.
+
+    Debian's shell prefers its own applets to programs, so it would never run our `wget`. The copy has other
+    names for these two in its sorted table of applets, which begins with `[` and `[[`.
+    """
+    before, first, table = busybox.partition(b"[\0[[\0")
+    for name, hidden in ((b"\0busybox\0", b"\0busybo_\0"), (b"\0wget\0", b"\0wge_\0")):
+        table = table.replace(name, hidden, 1)
+    return before + first + table
+
+
 def _busybox_entries(binary: Path) -> list[Entry]:
     """The file system of busybox: the binary, a link for each applet, and the files that a shell expects."""
     done = subprocess.run([str(binary), "--list"], capture_output=True, text=True, timeout=10, check=True)
@@ -59,7 +71,8 @@ def _busybox_entries(binary: Path) -> list[Entry]:
     if b"/ld-linux" in content or b"/ld-musl" in content:
         raise ImageError(f"{binary} is linked dynamically: install package busybox-static")
     entries = [Entry("bin/busybox", 0o755, content=content)]
-    own = {"busybox", "wget"}
+    entries += [Entry("bin/sh", 0o755, content=shell_of(content)), Entry("bin/ash", link="sh")]
+    own = {"ash", "busybox", "sh", "wget"}
     entries += [Entry(f"bin/{name}", link="busybox") for name in done.stdout.split() if name not in own]
     return [
         *entries,

@@ -118,7 +118,7 @@ def test_parents_come_first_and_once() -> None:
 @pytest.mark.skipif(not BUSYBOX.exists(), reason="busybox-static is not installed")
 def test_busybox_has_its_applets_and_pause_waits_for_ever() -> None:
     entries = {entry.path: entry for entry in busybox_image().entries}
-    assert entries["bin/httpd"].link == entries["bin/sh"].link == "busybox"
+    assert entries["bin/httpd"].link == "busybox" and entries["bin/ash"].link == "sh"
     assert entries["bin/wget"].content == WGET.read_bytes() and entries["bin/wget"].mode == 0o755
     assert busybox_image().references == (
         "docker.io/library/busybox:latest",

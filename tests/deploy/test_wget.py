@@ -8,10 +8,11 @@ import socket
 import subprocess
 import threading
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
-from deploy.images.standard import BUSYBOX, WGET
+from deploy.images.standard import BUSYBOX, WGET, busybox_image
 
 pytestmark = pytest.mark.skipif(shutil.which("busybox") is None, reason="needs busybox")
 
@@ -64,6 +65,17 @@ def wget(*arguments: str) -> tuple[int, str, str]:
 )
 def test_the_limit_in_every_spelling(good: str, options: list[str]) -> None:
     assert wget(*options, good) == (0, "hello\n", "")
+
+
+def test_the_shell_of_the_image_runs_this_wget(good: str, tmp_path: Path) -> None:
+    for entry in busybox_image().entries:
+        if entry.path in ("bin/sh", "bin/wget") and entry.content:
+            (tmp_path / Path(entry.path).name).write_bytes(entry.content)
+            (tmp_path / Path(entry.path).name).chmod(entry.mode)
+    script = f"wget -qO- --timeout=5 {good} && busybox wget -qO- {good} | wc -l"
+    environment = {"PATH": f"{tmp_path}:/bin"}
+    done = subprocess.run(["sh", "-c", script], capture_output=True, env=environment, timeout=20, check=False)
+    assert (done.stdout, done.stderr) == (b"hello\n1\n", b"")
 
 
 def test_a_server_that_never_answers(silent: str) -> None:

@@ -1,0 +1,161 @@
+"""Stand-ins for the public images that lessons use, and a toolbox. They are built from Debian's packages.
+
+All tags of a repository are the same image. A tag that the public registry cannot have is not known here
+either, because lessons use such tags to show a rollout that fails.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import platform
+import re
+import subprocess
+import tempfile
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from deploy import debs
+from deploy.images import python, standard
+from deploy.images.oci import Entry, Image, write_archive
+from deploy.images.standard import ImageError
+
+NGINX = Path(__file__).parent / "nginx"
+AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")
+# The shell of Debian's busybox prefers its own `nc` and `nslookup` to those on the PATH.
+OF_THE_MACHINE = ("sh", "bash", "curl")
+PASSWD = b"""root:x:0:0:root:/root:/bin/sh
+www-data:x:33:33::/var/www:/bin/false
+nginx:x:101:101::/:/bin/false
+nobody:x:65534:65534::/:/bin/false
+"""
+GROUP = b"root:x:0:\nwww-data:x:33:\nnginx:x:101:\nnogroup:x:65534:\nnobody:x:65534:\n"
+
+
+def _common() -> list[Entry]:
+    """Shells, curl, and the small tools of busybox. They come last: the first entry of a path counts."""
+    trusted = [Entry(str(AUTHORITIES), 0o644, source=AUTHORITIES)] if AUTHORITIES.exists() else []
+    return [
+        Entry("etc/passwd", 0o644, content=PASSWD),
+        Entry("etc/group", 0o644, content=GROUP),
+        Entry("etc/nsswitch.conf", 0o644, content=b"hosts: files dns\n"),
+        Entry("usr/bin/env", link="../../bin/busybox"),
+        *trusted,
+        *python.program_entries(OF_THE_MACHINE),
+        *standard.busybox_image().entries,
+    ]
+
+
+def _programs(tree: Path, places: Mapping[str, str]) -> list[Entry]:
+    """Programs of unpacked packages, with their libraries. `places`: path in the image -> path in `tree`."""
+    entries = [Entry(place, source=tree / path) for place, path in places.items()]
+    own = sorted(folder for top in ("lib", "usr/lib") for folder in (tree / top).glob("*-linux-*"))
+    for library in python.libraries([tree / path for path in places.values()], needed_from=own):
+        inside = library.relative_to(tree) if library.is_relative_to(tree) else library
+        entries.append(Entry(str(inside), source=library.resolve()))
+    return entries
+
+
+def _nginx(spare: Path) -> Image:
+    tree = debs.unpacked("nginx", "nginx-common", spare=spare)
+    included = ("mime.types", "fastcgi_params", "scgi_params", "uwsgi_params")
+    entries = [
+        *_programs(tree, {"usr/lib/nginx/nginx": "usr/sbin/nginx"}),
+        *(Entry(f"etc/nginx/{name}", 0o644, source=tree / "etc/nginx" / name) for name in included),
+        Entry("usr/sbin/nginx", source=NGINX / "nginx.sh"),
+        Entry("etc/nginx/nginx.conf", 0o644, source=NGINX / "nginx.conf"),
+        Entry("etc/nginx/conf.d/default.conf", 0o644, source=NGINX / "default.conf"),
+        Entry("usr/share/nginx/html/index.html", 0o644, source=NGINX / "index.html"),
+        Entry("var/log/nginx/access.log", link="/dev/stdout"),
+        Entry("var/log/nginx/error.log", link="/dev/stderr"),
+        # Pods with a read-only root mount volumes where the public image writes.
+        Entry("var/cache/nginx"),
+        Entry("var/lib/nginx", link="../cache/nginx"),
+        Entry("run"),
+        Entry("var/run", link="../run"),
+    ]
+    return replace(
+        standard.busybox_image(),
+        entries=[*entries, *_common()],
+        command=("nginx", "-g", "daemon off;"),
+        ports=("80/tcp",),
+        stop_signal="SIGQUIT",
+    )
+
+
+def _toolbox(spare: Path) -> Image:
+    tree = debs.unpacked("bind9-dnsutils", "netcat-openbsd", spare=spare)
+    nc = "bin/nc.openbsd" if (tree / "bin/nc.openbsd").exists() else "usr/bin/nc.openbsd"
+    programs = _programs(tree, {"bin/dig": "usr/bin/dig", "bin/nslookup": "usr/bin/nslookup", "bin/nc": nc})
+    return replace(standard.busybox_image(), entries=[*programs, *_common()], command=("bash",))
+
+
+@dataclass(frozen=True)
+class Recipe:
+    """The tags of a repository as a regular expression, and the function that gives its image.
+
+    The function gets a folder for packages, in case the user can write to no other.
+    """
+
+    tags: str
+    image: Callable[[Path], Image]
+
+
+_NGINX_VERSION = r"1(\.([7-9]|[12][0-9]|3[01])(\.1?[0-9])?)?"
+_NGINX_KIND = r"(alpine(3\.[12][0-9])?(-slim)?|bullseye|bookworm|trixie)"
+_BUSYBOX_VERSION = r"1(\.(2[1-9]|3[0-7])(\.[0-4])?)?"
+_BUSYBOX_KIND = "(glibc|musl|uclibc)"
+RECIPES = {
+    "library/nginx": Recipe(
+        rf"latest|{_NGINX_KIND}|(stable|mainline|{_NGINX_VERSION})(-{_NGINX_KIND})?", _nginx
+    ),
+    "library/busybox": Recipe(
+        rf"latest|{_BUSYBOX_KIND}|(stable|{_BUSYBOX_VERSION})(-{_BUSYBOX_KIND})?",
+        lambda _: standard.busybox_image(),
+    ),
+    "hardway/toolbox": Recipe("latest|1", _toolbox),
+}
+
+
+def has(repository: str, tag: str) -> bool:
+    """True if `build` gives a stand-in for this image of docker.io. Pure."""
+    return repository in RECIPES and re.fullmatch(RECIPES[repository].tags, tag) is not None
+
+
+def build(repository: str, directory: Path) -> Path:
+    """The OCI archive of a repository's image in `directory`. It is built if it is absent.
+
+    Blocks. Several callers at once are safe. Raises ImageError.
+    """
+    if repository not in RECIPES:
+        raise ImageError(f"there is no stand-in for {repository}, only for {', '.join(RECIPES)}")
+    name = repository.rpartition("/")[2]
+    try:
+        archive = directory / f"lesson-{name}-{_fingerprint()}.tar"
+        if not archive.exists():
+            image = RECIPES[repository].image(directory / "debs")
+            _write(replace(image, references=(f"docker.io/{repository}:latest",)), archive)
+            for older in set(directory.glob(f"lesson-{name}-*.tar")) - {archive}:
+                older.unlink(missing_ok=True)
+    except (debs.DebError, python.PackingError, OSError, subprocess.SubprocessError) as error:
+        raise ImageError(f"cannot build {name}: {error}") from error
+    return archive
+
+
+def _fingerprint() -> str:
+    """Twelve hexadecimal digits that change with our part of the images."""
+    digest = hashlib.sha256(platform.machine().encode())
+    for path in (Path(__file__), Path(standard.__file__), standard.WGET, *sorted(NGINX.iterdir())):
+        digest.update(path.read_bytes())
+    return digest.hexdigest()[:12]
+
+
+def _write(image: Image, archive: Path) -> None:
+    archive.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as folder:
+        made = Path(folder) / archive.name
+        write_archive([image], made)
+        with made.open("rb") as file:
+            os.fsync(file.fileno())  # after a crash, half an archive would count as built
+        made.replace(archive)
