@@ -17,7 +17,7 @@ import os
 import shutil
 import tarfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
@@ -25,6 +25,7 @@ from typing import IO, Any
 from deploy.images.layout import NAME, REF_NAME, Blob, Found, LoadError
 
 PATTERN = "loaded-*.tar"
+SCRATCH = "building-"  # the temporary folders of a load begin with this
 TREES = "var-lib/embedded/images"  # below a host's state: images that the embedded runtime has unpacked
 UNREADABLE = (tarfile.TarError, KeyError, IndexError, ValueError)
 
@@ -72,6 +73,8 @@ def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
         for litter in directory.glob(f"{PATTERN}.part"):
             litter.unlink(missing_ok=True)
+        for litter in directory.glob(f"{SCRATCH}*"):
+            shutil.rmtree(litter, ignore_errors=True)
         yield
     finally:
         os.close(descriptor)
@@ -175,6 +178,23 @@ def _read(path: Path) -> Kept:
         manifests = _document(tar, "index.json")["manifests"]
     names = tuple(entry["annotations"][NAME] for entry in manifests)
     return Kept(names, manifests[0]["digest"], path)
+
+
+def parts_without(path: Path, digests: Collection[str]) -> list[range]:
+    """The parts of an archive's file that remain without these blobs. Together they are an archive again."""
+    places, parts, start = {_place(digest) for digest in digests}, [], 0
+    with tarfile.open(path) as tar:
+        for member in tar:
+            if member.name in places:
+                parts.append(range(start, member.offset))
+                start = member.offset_data + member.size + -member.size % tarfile.BLOCKSIZE
+    return [part for part in (*parts, range(start, path.stat().st_size)) if part]
+
+
+def layers(archive: Kept) -> set[str]:
+    """The digests of an image's layers."""
+    with tarfile.open(archive.path) as tar:
+        return {layer["digest"] for layer in _document(tar, _place(archive.digest))["layers"]}
 
 
 def _claims(directory: Path) -> list[Kept]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gzip
 import hashlib
+import io
 import json
 import re
 import tarfile
@@ -106,6 +107,11 @@ class Blob:
 
     descriptor: Mapping[str, Any]
     open: Callable[[], IO[bytes]]
+
+    @staticmethod
+    def of(media_type: str, content: bytes) -> Blob:
+        """A blob that is in memory."""
+        return Blob(_descriptor(media_type, digest_of(content), len(content)), lambda: io.BytesIO(content))
 
 
 @dataclass(frozen=True)

@@ -1,19 +1,20 @@
-"""`hardway load`: copies images from an archive, a directory or a container tool to every worker."""
+"""`hardway load`: copies images from an archive, a folder or a container tool to every worker."""
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import platform
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from deploy import rootless
 from deploy.control import Control, HostDown
 from deploy.goals import Reporter
-from deploy.images import kept, nodes, sources
+from deploy.images import folder, kept, nodes, sources
 from deploy.images.kept import Kept
 from deploy.images.layout import Found, LoadError, check_name, full_name, read_images
 from deploy.images.nodes import Import, Silent
@@ -34,7 +35,7 @@ def add_command(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -
         nargs="+",
         metavar="IMAGE",
         help="a Docker or OCI archive (- : standard input), an OCI layout directory, or the name of an "
-        "image that docker, podman or containerd has on this machine",
+        "image that docker, podman or containerd has on this machine; with --base, a plain folder",
     )
     load.add_argument(
         "--as",
@@ -42,6 +43,10 @@ def add_command(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -
         metavar="NAME",
         help="a name for an image whose archive has none, or another one",
     )
+    plain = load.add_argument_group("an image from a plain folder", f"hardway load ./site {folder.EXAMPLE}")
+    plain.add_argument("--base", metavar="NAME", help="nginx, busybox, hardway/toolbox, or a loaded image")
+    plain.add_argument("--to", metavar="PATH", help="the place of the folder's files in the image")
+    plain.add_argument("--command", help="a command line that runs there, instead of that of the base")
     return load
 
 
@@ -117,8 +122,13 @@ class Loader:
         self._directory, self._workers, self._embedded = directory, workers, embedded
         self._progress = Progress(Reporter())
 
-    def run(self, wanted: Sequence[str], name: str | None) -> int:
-        """Load all images. Returns 1 if one of them failed, else 0."""
+    def run_command(self, arguments: argparse.Namespace) -> int:
+        """Do what the command line of `hardway load` says. Raises LoadError."""
+        plan = folder.planned(arguments.base, arguments.to, arguments.command)
+        return self.run(arguments.images, arguments.name_as, plan)
+
+    def run(self, wanted: Sequence[str], name: str | None, plan: folder.Plan | None = None) -> int:
+        """Load all images, or with `plan` a plain folder. Returns 1 if one of them failed, else 0."""
         if name is not None and len(wanted) != 1:
             raise LoadError("--as: it names one image, there are several")
         failed = 0
@@ -126,21 +136,32 @@ class Loader:
             for source in wanted:
                 title = "standard input" if source == sources.STDIN else source
                 try:
-                    self._load(source, title, name)
+                    self._load(source, title, name, plan)
                 except LoadError as error:
                     failed = 1
                     self._progress.step(f"NOT LOADED  {title}: {error}")
         return failed
 
-    def _load(self, source: str, title: str, name: str | None) -> None:
+    @contextlib.contextmanager
+    def _read(
+        self, source: str, plan: folder.Plan | None, count: Callable[[int], None]
+    ) -> Iterator[list[Found]]:
+        if plan is not None:
+            with folder.built(Path(source), plan, self._directory, architecture()) as image:
+                yield [image]
+        else:
+            with sources.opened(source, self._directory, count) as files:
+                yield read_images(files, architecture())
+
+    def _load(self, source: str, title: str, name: str | None, plan: folder.Plan | None) -> None:
         def count(number: int) -> None:
             self._progress.count(number, f"reading {title}")
 
         before = set(self._directory.glob(kept.PATTERN))
         try:
-            with sources.opened(source, self._directory, count) as files:
-                found = named(read_images(files, architecture()), name)
-                if sources.is_name(source):
+            with self._read(source, plan, count) as images:
+                found = named(images, name)
+                if plan is None and sources.is_name(source):
                     found = [also_called(image, source) for image in found]
                 for image in found if self._embedded else ():
                     refuse_unreadable(image)
@@ -194,7 +215,8 @@ class Loader:
             if trouble := one.finish():
                 troubles.append(f"{one.control.host}: {trouble}")
             else:
-                self._progress.step(f"{title}: {one.control.host} has it")
+                known = f" (it had {one.skipped} of the layers)" if one.skipped else ""
+                self._progress.step(f"{title}: {one.control.host} has it{known}")
         if running:
             time.sleep(POLL)
 
@@ -211,7 +233,7 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
     workers = [Control(host.name, state.socket(host.name)) for host in hosts]
     up = [worker for worker in workers if worker.is_up()]
     state.root.mkdir(mode=0o700, parents=True, exist_ok=True)
-    code = Loader(state.images, up, embedded=embedded).run(arguments.images, arguments.name_as)
+    code = Loader(state.images, up, embedded=embedded).run_command(arguments)
     if down := [worker.host for worker in workers if worker not in up]:
         print(f"{', '.join(down)}: not up; `hardway up` brings the images there")
     return code

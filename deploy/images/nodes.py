@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import subprocess
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
@@ -55,7 +55,26 @@ def parse_list(output: str) -> dict[str, str]:
 
 def present(control: Place) -> dict[str, str]:
     """The images of a host: name -> digest. Raises HostDown, Silent."""
-    process = ctr(control, "images", "list")
+    return parse_list(_answer(control, "images", "list"))
+
+
+def blobs(control: Place) -> set[str]:
+    """The digests of all layers and documents that a host has. Raises HostDown, Silent."""
+    return set(_answer(control, "content", "list", "--quiet").split())
+
+
+def copy_command(parts: Iterable[range]) -> list[str]:
+    """A command line that copies these parts of its standard input, a file, to its output. Pure."""
+    copies, position = [], 0
+    for part in parts:
+        where = f"skip={part.start - position} count={len(part)}"
+        copies.append(f"dd bs=1M iflag=skip_bytes,count_bytes,fullblock {where} status=none")
+        position = part.stop
+    return ["sh", "-c", " && ".join(copies)]
+
+
+def _answer(control: Place, *arguments: str) -> str:
+    process = ctr(control, *arguments)
     try:
         output, _ = process.communicate(timeout=LIST_TIMEOUT)
     except subprocess.TimeoutExpired:
@@ -64,28 +83,49 @@ def present(control: Place) -> dict[str, str]:
         raise Silent("containerd does not answer") from None
     if process.returncode != 0:
         raise Silent(f"containerd: {output.strip()[-200:]}")
-    return parse_list(output)
+    return output
 
 
 @dataclass
 class Import:
-    """The import of an archive on one worker. `before` are the worker's images (name -> digest)."""
+    """The import of an archive on one worker. `before` are the worker's images (name -> digest).
+
+    Layers that the worker has are left out of what it gets. `skipped` is their number.
+    """
 
     control: Place
     archive: Kept
     before: Mapping[str, str]
+    skipped: int = 0
     _file: IO[bytes] | None = None
+    _copy: subprocess.Popen[bytes] | None = None
     _process: subprocess.Popen[str] | None = None
     _words: str = ""
 
     def start(self) -> Import:
-        """Start the import; return self. Raises HostDown, OSError."""
+        """Start the import; return self. Raises HostDown, Silent, OSError."""
+        there = kept.layers(self.archive) & blobs(self.control)
+        self.skipped = len(there)
+        command = copy_command(kept.parts_without(self.archive.path, there))
         self._file = self.archive.path.open("rb")
-        self._process = ctr(self.control, "images", "import", "-", stdin=self._file.fileno())
+        self._copy = subprocess.Popen(command, stdin=self._file, stdout=subprocess.PIPE)
+        assert self._copy.stdout is not None
+        try:
+            with self._copy.stdout as pipe:  # once `ctr` has ended, nobody reads, and the copy ends too
+                self._process = ctr(self.control, "images", "import", "-", stdin=pipe.fileno())
+        except BaseException:
+            self._close()
+            raise
         return self
 
+    def _close(self) -> None:
+        assert self._copy is not None and self._file is not None
+        self._copy.kill()
+        self._copy.wait()
+        self._file.close()
+
     def state(self) -> str:
-        """The read part of the archive in percent, or "unpacking". `ctr` shares our file's position."""
+        """The read part of the archive in percent, or "unpacking". The copy shares our file's position."""
         assert self._file is not None
         size = os.fstat(self._file.fileno()).st_size
         share = os.lseek(self._file.fileno(), 0, os.SEEK_CUR) / size
@@ -98,9 +138,9 @@ class Import:
 
     def finish(self) -> str | None:
         """None if the import succeeded, else the reason. A failed import is undone."""
-        assert self._process is not None and self._file is not None
+        assert self._process is not None
         output = self._process.communicate()[0]
-        self._file.close()
+        self._close()
         if self._process.returncode == 0:
             return None
         with contextlib.suppress(HostDown, Silent):

@@ -97,8 +97,13 @@ def with_parents(entries: Iterable[Entry]) -> list[Entry]:
 
 def write_layer(entries: Iterable[Entry], target: BinaryIO) -> None:
     """Write the layer as an uncompressed tar, because every `up` waits until it is unpacked."""
+    write_entries(with_parents(entries), target)
+
+
+def write_entries(entries: Iterable[Entry], target: BinaryIO) -> None:
+    """Write exactly these entries as a tar."""
     with tarfile.open(fileobj=target, mode="w", format=tarfile.PAX_FORMAT) as archive:
-        for entry in with_parents(entries):
+        for entry in entries:
             info = _info(entry)
             if entry.content is not None:
                 archive.addfile(info, io.BytesIO(entry.content))

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from deploy.images.folder import EXAMPLE
 from deploy.images.layout import CHUNK, Files, Folder, LoadError, Tar, full_name
 
 STDIN = "-"
@@ -137,6 +138,8 @@ def _saved(
         except ToolError as error:
             said.append(f"  {error}")
     reasons = "\n".join(said) or "  neither docker, podman nor containerd is installed"
+    if Path(name).is_dir():
+        raise LoadError(f"this folder is no OCI layout. To put its files on a base image, add: {EXAMPLE}")
     raise LoadError(f"there is no such archive or layout, and no such image on this machine:\n{reasons}")
 
 

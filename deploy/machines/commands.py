@@ -284,7 +284,7 @@ def _load(context: Context) -> int:
     reached = [Machine(host) for host, trouble in zip(hosts, troubles, strict=True) if not trouble]
     context.state.make()
     loader = Loader(context.state.images, reached, embedded=False)
-    code = loader.run(context.arguments.images, context.arguments.name_as)
+    code = loader.run_command(context.arguments)
     for trouble in filter(None, troubles):
         print(f"{trouble}; `hardway up` brings the images there")
     return code

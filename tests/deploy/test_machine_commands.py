@@ -299,6 +299,8 @@ def test_why_names_a_host_without_a_scheduler(machines: Machines, capsys: pytest
 # containerd's tool, with its images in the file `images` of its machine
 CTR = """#!%s -I
 import io, json, pathlib, sys, tarfile
+if "content" in sys.argv:  # it has no layers
+    sys.exit()
 command, store = sys.argv[sys.argv.index("images") + 1], pathlib.Path("images")
 images = store.read_text() if store.exists() else ""
 if command == "list":

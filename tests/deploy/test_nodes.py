@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from deploy.control import Control, HostDown
-from deploy.images import kept, nodes
+from deploy.images import folder, kept, nodes
 from deploy.images.load import Loader
 from tests.deploy import archives
 
@@ -21,7 +21,10 @@ CTR = """
 import io, json, pathlib, sys, tarfile
 store, command, *names = pathlib.Path(sys.argv[1]), *sys.argv[3:]
 images = json.loads(store.read_text())
-if command == "list":
+held = store.with_suffix(".blobs")
+if sys.argv[2] == "content":
+    print(held.read_text() if held.exists() else "")
+elif command == "list":
     print("REF TYPE DIGEST SIZE")
     for name, digest in images.items():
         print(name, "type", digest, "1 B")
@@ -29,6 +32,9 @@ elif command == "import":
     tar = tarfile.open(fileobj=io.BytesIO(sys.stdin.buffer.read()))
     if store.with_suffix(".full").exists():
         sys.exit("ctr: write /x: no space left on device")
+    with held.open("a") as file:
+        for name in tar.getnames()[2:]:
+            print(name.replace("blobs/sha256/", "sha256:"), file=file)
     for each in json.load(tar.extractfile("index.json"))["manifests"]:
         images[each["annotations"]["io.containerd.image.name"]] = each["digest"]
 else:
@@ -89,7 +95,22 @@ def test_all_workers_get_an_image_once(
     (tmp_path / "one.json").write_text("{}")
     assert load(archive) == 0
     said = capsys.readouterr().out
-    assert "two has it already" in said and "one has it\n" in said
+    assert "two has it already" in said and "one has it (it had 1 of the layers)\n" in said
+
+
+def test_a_worker_gets_only_the_layers_that_it_lacks(
+    workers: Workers, load: Callable[[Path], int], tmp_path: Path
+) -> None:
+    assert load(archives.oci(tmp_path / "web.tar")) == 0
+    (tmp_path / "two.blobs").unlink()
+    (tmp_path / "site").mkdir()
+    (tmp_path / "site/index.html").write_text("mine")
+    loader = Loader(tmp_path / "images", workers.controls, embedded=False)
+    assert loader.run([str(tmp_path / "site")], "site:1", folder.planned("web:1", "/www", None)) == 0
+    layers = kept.layers(kept.current(tmp_path / "images")[-1])
+    for name in ("one", "two"):
+        received = (tmp_path / f"{name}.blobs").read_text().split()
+        assert [received.count(layer) for layer in layers] == [1, 1]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,145 @@
+"""An image from a plain folder, without a container tool: a base image, and the files as one more layer."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import hashlib
+import json
+import shlex
+import stat
+import tempfile
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from deploy.images import kept, lessons, oci
+from deploy.images.layout import Blob, Found, LoadError, Tar, full_name, read_images
+from deploy.images.oci import Entry
+from deploy.images.standard import ImageError
+
+EXAMPLE = "--as site:1 --base nginx --to /usr/share/nginx/html"
+DOCKER_LAYER = "application/vnd.docker.image.rootfs.diff.tar"
+
+
+@dataclass(frozen=True)
+class Plan:
+    """How a folder becomes an image: its base, the place of its files, and a command if it has its own."""
+
+    base: str
+    to: PurePosixPath
+    command: tuple[str, ...] = ()
+
+
+def planned(base: str | None, to: str | None, command: str | None) -> Plan | None:
+    """The plan for the flags of `hardway load`, or None if there are none. Pure. Raises LoadError."""
+    if base is None and to is None and command is None:
+        return None
+    if not base or not to:
+        raise LoadError(f"a folder needs --base and --to, for example: {EXAMPLE}")
+    place = PurePosixPath(to)
+    if not place.is_absolute() or ".." in place.parts:
+        raise LoadError(f"--to: {to!r} must begin with / and must not contain ..")
+    try:
+        words = tuple(shlex.split(command or ""))
+    except ValueError as error:
+        raise LoadError(f"--command: {error}") from error
+    if command is not None and not words:
+        raise LoadError("--command: it is empty")
+    return Plan(base, place, words)
+
+
+def entries(folder: Path, place: PurePosixPath) -> Iterator[Entry]:
+    """The content of a folder, without `.git`. All users can read it: servers seldom run as root.
+
+    Symbolic links stay links. Raises LoadError, OSError.
+    """
+    for path in sorted(path for path in folder.iterdir() if path.name != ".git"):
+        mode, inside = path.lstat().st_mode, place / path.name
+        if path.name.startswith(".wh."):
+            raise LoadError(f"{path}: in an image, a name that begins with .wh. deletes a file")
+        if stat.S_ISLNK(mode):
+            yield Entry(str(inside), link=str(path.readlink()))
+        elif stat.S_ISREG(mode):
+            yield Entry(str(inside), 0o755 if mode & stat.S_IXUSR else 0o644, source=path)
+        elif stat.S_ISDIR(mode):
+            yield Entry(str(inside))
+            yield from entries(path, inside)
+        else:
+            raise LoadError(f"{path} is neither a file, a folder nor a link")
+
+
+def with_layer(base: Found, layer: Blob, plan: Plan) -> Found:
+    """The base with one more layer, and without a name. Pure."""
+    config: dict[str, Any] = dict(base.config)
+    below = config.get("rootfs", {}).get("diff_ids") or []
+    config["rootfs"] = {"type": "layers", "diff_ids": [*below, layer.descriptor["digest"]]}
+    if config.get("history"):
+        config["history"] = [*config["history"], {"created": oci.EPOCH, "created_by": "hardway load"}]
+    if plan.command:
+        settings = {key: value for key, value in (config.get("config") or {}).items() if key != "Entrypoint"}
+        settings.pop("StopSignal", None)  # it was for the base's program
+        config["config"] = {**settings, "Cmd": list(plan.command), "WorkingDir": str(plan.to)}
+    blobs = (Blob.of(base.blobs[0].descriptor["mediaType"], _json(config)), *base.blobs[1:], layer)
+    first, *layers = (dict(blob.descriptor) for blob in blobs)
+    manifest = {"schemaVersion": 2, "mediaType": base.media_type, "config": first, "layers": layers}
+    return Found((), _json(manifest), base.media_type, config, blobs)
+
+
+def _json(document: Mapping[str, Any]) -> bytes:
+    return json.dumps(document, separators=(",", ":")).encode()
+
+
+def base_archive(name: str, directory: Path, scratch: Path) -> Path:
+    """The archive of a base: a loaded image in `directory`, else a stand-in, which is built in `scratch`."""
+    reference = full_name(name)
+    for archive in kept.current(directory):
+        if reference in archive.references:
+            return archive.path
+    repository, _, tag = reference.removeprefix("docker.io/").rpartition(":")
+    if not lessons.has(repository, tag):
+        raise LoadError(
+            f"--base: {name} is not loaded, and is not nginx, busybox or hardway/toolbox: "
+            "`hardway load` it first"
+        )
+    try:
+        return lessons.build(repository, scratch)
+    except ImageError as error:
+        raise LoadError(f"--base: {error}") from error
+
+
+def _check(folder: Path, directory: Path) -> None:
+    if not folder.is_dir():
+        raise LoadError("--base is for a folder, and this is none")
+    if directory.resolve().is_relative_to(folder.resolve()):
+        raise LoadError("the folder contains the cluster's state, with its keys: choose a folder inside it")
+    if (folder / ".dockerignore").exists():
+        raise LoadError(".dockerignore is not supported: use a folder with only the files for the image")
+
+
+def _layer(folder: Path, place: PurePosixPath, kind: str, path: Path) -> Blob:
+    """Write the layer. It has no entries for `place` and its parents, so they stay as the base has them."""
+    try:
+        with path.open("w+b") as file:
+            oci.write_entries(entries(folder, place), file)
+            size = file.tell()
+            file.seek(0)
+            digest = hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError as error:
+        full = error.errno in (errno.ENOSPC, errno.EDQUOT)
+        raise LoadError(f"the disk of {path.parents[1]} is full" if full else str(error)) from error
+    return Blob({"mediaType": kind, "digest": f"sha256:{digest}", "size": size}, lambda: path.open("rb"))
+
+
+@contextlib.contextmanager
+def built(folder: Path, plan: Plan, directory: Path, architecture: str) -> Iterator[Found]:
+    """The image of a folder, for the cluster whose images are in `directory`. Raises LoadError, OSError."""
+    _check(folder, directory)
+    with (
+        tempfile.TemporaryDirectory(prefix=kept.SCRATCH, dir=directory) as scratch,
+        base_archive(plan.base, directory, Path(scratch)).open("rb") as file,
+    ):
+        [base] = read_images(Tar(file), architecture)
+        kind = oci.LAYER if base.media_type == oci.MANIFEST else DOCKER_LAYER
+        yield with_layer(base, _layer(folder, plan.to, kind, Path(scratch) / "layer"), plan)

@@ -1,0 +1,96 @@
+"""`hardway load` makes an image from a plain folder, or says what is wrong and leaves nothing."""
+
+from __future__ import annotations
+
+import os
+import stat
+from pathlib import Path
+
+import pytest
+
+from deploy import cli
+from deploy.images import kept
+from deploy.images.layout import Tar, read_images
+from deploy.images.load import architecture
+from kubelet.embedded import layers
+from tests.deploy import archives
+
+SITE = ("site", "--as", "site:1")
+PLAIN = (*SITE, "--base", "busybox", "--to", "/www")
+
+
+@pytest.fixture(autouse=True)
+def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("deploy.images.sources.TOOLS", ())
+    folder = tmp_path / "site"
+    (folder / ".git").mkdir(parents=True)
+    (folder / "a $b").mkdir(mode=0o700)
+    (folder / "a $b/index.html").write_text("mine")
+    (folder / "a $b/index.html").chmod(0o600)
+    (folder / "link").symlink_to("/etc/hostname")
+    return folder
+
+
+def load(*words: str) -> int:
+    return cli.main(["--state", "state", "load", *words])
+
+
+def newest(root: Path) -> dict[str, object]:
+    """Unpack the image that was loaded last, as the embedded runtime does. Returns its settings."""
+    with kept.current(Path("state/images"))[-1].path.open("rb") as file:
+        [image] = read_images(Tar(file), architecture())
+        assert image.references == ("docker.io/library/site:1",)
+        assert image.config["rootfs"]["diff_ids"][-1] == image.blobs[-1].descriptor["digest"]
+        for blob in image.blobs[1:]:
+            layers.unpack(blob.descriptor["mediaType"], blob.open(), root)
+    return dict(image.config["config"])
+
+
+def test_the_files_lie_on_the_base(tmp_path: Path) -> None:
+    assert load(*SITE, "--base", "busybox:1.28", "--to", "/tmp") == 0
+    root = tmp_path / "root"
+    assert newest(root)["Cmd"] == ["sh"]
+    assert sorted(path.name for path in (root / "tmp").iterdir()) == ["a $b", "link"]
+    assert (root / "tmp/a $b/index.html").read_text() == "mine" and (root / "bin/busybox").exists()
+    assert (root / "tmp/link").readlink() == Path("/etc/hostname")
+    modes = [
+        stat.S_IMODE((root / path).stat().st_mode) for path in ("tmp", "tmp/a $b", "tmp/a $b/index.html")
+    ]
+    assert modes == [0o1777, 0o755, 0o644]
+    assert load(*SITE, "--base", "busybox:1.28", "--to", "/tmp") == 0
+    assert len(list(Path("state/images").iterdir())) == 1, "the same files give the same image"
+
+
+def test_a_loaded_base_and_a_command(tmp_path: Path) -> None:
+    assert load(str(archives.oci(tmp_path / "web.tar"))) == 0
+    assert load(*SITE, "--base", "web:1", "--to", "/app", "--command", "./run 'two words' $HOME") == 0
+    settings = newest(tmp_path / "root")
+    assert (settings["Cmd"], settings["WorkingDir"]) == (["./run", "two words", "$HOME"], "/app")
+    assert "Entrypoint" not in settings
+
+
+@pytest.mark.parametrize(
+    ("words", "pipe", "said"),
+    [
+        (("site",), "", "no OCI layout. To put its files on a base image, add: --as site:1 --base nginx"),
+        ((*SITE, "--base", "nginx"), "", "a folder needs --base and --to"),
+        (("site", *PLAIN[3:]), "", "give it one with --as"),
+        ((*PLAIN, "--base", "python:3"), "", "python:3 is not loaded"),
+        ((*PLAIN, "--to", "www"), "", "must begin with /"),
+        ((*PLAIN, "--command", "echo 'a"), "", "--command: No closing quotation"),
+        (("absent", *PLAIN[1:]), "", "--base is for a folder"),
+        ((".", *PLAIN[1:]), "", "contains the cluster's state"),
+        (PLAIN, "pipe", "site/pipe is neither a file"),
+        (PLAIN, ".wh.bin", "deletes a file"),
+        (PLAIN, ".dockerignore", ".dockerignore is not supported"),
+    ],
+)
+def test_mistakes_are_named_and_leave_nothing(
+    site: Path, capsys: pytest.CaptureFixture[str], words: tuple[str, ...], pipe: str, said: str
+) -> None:
+    if pipe:
+        os.mkfifo(site / pipe)
+    assert load(*words) == 1
+    assert said in "".join(capsys.readouterr())
+    assert list(Path("state/images").glob("*")) == []
