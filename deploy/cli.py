@@ -32,11 +32,13 @@ from deploy.api import Api, APIError, Unreachable
 from deploy.chaos import commands as chaos
 from deploy.context import Command, Context
 from deploy.control import Control, HostDown, Refused
+from deploy.failing import CannotStart
 from deploy.faults.fault import FaultError
 from deploy.goals import Reporter
 from deploy.hosts import HostError
 from deploy.images import load
 from deploy.images.layout import LoadError
+from deploy.images.standard import ImageError
 from deploy.labs import command as labs
 from deploy.machines import commands as machines
 from deploy.machines import options
@@ -60,6 +62,8 @@ EXPECTED = (
     TopologyError,
     PKIError,
     UpError,
+    CannotStart,
+    ImageError,
     HostError,
     HostTrouble,
     NetworkError,

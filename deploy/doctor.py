@@ -6,15 +6,18 @@
 from __future__ import annotations
 
 import contextlib
+import ipaddress
+import json
 import os
 import platform
 import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from componentbase import linux
 from deploy import cgroups, interpreters, namespaces, packages, rootless
@@ -26,6 +29,8 @@ CAP_SYS_RESOURCE = 24
 # The inotify instances of one worker's containerd, kubelet and shims, with some room.
 INOTIFY_PER_WORKER = 16
 INOTIFY_FILE = Path("/proc/sys/fs/inotify/max_user_instances")
+ROUTES = ("ip", "-4", "-json", "route", "show", "table", "all")  # a VPN often has a table of its own
+WIDEST_NETWORK = 8  # bits; wider routes are default routes, which a VPN may write as two halves
 MEMORY_NEEDED = 2 << 30
 PROFILED = ("x86_64", "aarch64")  # machines for which the embedded runtime has a seccomp profile
 
@@ -239,6 +244,39 @@ def load_balancers(topology: Topology) -> Finding:
     return Finding("load balancers", free, detail, "`network: {loadBalancers: auto}`", fatal=False)
 
 
+def overlaps(topology: Topology, routes: Iterable[Mapping[str, Any]]) -> list[str]:
+    """The lab's address ranges that the machine routes to another network, by `ip -json route`. Pure."""
+    plan = topology.network
+    ours = {"router": plan.router.network, "pods": plan.pods, "services": plan.services}
+    found = []
+    for route in routes:
+        if route.get("type", "unicast") != "unicast" or route["dst"] == "default":
+            continue
+        theirs = ipaddress.IPv4Network(route["dst"], strict=False)
+        found += [
+            f"network.{name} {each} overlaps the route to {theirs} on {route.get('dev', 'several devices')}"
+            for name, each in ours.items()
+            if theirs.prefixlen >= WIDEST_NETWORK and each.overlaps(theirs)
+        ]
+    return list(dict.fromkeys(found))
+
+
+def addresses(topology: Topology) -> Finding:
+    """Whether a VPN or Docker uses the lab's addresses. The lab works anyway: it has its own network."""
+    try:
+        routes = json.loads(subprocess.run(ROUTES, capture_output=True, timeout=10, check=True).stdout)
+    except (OSError, ValueError, subprocess.SubprocessError) as error:
+        return Finding("addresses", True, f"the machine's routes are not known: {error}", fatal=False)
+    found = overlaps(topology, routes)
+    if not found:
+        return Finding("addresses", True, "no route of this machine overlaps the lab's ranges", fatal=False)
+    more = f"; and {len(found) - 3} more" if len(found) > 3 else ""
+    detail = f"{'; '.join(found[:3])}{more}: pods cannot reach these addresses outside the lab"
+    return Finding(
+        "addresses", False, detail, "if they must, choose other ranges in the topology", fatal=False
+    )
+
+
 def outside(topology: Topology, closed: str) -> Finding:
     """The state of the way out of the lab. `closed` says why it is closed although the topology wants one."""
     if closed:
@@ -282,6 +320,7 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
     yield capability_note()
     yield _inotify(topology)
     yield _memory()
+    yield addresses(topology)
     if not cluster_up:
         yield _port(topology)
         yield load_balancers(topology)

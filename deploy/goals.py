@@ -69,9 +69,12 @@ class Reporter:
         for log in (log for one in missed for log in one.goal.logs):
             if log.name not in shown:
                 shown.add(log.name)
-                print(f"\nlast lines of {log}:")
-                for line in tail(log):
-                    print(f"    {line[:LOG_WIDTH]}")
+                print(last_lines(log))
+
+
+def last_lines(log: Path) -> str:
+    """The end of a log for a report, after an empty line and a heading."""
+    return "\n    ".join([f"\nlast lines of {log}:", *(line[:LOG_WIDTH] for line in tail(log))])
 
 
 def tail(path: Path, count: int = LOG_LINES) -> list[str]:
@@ -88,12 +91,13 @@ def pursue(
     *,
     timeout: float,
     on_reached: Callable[[Goal], None],
+    checks: Sequence[Callable[[], None]] = (),
     clock: Callable[[], float] = time.monotonic,
     sleep: Callable[[float], None] = time.sleep,
 ) -> Sequence[Missed]:
     """Probe all goals in turn until each is reached or `timeout` seconds have passed.
 
-    Returns the missed goals.
+    Returns the missed goals. `checks` are called between the probes, and raise if waiting is of no use.
     """
     deadline = clock() + timeout
     pending: dict[str, Goal] = {goal.name: goal for goal in goals}
@@ -108,6 +112,8 @@ def pursue(
 
     while pending:
         for name, goal in list(pending.items()):
+            for check in checks:
+                check()
             answer = f"waits for: {other}" if (other := awaited(goal)) else goal.probe()
             if answer is None:
                 del pending[name]

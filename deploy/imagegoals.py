@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from deploy import hosts
 from deploy.control import HostDown
-from deploy.images import nodes
+from deploy.images import nodes, standard
 from deploy.images.standard import Archive
 from deploy.topology import Host
 
@@ -86,6 +86,28 @@ class Images:
 
     basic: Building
     dns: Building
+
+    def check(self) -> None:
+        """Raises ImageError if a build is known to have failed. Nobody tries it again."""
+        if error := self.basic.work.error or self.dns.work.error:
+            raise standard.ImageError(error)
+
+
+def start_building(directory: Path, root: Path, *, all_daemons: bool) -> Images:
+    """Start building the archives that are absent, from the sources below `root`.
+
+    Cluster DNS has its own process, because it takes longer. For static pods, its image has all daemons.
+    """
+    name = "image of all daemons" if all_daemons else "image of cluster DNS"
+    build = standard.build_daemons if all_daemons else standard.build_dns
+    # The name is computed once: the sources may change while the cluster comes up.
+    archive = (standard.daemons if all_daemons else standard.dns)(directory, root)
+    basic = Background("building basic images", lambda: standard.build_basic(directory))
+    dns = Background(f"building the {name}", lambda: build(archive, root))
+    return Images(
+        Building("basic images", basic.start(), standard.basic(directory)),
+        Building(name, dns.start(), archive),
+    )
 
 
 @dataclass

@@ -46,6 +46,7 @@ class Life:
     pid: int | None = None
     started: float = 0.0
     restarts: int = 0
+    failures: int = 0  # in a row: without a stable run or a stop between them
     last_exit: str = ""
     due: float | None = None
     delay: float = FIRST_DELAY
@@ -72,7 +73,7 @@ class Life:
     def become_stopping(self, now: float, grace: float) -> None:
         """Record that the unit was asked to end within `grace` seconds from `now`."""
         if self.phase is Phase.WAITING:
-            self.phase, self.due = Phase.STOPPED, None
+            self.phase, self.due, self.failures = Phase.STOPPED, None, 0
         elif self.phase is Phase.RUNNING:
             self.phase, self.stop_deadline = Phase.STOPPING, now + grace
 
@@ -86,10 +87,10 @@ class Life:
         wanted = self.phase is Phase.STOPPING
         self.last_exit, self.pid, self.stop_deadline = describe_exit(status), None, None
         if wanted:
-            self.phase = Phase.STOPPED
+            self.phase, self.failures = Phase.STOPPED, 0
             return None
         if now - self.started >= STABLE:
-            self.delay = 0.0
+            self.delay, self.failures = 0.0, 0
         self.restarts += 1
         return self._wait(now)
 
@@ -104,6 +105,7 @@ class Life:
         """Schedule the next start. The delay doubles each time."""
         wait, self.delay = self.delay, min(self.delay * 2 or FIRST_DELAY, LONGEST_DELAY)
         self.phase, self.due = Phase.WAITING, now + wait
+        self.failures += 1
         return wait
 
     def next_event(self) -> float | None:
@@ -117,5 +119,6 @@ class Life:
             "pid": self.pid,
             "seconds": round(now - self.started, 1) if self.pid is not None else 0,
             "restarts": self.restarts,
+            "failures": self.failures,
             "last_exit": self.last_exit,
         }

@@ -117,7 +117,11 @@ def execute(unit: Unit) -> NoReturn:
         # The source tree need not be installed, so the new interpreter gets this one's search path.
         environment["PYTHONPATH"] = os.pathsep.join(entry for entry in sys.path if entry)
     argv = [*unit.wrap, *argv]
-    os.execvpe(argv[0], argv, environment)
+    try:
+        os.execvpe(argv[0], argv, environment)
+    except OSError as error:
+        print(f"cannot run {argv[0]}: {error.strerror}", file=sys.stderr)
+        sys.exit(127)  # as a shell does
 
 
 def changed_unit(unit: Unit, request: Mapping[str, Any]) -> Unit:

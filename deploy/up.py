@@ -11,7 +11,7 @@ import contextlib
 import os
 import socket
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -39,10 +39,11 @@ from deploy.addons import applying
 from deploy.addons.folders import Folders
 from deploy.api import Api, APIError, Unreachable, tls_context
 from deploy.control import Control, HostDown, Refused
+from deploy.failing import Watch
 from deploy.goals import Goal, Missed, Reporter, pursue
 from deploy.hosts import HostPlan
-from deploy.imagegoals import Background, Building, ImageArchive, ImageGoal, ImageImport, Images
-from deploy.images import kept, nodes, standard
+from deploy.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
+from deploy.images import kept, nodes
 from deploy.outside import claim, router
 from deploy.outside import plan as beside
 from deploy.readiness import deployment_lacking, node_lacking, refused
@@ -531,8 +532,8 @@ class Raise:
         }
 
     def run(self) -> Sequence[Missed]:
-        """Bring the cluster up and return the goals that were missed. Raises UpError, and errors of the
-        parts.
+        """Bring the cluster up and return the goals that were missed. Raises UpError, CannotStart, and
+        errors of the parts.
         """
         down = [host for host in self.topology.hosts if not self.control(host).is_up()]
         self.refuse_bare(host for host in self.topology.hosts if host not in down)
@@ -555,13 +556,17 @@ class Raise:
         self.start_stopped_units(up)
         self.renew_certificates(up, inventory, images)
         goals = list(self.goals(inventory, images))
+        controls = [*map(self.control, self.topology.hosts), router.control(self.state)]
+        watch = Watch(self.state, controls, self.report.step)
         try:
-            return self.pursue(goals)
+            if not (missed := self.pursue(goals, (watch.check, images.check))):
+                watch.settle()
+            return missed
         finally:
             for building in (images.basic, images.dns):
                 building.work.abandon()
 
-    def pursue(self, goals: Sequence[Goal]) -> Sequence[Missed]:
+    def pursue(self, goals: Sequence[Goal], checks: Sequence[Callable[[], None]] = ()) -> Sequence[Missed]:
         """Pursue all goals, and return those that were missed.
 
         Static pods start late. Until then each request to the API takes seconds to fail, which would delay
@@ -573,26 +578,15 @@ class Raise:
             parts = [[goal for goal in goals if goal.early is early] for early in (True, False)]
         for part in parts:
             left = deadline - time.monotonic()
-            missed = pursue(part, timeout=left, on_reached=lambda goal: self.report.step(goal.name))
+            missed = pursue(
+                part, timeout=left, on_reached=lambda goal: self.report.step(goal.name), checks=checks
+            )
             if missed:
                 return missed
         return ()
 
     def build_images(self) -> Images:
-        """Start building the archives that are absent.
-
-        Cluster DNS has its own process, because it takes longer. With static pods, its image has all daemons.
-        """
-        directory = self.state.images
-        pods = self.topology.has_static_pods
-        name = "image of all daemons" if pods else "image of cluster DNS"
-        build = standard.build_daemons if pods else standard.build_dns
-        # The name is computed once: the sources may change while the cluster comes up.
-        archive = (standard.daemons if pods else standard.dns)(directory, ROOT)
-        self.dns_image = archive.references[0]
-        basic = Background("building basic images", lambda: standard.build_basic(directory))
-        dns = Background(f"building the {name}", lambda: build(archive, ROOT))
-        return Images(
-            Building("basic images", basic.start(), standard.basic(directory)),
-            Building(name, dns.start(), archive),
-        )
+        """Start building the archives that are absent."""
+        images = start_building(self.state.images, ROOT, all_daemons=self.topology.has_static_pods)
+        self.dns_image = images.dns.archive.references[0]
+        return images
