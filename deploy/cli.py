@@ -94,6 +94,11 @@ def _up(context: Context) -> int:
         missed = run.run()
     for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
         print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")
+    registry = context.topology.local_registry_name
+    if problem := reach.registry_problem(context.state, registry):
+        report.step(f"warning: no local registry: {problem}")
+    elif registry:
+        report.step(f"local registry: {registry}")
     kubeconfig = context.admin_kubeconfig
     if missed:
         report.missed(missed)

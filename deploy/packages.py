@@ -59,6 +59,7 @@ PACKAGES = (
 )
 
 FOR_TESTS = (
+    Package("skopeo", "skopeo", "pushes images to the local registry in tests"),
     Package("tcpdump", "tcpdump", "shows packets in a lab"),
     Package("etcd-server", "etcd", "is the real store beside ours in tests and benchmarks"),
     Package("openssh-server", "/usr/sbin/sshd", "is the way onto the machines that tests make"),

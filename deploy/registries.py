@@ -1,34 +1,36 @@
-"""Writes the topology's registries as files of containerd: `certs.d/<registry>/hosts.toml`.
+"""Writes the topology's registries and the gateway's as files of containerd: `certs.d/<registry>/hosts.toml`.
 
 containerd reads them at each pull, so changes also reach hosts that are up.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import shutil
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from deploy.hosts import write_files
-from deploy.topology import Registry, TopologyError
+from deploy.outside import plan
+from deploy.topology import Registry, Topology, TopologyError
 
 CERTS_D = "/etc/containerd/certs.d"
 OURS = "# From the topology's `registries`, by `hardway up`.\n"
-SERVERS = {"docker.io": "registry-1.docker.io"}  # where a server is not called as in the names of its images
+DEFAULT = "_default"  # the folder for all registries that have none
 
 
-def hosts_toml(registry: Registry) -> str:
-    """The file of one registry. Its mirrors are tried first, in their order. Pure.
+def hosts_toml(registry: Registry, last_resort: str = "") -> str:
+    """The file of one registry. The order is: its mirrors, the registry, `last_resort`. Pure.
 
     The table `host` is always written: without it containerd 1.6 refuses the file.
     """
     authority = f"ca = {_quoted(ca_path(registry))}" if registry.ca else ""
-    server = f"{'http' if registry.plain_http else 'https'}://{SERVERS.get(registry.name, registry.name)}"
-    lines = [f"server = {_quoted(server)}", authority]
+    lines = [f"server = {_quoted(last_resort or registry.server)}", "" if last_resort else authority]
     lines.append("\n[host]")
-    for url in registry.mirrors:
-        lines += [f"\n[host.{_quoted(url)}]", 'capabilities = ["pull", "resolve"]', authority]
+    for url in registry.urls if last_resort else registry.mirrors:
+        only_pulls = "" if url == registry.server else 'capabilities = ["pull", "resolve"]'
+        lines += [f"\n[host.{_quoted(url)}]", only_pulls, authority]
     return OURS + "\n".join(line for line in lines if line) + "\n"
 
 
@@ -63,12 +65,51 @@ def _authority(registry: Registry) -> bytes:
     return content
 
 
+def of_the_gateway(topology: Topology) -> dict[str, str]:
+    """The files that lead to the gateway's registries, by the names in images. Pure."""
+    router = topology.network.router.ip
+    stand_ins, public = f"http://{router}:{plan.STAND_INS_PORT}", plan.public_registry(topology)
+    own = f'server = "{stand_ins}/v2/{plan.OWN_REPOSITORIES}"\noverride_path = true'
+    found = {plan.OWN_REGISTRY: f"{OURS}{own}\n[host]\n"}
+    if name := topology.local_registry_name:
+        found[name] = f'{OURS}server = "http://{router}:{plan.REGISTRY_PORT}"\n[host]\n'
+    found = {name: text for name, text in found.items() if name not in topology.registries}
+    return {**found, public.name: hosts_toml(public, stand_ins)}
+
+
+def by_hand(name: str, roots: Iterable[Path]) -> bool:
+    """True if the user has written files for this registry in one of these file trees."""
+    for root in roots:
+        folder = root / CERTS_D.lstrip("/") / name
+        with contextlib.suppress(OSError):
+            if any(folder.iterdir()) and not _is_ours(folder / "hosts.toml"):
+                return True
+    return False
+
+
+def _is_ours(path: Path) -> bool:
+    return path.is_file() and path.read_bytes().startswith(OURS.encode())
+
+
+def configure(root: Path, topology: Topology, machine: Path = Path("/")) -> None:
+    """Write all files of a node below `root`, its file tree. Raises TopologyError.
+
+    The user's own settings win over the gateway's registries. A host sees those of the `machine` too.
+    """
+    wanted = files(topology.registries)
+    for name, text in of_the_gateway(topology).items():
+        folders = (name, DEFAULT) if name == plan.PUBLIC_REGISTRY.name else (name,)
+        if name in topology.registries or not any(by_hand(each, (root, machine)) for each in folders):
+            wanted[f"{CERTS_D}/{name}/hosts.toml"] = (text.encode(), 0o644)
+    settle(root, wanted)
+
+
 def settle(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
     """Write these files below `root`, the file tree of a host, and remove those that are no longer wanted.
 
     Files that were written by hand stay.
     """
     for path in (root / CERTS_D.lstrip("/")).glob("*/hosts.toml"):
-        if f"/{path.relative_to(root)}" not in wanted and path.read_text().startswith(OURS):
+        if f"/{path.relative_to(root)}" not in wanted and _is_ours(path):
             shutil.rmtree(path.parent)
     write_files(root, wanted)

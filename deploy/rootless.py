@@ -20,6 +20,7 @@ import getpass
 import os
 import shutil
 import signal
+import socket
 import struct
 import subprocess
 import sys
@@ -30,12 +31,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
+from deploy.outside import accounts
 
 LOCK = "rootless.lock"
 WHO = "HARDWAY_ROOTLESS"  # set inside the lab: the user's id outside
 START_TIMEOUT = 20.0
 # struct flock of 64-bit Linux: type, whence, start, length, process.
 _FLOCK = struct.Struct("hhqqi4x")
+
+_made_outside: list[socket.socket] = []  # by this command, before it entered the lab
 
 # Settings that forbid user namespaces: file, forbidding value, remedy.
 SETTINGS = (
@@ -318,6 +322,8 @@ def run(state: Path, action: Callable[[], int]) -> int:
         if pid == 0:
             code = 1
             try:
+                with contextlib.suppress(OSError):  # only the local registry needs it
+                    _made_outside.append(accounts.new_socket())
                 _enter(holder)
                 os.environ[WHO] = str(outer)
                 code = _in_there(action)
@@ -352,6 +358,11 @@ def _wait(pid: int) -> int:
             return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) & 0xFF
         except KeyboardInterrupt:
             continue
+
+
+def accounts_outside() -> socket.socket | None:
+    """A socket for `deploy.outside.accounts` with the machine's user ids, or None outside a lab."""
+    return _made_outside[0].dup() if _made_outside else None
 
 
 def user_outside() -> str:

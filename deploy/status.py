@@ -163,4 +163,8 @@ class Looker:
             parts.append(f"API at {self.topology.outside_server}: {error}")
         if doors := reach.table_rows(self.state):
             parts.append(table(("SERVICE", "TYPE", "ON THIS MACHINE", "TROUBLE"), doors))
+        if name := self.topology.local_registry_name:
+            problem = reach.registry_problem(self.state, name)
+            said = "the gateway has not opened it" if problem is None else problem or "open"
+            parts.append(table(("REGISTRY", "STATE"), [(name, said)]))
         return "\n\n".join(parts)

@@ -31,6 +31,8 @@ OUTSIDE_VARIABLE = "HARDWAY_OUTSIDE"
 ROUTER = "router"
 API_PORT = 6443
 DEFAULT_NAME = "lab"
+# The port of the local registry in a cluster with the default name, and those from which other names get one.
+REGISTRY_PORT, REGISTRY_PORTS = 5000, range(12000, 15000)
 # The MTU of pods in an overlay: that of the lab's cables, less the headers of a tunnel.
 OVERLAY_MTU = 1500 - 50
 # A host's name is also the name of its port on the bridge. IFNAMSIZ allows 15 characters.
@@ -38,6 +40,7 @@ HOST_NAME = re.compile(r"[a-z]([a-z0-9-]{0,13}[a-z0-9])?")
 # An image registry as it is written in image names, and the URL of a mirror.
 REGISTRY = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?")
 MIRROR = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?(/[A-Za-z0-9._/-]*)?")
+SERVERS = {"docker.io": "registry-1.docker.io"}  # where a server is not called as in the names of its images
 # The way onto a machine: ssh://USER@ADDRESS:PORT. User and port may be absent.
 MACHINE = re.compile(r"ssh://(?:([a-z_][a-z0-9_-]*)@)?([A-Za-z0-9][A-Za-z0-9.-]*)(?::([0-9]{1,5}))?")
 TOPOLOGIES = Path(__file__).parent / "topologies"
@@ -119,6 +122,16 @@ class Registry:
     ca: str = ""
     plain_http: bool = False
 
+    @property
+    def server(self) -> str:
+        """The URL of the registry itself."""
+        return f"{'http' if self.plain_http else 'https'}://{SERVERS.get(self.name, self.name)}"
+
+    @property
+    def urls(self) -> tuple[str, ...]:
+        """The URLs of the mirrors, then that of the registry. Each appears once."""
+        return tuple(dict.fromkeys((*self.mirrors, self.server)))
+
 
 @dataclass(frozen=True, kw_only=True)
 class Topology:
@@ -132,9 +145,15 @@ class Topology:
     kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
     runtime: str = "auto"  # the container runtime; `deploy.runtimes` decides what `auto` means on a machine
     registries: Mapping[str, Registry] = field(default_factory=dict)
+    local_registry: int | None = None  # its port at localhost
     control_plane: str = (
         "units"  # what runs the daemons of the controllers: pid 1, or kubelets as static pods
     )
+
+    @property
+    def local_registry_name(self) -> str:
+        """The local registry in the names of images, or "" if there is none."""
+        return f"localhost:{self.local_registry}" if self.local_registry else ""
 
     @property
     def has_static_pods(self) -> bool:
@@ -388,6 +407,18 @@ def _parse_registries(value: object) -> dict[str, Registry]:
     return registries
 
 
+def _local_registry(value: object, name: str, *, on_machines: bool) -> int | None:
+    """The port of the local registry, or None. `auto` computes it from the cluster's name."""
+    if value == "none" or (value == "auto" and on_machines):
+        return None
+    if value == "auto":
+        number = int.from_bytes(hashlib.sha256(name.encode()).digest()[2:6])
+        return REGISTRY_PORT if name == DEFAULT_NAME else REGISTRY_PORTS[number % len(REGISTRY_PORTS)]
+    if not isinstance(value, int) or not 1024 <= value < 65536:
+        raise TopologyError("localRegistry: must be auto, none, or a port from 1024 to 65535")
+    return value
+
+
 def _parse_units(value: object) -> dict[str, UnitOverride]:
     units: dict[str, UnitOverride] = {}
     for name, entry in _Section("units.", value).value.items():
@@ -418,6 +449,9 @@ def parse(document: object) -> Topology:
     hosts = _parse_hosts(section.take("hosts"), network)
     balancer = next(host for host in hosts if host.role == "balancer")
     outside = balancer.address if balancer.machine else "127.0.0.1"
+    registry = _local_registry(
+        section.take("localRegistry", "auto"), name, on_machines=bool(balancer.machine)
+    )
     topology = Topology(
         name=name,
         network=network,
@@ -427,6 +461,7 @@ def parse(document: object) -> Topology:
         kubelet=dict(_Section("kubelet.", section.take("kubelet", None) or {}).value),
         runtime=section.string("runtime", "auto"),
         registries=_parse_registries(section.take("registries", None) or {}),
+        local_registry=registry,
         control_plane=section.string("controlPlane", "units"),
     )
     section.done()
@@ -450,6 +485,7 @@ def _check_machines(topology: Topology, balancer: Host) -> None:
         ("runtime: embedded", topology.runtime == "embedded"),
         ("controlPlane: pods", topology.has_static_pods),
         ("registries", bool(topology.registries)),
+        ("localRegistry", topology.local_registry is not None),
     ):
         if refused:
             raise TopologyError(f"{field_}: not supported for hosts with `machine`")

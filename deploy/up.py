@@ -221,10 +221,11 @@ class Raise:
 
     def tell_of_registries(self, up: Iterable[Host]) -> None:
         """Tell all workers, up or not, how to reach the registries."""
-        files, running = registries.files(self.topology.registries), list(up)
+        running = list(up)
         for host in self.topology.nodes:
             with contextlib.suppress(HostDown):
-                registries.settle(self.root(host) if host in running else self.state.host(host.name), files)
+                root = self.root(host) if host in running else self.state.host(host.name)
+                registries.configure(root, self.topology)
 
     def tell_of_the_way_out(self, up: Iterable[Host]) -> None:
         """Update the DNS servers on hosts that were already up, after the way out has changed."""

@@ -1,6 +1,6 @@
 """The servers of a simulated internet: `python -m tests.internet FOLDER`, in a namespace of its own.
 
-198.51.100.53, .54   DNS; the second has other addresses
+198.51.100.53, .54   DNS; the second has other addresses, and says that the registry is Docker Hub
 198.51.100.80:80     web site www.example.org, which returns the client's address
 198.51.100.5:443     registry.example.org, with TLS and a password; the image is `web:1`
 169.254.10.1:80      a link-local server, which pods must not reach
@@ -23,10 +23,11 @@ from tests.e2e.registry import Registry, image
 from tests.world import LINK_LOCAL
 
 WEB, REGISTRY = "198.51.100.80", "198.51.100.5"
+HUB = "registry-1.docker.io"
 WEB_SERVER = ("/bin/busybox", "httpd", "-f", "-p", "8080", "-h", "/etc")
 NAMES = {
     "198.51.100.53": {"www.example.org": WEB, "registry.example.org": REGISTRY},
-    "198.51.100.54": {"moved.example.org": WEB},
+    "198.51.100.54": {"moved.example.org": WEB, HUB: REGISTRY},
 }
 
 
@@ -62,7 +63,8 @@ class Site(http.server.BaseHTTPRequestHandler):
 
 def authority(folder: Path) -> None:
     """A self-signed certificate for the registry."""
-    subject = ["-subj", "/CN=registry.example.org", "-addext", "subjectAltName=DNS:registry.example.org"]
+    names = f"subjectAltName=DNS:registry.example.org,DNS:{HUB}"
+    subject = ["-subj", "/CN=registry.example.org", "-addext", names]
     files = ["-keyout", str(folder / "key.pem"), "-out", str(folder / "ca.pem")]
     kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"]
     subprocess.run(["openssl", "req", "-x509", *kind, *files, *subject], check=True, capture_output=True)

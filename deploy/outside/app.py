@@ -4,15 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
+import socket
 from collections.abc import Sequence
+from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
 
 from componentbase import flags, log, tasks, version
-from deploy.outside import proxy, resolver
+from componentbase.backoff import Backoff
+from deploy.hosts import IMAGES
+from deploy.outside import accounts, online, plainhttp, plan, prepare, proxy, resolver, standins
+from deploy.outside.distribution import Distribution
 from deploy.outside.doors import Doors
+from deploy.outside.hosting import Hosting
+from deploy.outside.localregistry import LocalRegistry
+from deploy.outside.notices import Notices
 from deploy.outside.services import Door, Front, doors
 from deploy.outside.sides import Lab
+from kubeclient.events import EventRecorder
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, SERVICES
 from kubeclient.rest import RestClient
@@ -33,6 +43,11 @@ def declare_flags() -> flags.Flags:
     declared.string("kubeconfig", "", "How to reach the API, for Services that open on the machine.")
     declared.string("node-address", "127.0.0.1", "Where NodePorts open on the machine.")
     declared.string("report", "", "A file that says what is open, and where.")
+    declared.string("hosts", "", "The addresses of the lab's hosts, which may pull images from the gateway.")
+    declared.integer("registry-port", 0, "The port of the local registry at localhost; 0 for none.")
+    declared.string("registry-listen", "", "Where hosts pull from the local registry.")
+    declared.string("stand-ins-listen", "", "Where hosts pull the stand-ins for public images.")
+    declared.strings("stand-ins-unless", [], "URLs of the real registry. No stand-ins while one is reached.")
     declared.integer("v", 0, "Log verbosity.", short="v")
     return declared
 
@@ -46,54 +61,101 @@ def main(argv: Sequence[str]) -> int:
 
 async def run(values: flags.Values) -> None:
     """Run all parts of the gateway until cancelled."""
+    hosting = Hosting(f"localhost:{values.registry_port}" if values.registry_port else "")
+    notices, names = Notices(), _resolver(values)
     with Lab(values.netns) as lab:
         async with asyncio.TaskGroup() as group:
+            if values.registry_port:
+                group.create_task(_local_registry(values, lab, hosting), name="registry")
+            if values.stand_ins_listen:
+                group.create_task(_stand_ins(values, lab, names, notices), name="stand-ins")
             if values.dns_listen:
-                group.create_task(_resolve(values, lab), name="dns")
+                group.create_task(_resolve(values, lab, names), name="dns")
             for each in values.proxies:
                 clients = IPv4Network(values.proxy_clients)
                 group.create_task(proxy.serve(lab, values.proxy_listen, clients, each), name=f"proxy/{each}")
             if values.kubeconfig:
-                work = tasks.forever("services", lambda: _open_services(values, lab), 1.0)
+                work = tasks.forever("services", lambda: _use_the_api(values, lab, hosting, notices), 1.0)
                 group.create_task(work, name="services")
             logger.info("started", extra={"dns": values.dns_listen or "none"})
             await asyncio.Event().wait()
 
 
-async def _resolve(values: flags.Values, lab: Lab) -> None:
-    address, _, port = values.dns_listen.rpartition(":")
+def _resolver(values: flags.Values) -> resolver.Resolver:
     fixed = values.machine_address
-    asked = resolver.Resolver(
+    return resolver.Resolver(
         Path(values.resolv_conf),
         values.machine_name,
         (lambda: fixed) if fixed else resolver.machine_address,
     )
+
+
+async def _resolve(values: flags.Values, lab: Lab, asked: resolver.Resolver) -> None:
+    address, _, port = values.dns_listen.rpartition(":")
     datagrams = await lab.receiving(address, int(port))
     streams = await lab.listening(address, int(port))
     await resolver.serve(asked, datagrams, streams)
 
 
-async def _open_services(values: flags.Values, lab: Lab) -> None:
-    """Open the cluster's Services on the machine. Raises OSError if there is no kubeconfig yet; the labs
-    write it.
-    """
-    async with RestClient.from_kubeconfig(values.kubeconfig, user_agent="hardway-gateway") as client:
-        factory = InformerFactory(client)
-        informers = [factory.informer(kind) for kind in (SERVICES, ENDPOINTSLICES)]
+async def _local_registry(values: flags.Values, lab: Lab, hosting: Hosting) -> None:
+    handed = os.environ.get(plan.ACCOUNTS_VARIABLE)
+    asking = socket.socket(fileno=int(handed)) if handed else accounts.new_socket()
+    owners = {int(each) for each in os.environ.get(plan.OWNERS_VARIABLE, "0").split(",")}
+    process = Distribution(Path("/run"), Path(plan.REGISTRY_STORAGE), prepare.registry_program)
+    report = Path(plan.REGISTRY_REPORT)
+    registry = LocalRegistry(values.registry_port, process, accounts.Accounts(asking), owners, report)
+    address, _, port = values.registry_listen.rpartition(":")
+    pulls = plainhttp.pulls_only(IPv4Network(values.hosts), registry.pull)
+    async with plainhttp.serving(await lab.listening(address, int(port)), pulls):
+        await registry.run(hosting.set_open)
 
-        def plan() -> dict[Front, Door]:
-            if not factory.synced:
-                return {}
-            services, slices = (informer.store.list() for informer in informers)
-            return doors(services, slices, values.node_address)
 
-        opened = Doors(lab, plan, Path(values.report))
-        for informer in informers:
-            informer.add_handler(
-                lambda _: opened.changed.set(),
-                lambda _, new: opened.changed.set(),
-                lambda _: opened.changed.set(),
-            )
-        async with asyncio.TaskGroup() as group:
-            group.create_task(factory.run(), name="informers")
-            group.create_task(opened.run(), name="doors")
+async def _stand_ins(values: flags.Values, lab: Lab, names: resolver.Resolver, notices: Notices) -> None:
+    reaches = partial(online.reaches_any, values.stand_ins_unless, os.environ, names.addresses)
+    sources = standins.Sources(
+        loaded=Path(IMAGES), build=prepare.stand_in, online=reaches, failed=notices.add
+    )
+    address, _, port = values.stand_ins_listen.rpartition(":")
+    async with tasks.Background("stand-ins") as background:
+        pulls = plainhttp.pulls_only(IPv4Network(values.hosts), standins.StandIns(sources, background).pull)
+        async with plainhttp.serving(await lab.listening(address, int(port)), pulls):
+            await asyncio.Event().wait()
+
+
+async def _use_the_api(values: flags.Values, lab: Lab, hosting: Hosting, notices: Notices) -> None:
+    """Run the parts that need the API. Raises OSError if there is no kubeconfig yet; the labs write it."""
+    async with (
+        RestClient.from_kubeconfig(values.kubeconfig, user_agent="hardway-gateway") as client,
+        asyncio.TaskGroup() as group,
+    ):
+        publishing = tasks.forever("hosting", lambda: hosting.step(client), 0, backoff=Backoff(0.2, 5.0))
+        group.create_task(publishing, name="hosting")
+        recorder = EventRecorder(client, "gateway")
+        group.create_task(recorder.run(), name="events")
+        group.create_task(
+            tasks.forever("notices", lambda: notices.step(client, recorder), 1.0), name="notices"
+        )
+        await _open_services(values, lab, client)
+
+
+async def _open_services(values: flags.Values, lab: Lab, client: RestClient) -> None:
+    """Open the cluster's Services on the machine."""
+    factory = InformerFactory(client)
+    informers = [factory.informer(kind) for kind in (SERVICES, ENDPOINTSLICES)]
+
+    def wanted() -> dict[Front, Door]:
+        if not factory.synced:
+            return {}
+        services, slices = (informer.store.list() for informer in informers)
+        return doors(services, slices, values.node_address)
+
+    opened = Doors(lab, wanted, Path(values.report))
+    for informer in informers:
+        informer.add_handler(
+            lambda _: opened.changed.set(),
+            lambda _, new: opened.changed.set(),
+            lambda _: opened.changed.set(),
+        )
+    async with asyncio.TaskGroup() as group:
+        group.create_task(factory.run(), name="informers")
+        group.create_task(opened.run(), name="doors")

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit, urlunsplit
 
-from deploy.topology import ROUTER, Host, Network, Topology
+from deploy.topology import ROUTER, Host, Network, Registry, Topology
 from deploy.units import ROUTER_NETNS, Unit, overlay
 
 INTERFACE = "outside0"
@@ -33,6 +33,14 @@ MACHINE_NAME = "host.hardway.internal"
 RESOLV_FOLDER = "/run/hardway/resolv"
 PKI_FOLDER = "/run/hardway/pki"
 REPORT = "/var/lib/doors.json"
+# The local registry: its state for `hardway status`, its images, and the router's port at which hosts pull.
+REGISTRY_REPORT, REGISTRY_STORAGE, REGISTRY_PORT = "/var/lib/registry.json", "/var/lib/registry", 5000
+# The router's port for the stand-ins of public images, and the registry whose images they are.
+STAND_INS_PORT, PUBLIC_REGISTRY = 5001, Registry(name="docker.io")
+# A name for our own repositories there, which nobody can register: hardway.internal/toolbox.
+OWN_REGISTRY, OWN_REPOSITORIES = "hardway.internal", "hardway"
+# Variables of the gateway: the descriptor of its socket for `accounts`, and the users of the local registry.
+ACCOUNTS_VARIABLE, OWNERS_VARIABLE = "HARDWAY_ACCOUNTS_FD", "HARDWAY_OWNERS"
 PROXIES = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy")
 
 
@@ -58,18 +66,20 @@ def rules_of_routes(network: Network) -> list[str]:
     return lines
 
 
-def _guards(network: Network) -> Iterator[str]:
+def _guards(network: Network, registry: int | None) -> Iterator[str]:
     if "loopback" in network.outside_allow:
+        if registry:  # the stack runs as the cluster's owner, who may push
+            yield f"ip daddr {LOOPBACK_ALIAS} tcp dport {registry} reject with icmp type admin-prohibited"
         yield f"ip daddr {LOOPBACK_ALIAS} accept"
     closed = WIRE if "linkLocal" in network.outside_allow else LINK_LOCAL
     yield f"ip daddr {closed} reject with icmp type admin-prohibited"
 
 
-def rules(network: Network) -> str:
+def rules(network: Network, registry: int | None = None) -> str:
     """The rules for `nft -f` in the router: they reject guarded addresses and masquerade all other packets
-    that leave.
+    that leave. `registry` is the port of the local registry on the machine.
     """
-    guards = "\n".join(f'        oifname "{INTERFACE}" {rule}' for rule in _guards(network))
+    guards = "\n".join(f'        oifname "{INTERFACE}" {rule}' for rule in _guards(network, registry))
     return f"""\
 table {TABLE}
 delete table {TABLE}
@@ -107,6 +117,11 @@ def stack(network: Network) -> Unit:
     return Unit(name="slirp4netns", program="slirp4netns", arguments=(*options, ROUTER_NETNS, INTERFACE))
 
 
+def public_registry(topology: Topology) -> Registry:
+    """The way to the registry for which the gateway has stand-ins."""
+    return topology.registries.get(PUBLIC_REGISTRY.name, PUBLIC_REGISTRY)
+
+
 def gateway(topology: Topology, environment: Mapping[str, str], resolv_conf: str) -> Unit:
     """The unit of the gateway. `resolv_conf` is the name of the file in RESOLV_FOLDER."""
     network = topology.network
@@ -115,11 +130,17 @@ def gateway(topology: Topology, environment: Mapping[str, str], resolv_conf: str
         "kubeconfig": f"{PKI_FOLDER}/admin.kubeconfig",
         "node-address": topology.outside[0],
         "report": REPORT,
+        "hosts": str(network.router.network),
+        "stand-ins-listen": f"{network.router.ip}:{STAND_INS_PORT}",
     }
+    if topology.local_registry:
+        flags["registry-port"] = str(topology.local_registry)
+        flags["registry-listen"] = f"{network.router.ip}:{REGISTRY_PORT}"
     if network.is_open:
         flags["dns-listen"] = f"{network.router.ip}:{DNS_PORT}"
         flags["resolv-conf"] = f"{RESOLV_FOLDER}/{resolv_conf}"
         flags["machine-name"] = MACHINE_NAME
+        flags["stand-ins-unless"] = ",".join(public_registry(topology).urls)
         if "loopback" in network.outside_allow:
             flags["machine-address"] = LOOPBACK_ALIAS
         if local := local_proxies(environment):

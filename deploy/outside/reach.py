@@ -1,4 +1,4 @@
-"""The Services that open on the machine, for `hardway open` and the last table of `hardway status`."""
+"""The Services and the registry that open on the machine, for `hardway open` and `hardway status`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from deploy.outside.plan import REPORT
+from deploy.outside.plan import REGISTRY_REPORT, REPORT
 from deploy.state import State
 from deploy.topology import ROUTER
 
@@ -24,15 +24,23 @@ class NotReachable(Exception):
     """A Service does not open on the machine; the message gives the reason and a remedy."""
 
 
+def _reported(state: State, path: str) -> Any:
+    """The content of a file that the gateway writes, or None."""
+    try:
+        return json.loads((state.host(ROUTER) / "var-lib" / path.rpartition("/")[2]).read_bytes())
+    except (OSError, ValueError):
+        return None
+
+
 def reachable(state: State) -> list[Row]:
     """All doors that the gateway reports. Empty if there is no gateway."""
-    try:
-        rows: list[Row] = json.loads(
-            (state.host(ROUTER) / "var-lib" / REPORT.rpartition("/")[2]).read_bytes()
-        )
-    except (OSError, ValueError):
-        return []
-    return rows
+    return _reported(state, REPORT) or []
+
+
+def registry_problem(state: State, name: str) -> str | None:
+    """Why the local registry does not work, or "" if it does. None if no gateway has reported on it."""
+    report = _reported(state, REGISTRY_REPORT) or {}
+    return str(report["problem"]) if report.get("name") == name else None
 
 
 def table_rows(state: State) -> list[tuple[str, ...]]:

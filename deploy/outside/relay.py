@@ -8,7 +8,7 @@ import contextlib
 CHUNK = 1 << 16
 
 
-async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Copy until the sender has finished, then close the receiver's direction too."""
     while data := await reader.read(CHUNK):
         writer.write(data)
@@ -24,8 +24,8 @@ async def join(
     """Relay until both sides have finished or one fails, then close both."""
     try:
         async with asyncio.TaskGroup() as group:
-            group.create_task(_pump(near[0], far[1]), name="relay/in")
-            group.create_task(_pump(far[0], near[1]), name="relay/out")
+            group.create_task(pump(near[0], far[1]), name="relay/in")
+            group.create_task(pump(far[0], near[1]), name="relay/out")
     except* OSError:
         pass  # one side failed; the other is closed below
     finally:

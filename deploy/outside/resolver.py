@@ -13,6 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import cast
 
+from dnslib import QTYPE, DNSError, DNSRecord
+
 from clusterdns import wire
 from clusterdns.forward import Forwarder, NoUpstream, from_resolv_conf
 from clusterdns.records import Answer, Record, Status
@@ -72,6 +74,16 @@ class Resolver:
             log.info("not resolved: %s", error, extra={"name": query.name})
             return wire.pack(wire.failure(query, "SERVFAIL"))
         return found if tcp or len(found) <= query.udp_size else wire.truncated(query)
+
+    async def addresses(self, name: str) -> list[str]:
+        """The addresses that a host gets for a name or an address. The gateway's own resolver may differ."""
+        if name == "localhost" or name.replace(".", "").isdecimal():
+            return [name]
+        answer = await self.answer(wire.question(name, "A"), tcp=False)
+        try:
+            return [str(each.rdata) for each in DNSRecord.parse(answer or b"").rr if each.rtype == QTYPE.A]
+        except DNSError:
+            return []
 
     def _own(self, query: wire.Query) -> Answer:
         address = self._address()

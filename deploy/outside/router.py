@@ -6,20 +6,22 @@ It has everything that other hosts have (a supervisor, logs, a clean end), excep
 from __future__ import annotations
 
 import os
+import socket
 import subprocess
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import hosts, network
+from deploy import debs, hosts, network, rootless
 from deploy.control import Control
 from deploy.hosts import HostPlan
-from deploy.outside import plan
+from deploy.outside import accounts, plan
 from deploy.packages import OUTSIDE
 from deploy.state import State
 from deploy.topology import ROUTER, Topology
 
 RESOLV_CONF = Path("/etc/resolv.conf")
+PACKAGES = Path("/var/lib/dpkg")
 TUN = "/dev/net/tun"
 RAISED_FOR = "router"  # a file in <run>: the settings with which the router was started
 
@@ -56,13 +58,36 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     shown = {plan.PKI_FOLDER: pki}
     if topology.network.is_open:
         shown[plan.RESOLV_FOLDER] = resolv_conf.parent
-    return HostPlan(
-        host=plan.router_host(topology),
-        units=plan.units(topology, environment, resolv_conf.name),
-        files={},
-        own_network=False,
-        shows=shown,
+    # The gateway unpacks Debian packages, and may have to download them.
+    needed = hosts.hidden([PACKAGES, resolv_conf.parent, *debs.folders()])
+    shown |= {str(path): path for path in needed if _is_part(path)}
+    units = plan.units(topology, environment, resolv_conf.name)
+    made = HostPlan(host=plan.router_host(topology), units=units, files={}, own_network=False, shows=shown)
+    return _with_owners(made, environment) if topology.local_registry else made
+
+
+def _with_owners(router: HostPlan, environment: Mapping[str, str]) -> HostPlan:
+    """Tell the gateway who may use the local registry."""
+    asking, owners = _owners(environment)
+    variables = {plan.ACCOUNTS_VARIABLE: str(asking.fileno()), plan.OWNERS_VARIABLE: owners}
+    units = tuple(
+        replace(unit, environment=variables, inherits=(asking.fileno(),)) if unit.name == "gateway" else unit
+        for unit in router.units
     )
+    return replace(router, units=units, sockets={plan.ACCOUNTS_VARIABLE: asking})
+
+
+def _is_part(path: Path) -> bool:
+    """True for a folder of the machine that is only a part of one that hosts replace."""
+    return os.access(path, os.R_OK | os.X_OK) and str(path) not in hosts.REPLACED
+
+
+def _owners(environment: Mapping[str, str]) -> tuple[socket.socket, str]:
+    """A socket that finds the accounts of connections, and the ids of those that may use the registry."""
+    if (outside := rootless.accounts_outside()) is not None:
+        return outside, f"0,{rootless.user_outside()}"
+    invoker = environment.get("SUDO_UID", "")
+    return accounts.new_socket(), f"0,{invoker}" if invoker.isdecimal() and not rootless.inside() else "0"
 
 
 def lead_out(state: State, topology: Topology) -> None:
@@ -75,7 +100,7 @@ def lead_out(state: State, topology: Topology) -> None:
     arguments = ["nsenter", f"--net={state.router_netns}", "nft", "-f", "-"]
     done = subprocess.run(
         arguments,
-        input=plan.rules(topology.network),
+        input=plan.rules(topology.network, topology.local_registry),
         text=True,
         capture_output=True,
         timeout=network.TIMEOUT,

@@ -30,6 +30,9 @@ controlPlane: units
 #     "registry.example.org:5000": {plainHTTP: true}
 registries: {}
 
+# The port of the cluster's own registry: `docker push localhost:5000/app:1`, then `image: localhost:5000/app:1`.
+localRegistry: auto             # 5000, or another for another name; or a port; or none
+
 hosts:
   - {name: controller-0, role: controller, address: 10.240.0.10}
   - {name: controller-1, role: controller, address: 10.240.0.11}

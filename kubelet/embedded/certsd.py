@@ -47,7 +47,7 @@ def endpoints(registry: str, directory: Path = CERTS_D) -> list[Endpoint]:
 
 def _read(document: Mapping[str, Any], registry: str, folder: Path) -> Iterator[Endpoint]:
     for url, settings in (document.get("host") or {}).items():
-        yield _endpoint(url, settings, folder, mirror=True)
+        yield _endpoint(url, settings, folder, mirror=_root(url) != _root(_server(registry)))
     yield _endpoint(document.get("server") or _server(registry), document, folder, mirror=False)
 
 

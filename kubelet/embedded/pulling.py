@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+import logging
 import tempfile
 from contextlib import aclosing, suppress
 from pathlib import Path
@@ -22,6 +23,9 @@ from kubelet.embedded.pulled import UNREADABLE
 if TYPE_CHECKING:
     from kubelet.embedded.registry import Registry
 
+log = logging.getLogger(__name__)
+
+STAND_INS = "basic.tar"  # the lab's archive with its own busybox
 INDEX = "application/vnd.oci.image.index.v1+json"
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
@@ -37,12 +41,20 @@ class Puller:
         """Get what is missing of an image. Raises `RuntimeFailure`.
 
         No registry is asked for an image that the node has as an archive. Such images are loaded by hand or
-        made by the lab.
+        made by the lab. But a stand-in for a public image is used only if the pull fails.
         """
         archived = await asyncio.to_thread(self._store.restore, reference)
-        if archived is not None:
-            return archived
         name = normalize(reference)
+        if archived is None:
+            return await self._pull_in_turn(name, auth)
+        if archived.archive.name == STAND_INS and name in archived.references:
+            try:
+                return await self._pull_in_turn(name, auth)
+            except RuntimeFailure as error:
+                log.info("the stand-in is used: %s", error)
+        return archived
+
+    async def _pull_in_turn(self, name: str, auth: pb.AuthConfig | None) -> LocalImage:
         turn = self._turns.setdefault(name, asyncio.Lock())
         try:
             async with turn:

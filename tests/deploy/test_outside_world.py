@@ -102,6 +102,7 @@ def lab(
     """A lab in the simulated machine, started by root or by a user. It leaves no trace."""
     document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
     document["network"].update(network)
+    document["localRegistry"] = "none"  # it would listen on the machine
     topology = there.folder / f"{folder.name}.yaml"
     topology.write_text(yaml.safe_dump(document))
     home = there.folder / folder.name
@@ -146,6 +147,12 @@ def test_what_the_topology_allows_also_later(there: World, tmp_path: Path) -> No
         made.lab("up", "worker-0")
         eventually_named(made)
         assert made.fetch(*asked) == ["loopback", "hello 169.254.10.2"]
+        made.topology.write_text(yaml.safe_dump({**document, "localRegistry": 8002}))
+        made.lab("up", "worker-0")
+        eventually_named(made)
+        assert made.fetch(asked[0], "host.hardway.internal:8001") == ["-", "everywhere"], (
+            "the registry's port"
+        )
 
 
 def test_a_closed_lab_reaches_nothing(there: World, tmp_path: Path) -> None:

@@ -87,3 +87,48 @@ def test_what_the_topology_drops_goes_and_what_was_made_by_hand_stays(tmp_path: 
     by_hand.write_text('server = "http://c.org"\n')
     registries.settle(tmp_path, registries.files(parsed({"b.org": {"plainHTTP": True}})))
     assert sorted(path.name for path in by_hand.parent.parent.iterdir()) == ["b.org", "c.org"]
+
+
+def configured(root: Path, **changes: object) -> dict[str, Any]:
+    """The documents of a node by registry, after `up`. The machine's own tree is `root/machine`."""
+    registries.configure(root, parse({**LAB, **changes}), root / "machine")
+    found = (root / DIRECTORY.lstrip("/")).glob("*/hosts.toml")
+    return {path.parent.name: tomllib.loads(path.read_text()) for path in found}
+
+
+def test_nodes_find_the_gateways_registries(tmp_path: Path) -> None:
+    assert configured(tmp_path) == {
+        "localhost:5000": {"server": "http://10.240.0.1:5000", "host": {}},
+        "docker.io": {"server": "http://10.240.0.1:5001", "host": {"https://registry-1.docker.io": {}}},
+        "hardway.internal": {
+            "server": "http://10.240.0.1:5001/v2/hardway",
+            "override_path": True,
+            "host": {},
+        },
+    }
+    assert set(configured(tmp_path, localRegistry=5555)) == {
+        "localhost:5555",
+        "docker.io",
+        "hardway.internal",
+    }
+    assert set(configured(tmp_path, localRegistry="none")) == {"docker.io", "hardway.internal"}
+
+
+def test_the_topologys_own_registries_come_first(tmp_path: Path) -> None:
+    (tmp_path / "ca.pem").write_bytes(CERTIFICATE)
+    public = {"mirrors": ["https://one.example.org"], "ca": str(tmp_path / "ca.pem")}
+    found = configured(tmp_path, registries={"docker.io": public, "localhost:5000": {"plainHTTP": True}})
+    assert found["localhost:5000"]["server"] == "http://localhost:5000"
+    hosts = found["docker.io"]["host"]
+    assert list(hosts) == ["https://one.example.org", "https://registry-1.docker.io"]
+    assert {each["ca"] for each in hosts.values()} == {f"{DIRECTORY}/docker.io/ca.pem"}
+
+
+@pytest.mark.parametrize("tree", ["", "machine"])
+@pytest.mark.parametrize("file", ["docker.io/hosts.toml", "docker.io/ca.crt", "_default/hosts.toml"])
+def test_stand_ins_give_way_to_files_written_by_hand(tmp_path: Path, tree: str, file: str) -> None:
+    path = tmp_path / tree / DIRECTORY.lstrip("/") / file
+    path.parent.mkdir(parents=True)
+    path.write_text('server = "http://own.example.org"\n')
+    assert "5001" not in configured(tmp_path).get("docker.io", {}).get("server", "")
+    assert "own.example.org" in path.read_text()

@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import dataclasses
+from pathlib import Path
 
-from tests.e2e.lab import OUTSIDE, Lab
+from deploy import topology
+from tests.deploy.archives import oci
+from tests.e2e.lab import OUTSIDE, Lab, run
 from tests.e2e.machine import Machine
 
 
-def test_down_leaves_nothing_and_up_finds_everything(lab: Lab, machine_before: Machine) -> None:
+def test_down_leaves_nothing_and_up_finds_everything(
+    lab: Lab, machine_before: Machine, tmp_path: Path
+) -> None:
     lab.kubectl("create", "configmap", "kept", "--from-literal=a=b")
+    stored = f"docker://{topology.load(lab.topology).local_registry_name}/kept:1"
+    run(["skopeo", "copy", "--dest-tls-verify=false", f"oci-archive:{oci(tmp_path / 'kept.tar')}", stored])
     lab.hardway("down")
     after = Machine.look()
     for field in dataclasses.fields(Machine):
@@ -23,4 +30,5 @@ def test_down_leaves_nothing_and_up_finds_everything(lab: Lab, machine_before: M
     assert OUTSIDE not in after.listeners
     lab.hardway("up")
     assert lab.get("configmap", "kept")["data"] == {"a": "b"}
+    assert "layers" in run(["skopeo", "inspect", "--raw", "--tls-verify=false", stored])
     lab.hardway("down")

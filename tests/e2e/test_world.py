@@ -16,10 +16,12 @@ from pathlib import Path
 
 import pytest
 
+from deploy import debs
 from deploy.outside import router
 from tests import elsewhere
+from tests.e2e import applications
 from tests.e2e.lab import eventually
-from tests.world import LINK_LOCAL, MACHINE, World, world
+from tests.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = pytest.mark.skipif(router.lacking() is not None, reason="needs slirp4netns")
 PAGE = Path(__file__).parents[2] / "docs" / "applications.md"
@@ -38,7 +40,7 @@ class Shell:
     """A user's shell on the machine. `hardway` runs from this checkout."""
 
     def __init__(self, there: World, home: Path, *, user: bool) -> None:
-        self.folder = home
+        self.folder, self.there = home, there
         owner = (elsewhere.USER,) * 2 if user else (0, 0)
         (home / "bin").mkdir(parents=True)
         wrapper = home / "bin" / "hardway"
@@ -47,6 +49,9 @@ class Shell:
         wrapper.write_text(f'#!/bin/sh\nPYTHONPATH={packages} exec {python} -m deploy "$@"\n')
         wrapper.chmod(0o755)
         os.chown(home, *owner)
+        # The packages that `make` has downloaded, where the system's own Python looks for them.
+        (home / ".cache/hardway").mkdir(parents=True)
+        (home / ".cache/hardway/debs").symlink_to(debs.SHARED)
         search = f"{home / 'bin'}:{search}"
         state = f"HARDWAY_STATE={home / 'state'}"
         who = elsewhere.as_user(home) if user else ["env", f"HOME={home}"]
@@ -103,7 +108,7 @@ print(asked, failed, flush=True)
 
 
 def test_there_are_blocks() -> None:
-    assert list(BLOCKS) == ["up", "deploy", "addons", "workers"]
+    assert list(BLOCKS) == ["up", "deploy", "registry", "lessons", "addons", "workers"]
 
 
 # The server ignores SIGTERM, so each pod lasts as long as it may.
@@ -143,6 +148,34 @@ def check_the_way_out(machine: Shell) -> None:
     eventually("it is gone", lambda: fetch(machine, "198.51.100.80") == f"hello {MACHINE}", 60)
 
 
+def check_the_registry(machine: Shell, host: str) -> None:
+    """The owner pushes, root may, and another account may not."""
+    archive = applications.archive(machine.there.folder)
+    machine.run(BLOCKS["registry"].replace("app.tar", str(archive)).replace("localhost:5000", host))
+    assert machine.run("kubectl exec app -- sh -c 'echo $APP'") == "pushed\n"
+    push = ["curl", "--silent", "--include", "-XPOST", f"http://{host}/v2/app/blobs/uploads/"]
+    for user, status in ((0, "202"), (elsewhere.USER + 1, "403")):
+        said = elsewhere.run([*machine.there.machine, "setpriv", f"--reuid={user}", *push])
+        assert said.split()[1] == status, said
+
+
+HUB = """kubectl create secret docker-registry hub --docker-username=ann --docker-password={password}
+kubectl run hub --image=nginx:1 --overrides='{{"spec": {{"imagePullSecrets": [{{"name": "hub"}}]}}}}'"""
+
+
+def check_the_stand_ins(machine: Shell) -> None:
+    """The machine is offline: its DNS server does not know Docker Hub. With the other server it is online."""
+    assert "Welcome to nginx" in machine.run(BLOCKS["lessons"])
+    machine.there.ask_at("198.51.100.54")
+    machine.run(HUB.format(password="wrong"))
+    eventually("the real error", lambda: "401" in machine.run("kubectl get pod hub -o jsonpath={.status}"))
+    machine.run("kubectl delete --now pod/hub secret/hub\n" + HUB.format(password="sesame"))
+    machine.run("kubectl wait pod/hub --for=condition=Ready --timeout=120s")
+    assert machine.run("kubectl exec hub -- /bin/busybox ls /bin") == "busybox\n", "the real image"
+    machine.there.ask_at(DNS)
+    machine.run("kubectl delete --now --wait=false pod/app pod/nginx pod/tools pod/box pod/hub service/nginx")
+
+
 def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
     with shell(tmp_path, user=False) as machine:
         machine.run(BLOCKS["up"].replace("hardway up", "hardway up --timeout 500"))
@@ -152,6 +185,8 @@ def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
         assert "http://127.240.1.1" in machine.run("hardway status")
         added = machine.run(BLOCKS["addons"].replace("motd.yaml", str(tmp_path / "motd.yaml")))
         assert re.search(r"^motd +Reconcile +1 ", added, re.M), added
+        check_the_registry(machine, "localhost:5000")
+        check_the_stand_ins(machine)
         check_the_way_out(machine)
         machine.run(POLITE)
         visitor = Visitor(machine.front, "http://127.240.1.1/hostname")
@@ -177,4 +212,7 @@ def test_a_service_opens_for_a_user_without_root(tmp_path: Path) -> None:
         assert machine.run(f"curl --fail {url}/hostname").startswith("web-")
         assert fetch(machine, "www.example.org", 30) == f"hello {MACHINE}"
         assert fetch(machine, LINK_LOCAL) == ""
+        host = re.findall(r"^(localhost:\d+) +open$", machine.run("hardway --name own status"), re.M)[0]
+        check_the_registry(machine, host)
+        check_the_stand_ins(machine)
         assert "11 passed, 0 failed" in machine.run("hardway --name own smoke"), "one worker is enough"

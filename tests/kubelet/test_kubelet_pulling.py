@@ -15,6 +15,7 @@ import httpx
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from deploy.images import standard
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, RuntimeFailure
 from kubelet.embedded import layers, views
@@ -131,6 +132,16 @@ def test_an_archive_of_the_node_needs_no_registry(registry: Content, node: Node)
     node.pull(name)
     assert node.read(name, "index.html") == b"hello"
     assert registry.asked == []
+
+
+def test_a_stand_in_gives_way_to_the_public_image(registry: Content, node: Node) -> None:
+    name = f"{registry.address}/busybox:latest"
+    oci(node.root / "archives" / standard.basic(node.root).path.name, name)
+    node.pull(name)
+    assert node.read(name, "index.html") == b"hello"
+    registry.add("latest", layers=(tar({"index.html": b"public"}),))
+    node.pull(name)
+    assert node.read(name, "index.html") == b"public"
 
 
 @pytest.mark.parametrize("kind", ["basic", "bearer"])

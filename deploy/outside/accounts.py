@@ -1,0 +1,58 @@
+"""Asks the kernel which account has made a TCP connection on the machine's loopback (sock_diag(7)).
+
+The answers have the user ids of the user namespace in which the asking socket was made. In a lab without
+root, the machine's root and all other accounts have the same id. So its socket is made outside.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import socket
+import struct
+
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
+ESTABLISHED = 1
+ANY = 0xFFFFFFFF
+HEADER = struct.Struct("=IHHII")  # nlmsghdr: length, type, flags, sequence number, port
+QUESTION = struct.Struct(
+    "=BBxxI36sIII"
+)  # inet_diag_req_v2: family, protocol, states, ends, interface, cookie
+ANSWER = struct.Struct("=xB62xII")  # of inet_diag_msg: state, user, inode
+ENDS = struct.Struct("!HH16s16s")  # ports and addresses
+
+Address = tuple[str, int]
+
+
+def new_socket() -> socket.socket:
+    """A socket for the questions. Raises OSError."""
+    return socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG)
+
+
+class Accounts:
+    """Finds the accounts of connections. The kernel answers at once, so nothing here waits."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock = sock
+        self._sock.setblocking(False)
+        # An earlier gateway may have left an answer in the same socket.
+        self._numbers = itertools.count(int.from_bytes(os.urandom(3)))
+
+    def of(self, client: Address, server: Address) -> int | None:
+        """The user id of the client. None if it has closed its socket, which then seems to be root's.
+
+        Raises OSError.
+        """
+        family = socket.AF_INET6 if ":" in client[0] else socket.AF_INET
+        addresses = (socket.inet_pton(family, each[0]) for each in (client, server))
+        ends = ENDS.pack(client[1], server[1], *addresses)
+        question = QUESTION.pack(family, socket.IPPROTO_TCP, ANY, ends, 0, ANY, ANY)
+        number = next(self._numbers) & ANY
+        size = HEADER.size + len(question)
+        self._sock.send(HEADER.pack(size, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, number, 0) + question)
+        while HEADER.unpack_from(answer := self._sock.recv(8192))[3] != number:
+            pass
+        if HEADER.unpack_from(answer)[1] != SOCK_DIAG_BY_FAMILY:
+            return None
+        state, user, inode = ANSWER.unpack_from(answer, HEADER.size)
+        return int(user) if state == ESTABLISHED and inode else None

@@ -1,0 +1,77 @@
+"""Publishes the local registry in the ConfigMap in which tools look for one (KEP-1755).
+
+The ConfigMap exists only while the port is the gateway's. Otherwise tools would push to another program.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from apimachinery.errors import StatusError, is_conflict
+from apimachinery.objects import Object
+from kubeclient.resources import CONFIGMAPS, GVR, ROLEBINDINGS, ROLES
+from kubeclient.rest import APPLY, RestClient
+
+log = logging.getLogger(__name__)
+
+NAMESPACE, NAME = "kube-public", "local-registry-hosting"
+MANAGER = "hardway-gateway"
+LABEL = "app.kubernetes.io/managed-by"
+RBAC = "rbac.authorization.k8s.io"
+
+
+def objects(host: str) -> list[tuple[GVR, Object]]:
+    """The ConfigMap, and the permission of every authenticated user to read it. Pure."""
+    metadata = {"name": NAME, "namespace": NAMESPACE, "labels": {LABEL: MANAGER}}
+    data = {"localRegistryHosting.v1": f'host: "{host}"\n'}
+    rule = {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [NAME], "verbs": ["get"]}
+    binding = {
+        "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": NAME},
+        "subjects": [{"apiGroup": RBAC, "kind": "Group", "name": "system:authenticated"}],
+    }
+    return [
+        (ROLES, {"apiVersion": f"{RBAC}/v1", "kind": "Role", "metadata": metadata, "rules": [rule]}),
+        (ROLEBINDINGS, {"apiVersion": f"{RBAC}/v1", "kind": "RoleBinding", "metadata": metadata, **binding}),
+        (CONFIGMAPS, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}),
+    ]
+
+
+async def publish(client: RestClient, host: str) -> None:
+    """Name the registry, or with "" none. A ConfigMap that the user has written stays. Raises StatusError."""
+    for kind, obj in objects(host):
+        if not host:
+            await client.delete_collection(kind, NAMESPACE, label_selector=f"{LABEL}={MANAGER}")
+            continue
+        try:
+            await client.patch(
+                kind, NAME, obj, NAMESPACE, content_type=APPLY, params={"fieldManager": MANAGER}
+            )
+        except StatusError as error:
+            if not is_conflict(error):
+                raise
+            log.info("%s/%s stays as it is: %s", NAMESPACE, NAME, error)
+
+
+class Hosting:
+    """Keeps the ConfigMap in line with the port. `host` is the registry's name, or "" without one."""
+
+    def __init__(self, host: str) -> None:
+        self._host = host
+        self._wanted = None if host else ""
+        self._published: str | None = None
+        self._changed = asyncio.Event()
+
+    def set_open(self, is_open: bool) -> None:
+        """Say whether the port is the gateway's."""
+        self._wanted = self._host if is_open else ""
+        self._changed.set()
+
+    async def step(self, client: RestClient) -> None:
+        """Wait for a change, and publish it. Raises the errors of the client."""
+        while self._wanted is None or self._wanted == self._published:
+            self._changed.clear()
+            await self._changed.wait()
+        wanted, self._published = self._wanted, None
+        await publish(client, wanted)
+        self._published = wanted

@@ -1,0 +1,55 @@
+"""Finds out whether the machine reaches a registry.
+
+A node that asks the gateway for a stand-in does not say why the real registry has failed. A wrong password or
+a rate limit must stay an error.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import urllib.request
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from urllib.parse import SplitResult, urlsplit
+
+TIMEOUT = 8.0
+
+Lookup = Callable[[str], Awaitable[Sequence[str]]]
+
+
+def _port(url: SplitResult) -> int:
+    return url.port or (443 if url.scheme == "https" else 80)
+
+
+def proxy_for(url: SplitResult, environment: Mapping[str, str]) -> SplitResult | None:
+    """The proxy for a URL, from the usual variables. Pure."""
+    proxy = environment.get(f"{url.scheme.upper()}_PROXY") or environment.get(f"{url.scheme}_proxy")
+    direct = {"no": environment.get("NO_PROXY") or environment.get("no_proxy") or ""}
+    if not proxy or urllib.request.proxy_bypass_environment(url.netloc, direct):  # type: ignore[attr-defined]
+        return None
+    return urlsplit(proxy if "//" in proxy else f"http://{proxy}")
+
+
+async def reaches_any(urls: Sequence[str], environment: Mapping[str, str], lookup: Lookup) -> bool:
+    """True if one of these servers accepts a connection. `lookup` gives the addresses of a name."""
+    return any(await asyncio.gather(*(_reaches(urlsplit(url), environment, lookup) for url in urls)))
+
+
+async def _reaches(url: SplitResult, environment: Mapping[str, str], lookup: Lookup) -> bool:
+    proxy = proxy_for(url, environment)
+    first = proxy or url
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(TIMEOUT):
+            for address in await lookup(first.hostname or ""):
+                with contextlib.suppress(OSError, ValueError):
+                    reader, writer = await asyncio.open_connection(address, _port(first))
+                    with contextlib.closing(writer):
+                        return first is url or first.scheme != "http" or await _tunnels(url, reader, writer)
+    return False
+
+
+async def _tunnels(url: SplitResult, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:
+    """False if a proxy says that it has no way to the server. The user must see its refusals."""
+    server = f"{url.hostname}:{_port(url)}"
+    writer.write(f"CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n\r\n".encode())
+    return (await reader.readline()).partition(b" ")[2].startswith((b"2", b"4"))

@@ -1,0 +1,80 @@
+"""What the gateway writes to a real API: the ConfigMap of the local registry, and events of failed builds."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from apimachinery.objects import Object
+from deploy.outside import hosting, notices
+from kubeclient.events import EventRecorder
+from kubeclient.resources import CONFIGMAPS, EVENTS, PODS, SERVICEACCOUNTS
+from kubeclient.rest import RestClient
+from tests.apiserver import devserver
+
+
+@pytest.fixture(scope="module")
+def admin(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    if shutil.which("etcd") is None:
+        pytest.skip("package etcd-server is not installed")
+    with devserver.running(tmp_path_factory.mktemp("gateway"), quiet=True) as running:
+        yield running.admin
+
+
+async def published(client: RestClient) -> list[Object]:
+    found = await client.list(
+        CONFIGMAPS, "kube-public", field_selector="metadata.name=local-registry-hosting"
+    )
+    return [yaml.safe_load(each["data"]["localRegistryHosting.v1"]) for each in found["items"]]
+
+
+def test_the_registry_is_published_while_its_port_is_ours_and_the_users_own_stays(admin: Path) -> None:
+    async def run() -> None:
+        async with RestClient.from_kubeconfig(str(admin)) as client:
+            for name, is_open, expected in (("a:1", True, "a:1"), ("b:2", True, "b:2"), ("b:2", False, "")):
+                port = hosting.Hosting(name)
+                port.set_open(is_open)
+                await port.step(client)
+                assert await published(client) == ([{"host": expected}] if expected else [])
+            own = {"metadata": {"name": hosting.NAME}, "data": {"localRegistryHosting.v1": "host: own"}}
+            await client.create(CONFIGMAPS, own, "kube-public")
+            for name in ("a:1", ""):
+                await hosting.publish(client, name)
+                assert await published(client) == [{"host": "own"}]
+
+    asyncio.run(run())
+
+
+def test_pods_learn_why_their_stand_in_is_absent(admin: Path) -> None:
+    async def run() -> list[Object]:
+        async with RestClient.from_kubeconfig(str(admin)) as client, asyncio.TaskGroup() as group:
+            await client.create(SERVICEACCOUNTS, {"metadata": {"name": "default"}}, "default")
+            for name, image in (("a", "nginx:1.27"), ("b", "nginx")):
+                spec = {"containers": [{"name": "c", "image": image}]}
+                await client.create(PODS, {"metadata": {"name": name}, "spec": spec}, "default")
+            recorder, failures = EventRecorder(client, "gateway"), notices.Notices()
+            sending = group.create_task(recorder.run())
+            failures.add("library/nginx", "latest", "package nginx: not downloaded")
+            await failures.step(client, recorder)
+            async with asyncio.timeout(60):
+                while not (events := (await client.list(EVENTS, "default"))["items"]):
+                    pass
+            sending.cancel()
+            return list(events)
+
+    [event] = asyncio.run(run())
+    assert (event["involvedObject"]["kind"], event["involvedObject"]["name"]) == ("Pod", "b")
+    assert event["reason"] == "FailedToBuildImage" and event["message"].endswith("nginx: not downloaded")
+
+
+def test_only_containers_that_wait_are_told() -> None:
+    spec = {"ephemeralContainers": [{"name": "c", "image": "hardway.internal/toolbox"}]}
+    names = notices.names("hardway/toolbox", "latest")
+    for state, waits in (("waiting", True), ("running", False)):
+        status = {"ephemeralContainerStatuses": [{"name": "c", "state": {state: {}}}]}
+        assert notices.waits_for({"spec": spec, "status": status}, names) is waits

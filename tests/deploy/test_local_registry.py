@@ -1,0 +1,219 @@
+"""The local registry on the loopback, with the real `docker-registry` behind it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import socket
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+import yaml
+
+from componentbase import programs
+from deploy import sizes
+from deploy.outside import accounts, plainhttp, plan, prepare
+from deploy.outside.distribution import Distribution
+from deploy.outside.localregistry import LocalRegistry, listen
+from deploy.topology import TOPOLOGIES, TopologyError, parse
+from tests.deploy.archives import digest, oci
+from tests.ports import free_port
+
+LAB: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+LOOPBACK = IPv4Network("127.0.0.0/8")
+BLOB = b"content"
+Program = Callable[[], Awaitable[Path]]
+
+
+def test_each_cluster_has_a_port_of_its_own() -> None:
+    released = {key: value for key, value in LAB.items() if key != "localRegistry"}
+    assert parse(LAB).local_registry_name == parse(released).local_registry_name == "localhost:5000"
+    ports = {parse(sizes.named(LAB, name)).local_registry for name in ("lab", "two", "three")}
+    assert len(ports) == 3 and None not in ports
+    assert parse({**LAB, "localRegistry": 5555}).local_registry_name == "localhost:5555"
+    without = parse({**LAB, "localRegistry": "none"})
+    assert without.local_registry_name == "" and "registry-port" not in plan.gateway(without, {}, "").flags
+
+
+@pytest.mark.parametrize("value", [True, None, 80, 70000, "5000", "localhost:5000", {}])
+def test_other_settings_are_refused_by_name(value: object) -> None:
+    with pytest.raises(TopologyError, match="localRegistry: must be auto, none, or a port"):
+        parse({**LAB, "localRegistry": value})
+
+
+def test_machines_have_no_registry() -> None:
+    hosts = [{**host, "machine": f"ssh://{host['address']}"} for host in LAB["hosts"]]
+    network = {**LAB["network"], "loadBalancers": None}
+    far = {"name": "far", "network": network, "hosts": hosts}
+    assert parse(far).local_registry is None
+    with pytest.raises(TopologyError, match="localRegistry: not supported for hosts with `machine`"):
+        parse({**far, "localRegistry": 5000})
+
+
+def test_the_account_of_a_connection_is_known_until_it_is_closed() -> None:
+    with contextlib.ExitStack() as stack:
+        found = accounts.Accounts(stack.enter_context(accounts.new_socket()))
+        for server in [stack.enter_context(each) for each in listen(free_port())]:
+            address = server.getsockname()[:2]
+            with socket.create_connection(address) as client:
+                stack.enter_context(server.accept()[0])
+                ends = client.getsockname()[:2], address
+                assert found.of(*ends) == os.geteuid()
+            assert found.of(*ends) is None
+            assert found.of(address, (address[0], 1)) is None, "a listening socket is no client"
+
+
+@pytest.mark.parametrize(
+    "head",
+    [b"GET /v2/\r\n\r\n", b"\x16\x03\x01\r\n\r\n", b"GET / HTTP/1.1\r\nA: b\n\nPUT / HTTP/1.1\r\n\r\n"],
+)
+def test_only_one_proper_request_is_understood(head: bytes) -> None:
+    with pytest.raises(plainhttp.Refusal, match="no HTTP request"):
+        plainhttp.parse(head)
+
+
+def test_a_request_is_passed_on_without_a_body() -> None:
+    request = plainhttp.parse(b"GET /v2/ HTTP/1.1\r\nAccept: a\r\nContent-Length: 9\r\nConnection: x\r\n\r\n")
+    assert request.alone() == b"GET /v2/ HTTP/1.1\r\nAccept: a\r\nConnection: close\r\n\r\n"
+
+
+def test_a_cause_stays_in_the_first_line() -> None:
+    answer = plainhttp.Refusal(503, "one\r\nTwo: ü").answer(body=False)
+    assert answer.startswith(b"HTTP/1.1 503 one Two:  \r\nContent-Type:") and answer.endswith(b"\r\n\r\n")
+
+
+@dataclass
+class Running:
+    """The URLs of a registry for the machine and for hosts, and whether it has got its port, in turn."""
+
+    machine: str
+    lab: str
+    opened: asyncio.Queue[bool]
+    report: Path
+    client: httpx.AsyncClient
+
+    @property
+    def problem(self) -> str:
+        return str(json.loads(self.report.read_text())["problem"])
+
+    async def push(self, url: str) -> httpx.Response:
+        begun = await self.client.post(f"{url}/app/blobs/uploads/")
+        if begun.status_code != 202:
+            return begun
+        place = httpx.URL(url).join(begun.headers["Location"]).copy_merge_params({"digest": digest(BLOB)})
+        return await self.client.put(place, content=BLOB)
+
+
+@contextlib.asynccontextmanager
+async def running(
+    folder: Path,
+    program: Program = prepare.registry_program,
+    *,
+    port: int = 0,
+    owner: int = os.geteuid(),
+    hosts: IPv4Network = LOOPBACK,
+) -> AsyncIterator[Running]:
+    port, inner = port or free_port(), socket.create_server(("127.0.0.1", 0))
+    opened: asyncio.Queue[bool] = asyncio.Queue()
+    with tempfile.TemporaryDirectory() as run, accounts.new_socket() as asking:
+        process = Distribution(Path(run), folder / "images", program)
+        registry = LocalRegistry(port, process, accounts.Accounts(asking), {owner}, folder / "report.json")
+        async with (
+            plainhttp.serving(inner, plainhttp.pulls_only(hosts, registry.pull)),
+            httpx.AsyncClient(trust_env=False, timeout=60, verify=False) as client,
+            asyncio.TaskGroup() as group,
+        ):
+            task = group.create_task(registry.run(opened.put_nowait))
+            lab = f"http://127.0.0.1:{inner.getsockname()[1]}/v2"
+            yield Running(f"http://localhost:{port}/v2", lab, opened, folder / "report.json", client)
+            task.cancel()
+
+
+async def absent() -> Path:
+    raise prepare.NotPrepared("package docker-registry: not downloaded")
+
+
+def test_the_owner_pushes_and_hosts_only_pull_also_after_a_restart(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with running(tmp_path) as first:
+            assert await first.opened.get()
+            assert not (tmp_path / "images").exists()
+            assert (await first.push(first.lab)).status_code == 405
+            assert (await first.push(first.machine)).status_code == 201
+        assert not first.report.exists()
+        async with running(tmp_path) as second:
+            blob = f"{second.lab}/app/blobs/{digest(BLOB)}"
+            assert (await second.client.delete(blob)).status_code == 405
+            assert (await second.client.get(blob)).content == BLOB
+
+    asyncio.run(run())
+
+
+def test_other_accounts_and_pods_are_refused(tmp_path: Path) -> None:
+    async def run() -> None:
+        others = IPv4Network("10.240.0.0/24")
+        async with running(tmp_path, absent, owner=os.geteuid() + 1, hosts=others) as there:
+            assert await there.opened.get()
+            refused = await there.push(there.machine)
+            assert refused.status_code == 403
+            assert "only the owner of the cluster and root" in refused.json()["errors"][0]["message"]
+            assert (await there.client.get(f"{there.lab}/")).status_code == 403
+            assert there.problem == "", "they do not start the registry"
+
+    asyncio.run(run())
+
+
+def test_a_missing_package_is_named_and_tried_again(tmp_path: Path) -> None:
+    async def broken() -> Path:
+        return Path("/bin/false")
+
+    turns: list[Program] = [prepare.registry_program, broken, absent]
+
+    async def run() -> None:
+        async with running(tmp_path, lambda: turns.pop()()) as there:
+            assert await there.opened.get()
+            answer = await there.client.head(f"{there.lab}/app/manifests/1")
+            assert answer.status_code == 503 and "docker-registry: not downloaded" in answer.reason_phrase
+            assert there.problem == "it cannot start: package docker-registry: not downloaded"
+            assert "false ended with 1" in (await there.push(there.machine)).text
+            assert (await there.push(there.machine)).status_code == 201
+            assert there.problem == ""
+
+    asyncio.run(run())
+
+
+def test_a_tool_shows_the_cause_of_a_refusal(tmp_path: Path) -> None:
+    async def run() -> str:
+        port = free_port()
+        async with running(tmp_path, absent, port=port) as there:
+            assert await there.opened.get()
+            ends = f"oci-archive:{oci(tmp_path / 'app.tar')}", f"docker://localhost:{port}/app:1"
+            return (await programs.run(["skopeo", "copy", "--dest-tls-verify=false", *ends]))[2]
+
+    assert "the local registry cannot start: package docker-registry: not downloaded" in asyncio.run(run())
+
+
+def test_a_port_in_use_is_named_and_taken_once_it_is_free(tmp_path: Path) -> None:
+    port = free_port()
+    *free, taken = listen(port)  # IPv6, if the machine has it
+    for each in free:
+        each.close()
+
+    async def run() -> None:
+        async with running(tmp_path, absent, port=port) as there:
+            with taken:
+                assert not await there.opened.get()
+                assert f"port {port} is used by another program" in there.problem
+            while not await there.opened.get():
+                pass
+            assert there.problem == ""
+
+    asyncio.run(run())

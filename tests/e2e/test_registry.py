@@ -1,0 +1,27 @@
+"""The local registry of a cluster without a way out. `test_world` has the commands of the page."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import yaml
+
+from deploy import topology
+from tests.e2e import applications
+from tests.e2e.lab import Lab, run
+
+
+def test_a_tool_finds_the_registry_and_a_pod_runs_what_it_pushed(lab: Lab, tmp_path: Path) -> None:
+    where = ("-n", "kube-public", "configmap", "local-registry-hosting")
+    host = yaml.safe_load(lab.get("--as=anybody", *where)["data"]["localRegistryHosting.v1"])["host"]
+    assert host == topology.load(lab.topology).local_registry_name
+    source = f"oci-archive:{applications.archive(tmp_path)}"
+    run(["skopeo", "copy", "--dest-tls-verify=false", source, f"docker://{host}/app"])
+    lab.kubectl("run", "pushed", f"--image={host}/app")
+    try:
+        lab.kubectl("wait", "pod/pushed", "--for=condition=Ready", "--timeout=60s")
+        assert lab.kubectl("exec", "pushed", "--", "sh", "-c", "echo $APP") == "pushed\n"
+        said = lab.kubectl("exec", "pushed", "--", "wget", "-O-", "http://10.240.0.1:5000/v2/", code=1)
+        assert "403 this registry is for the hosts of the lab" in said
+    finally:
+        lab.kubectl("delete", "pod", "pushed", "--now", "--wait=false")
