@@ -143,16 +143,12 @@ def test_what_the_topology_allows_also_later(there: World, tmp_path: Path) -> No
         assert made.fetch(*asked) == ["-", "-"]
         document = yaml.safe_load(made.topology.read_text())
         document["network"]["outsideAllow"] = ["loopback", "linkLocal"]
+        document["localRegistry"] = 8001
         made.topology.write_text(yaml.safe_dump(document))
         made.lab("up", "worker-0")
         eventually_named(made)
         assert made.fetch(*asked) == ["loopback", "hello 169.254.10.2"]
-        made.topology.write_text(yaml.safe_dump({**document, "localRegistry": 8002}))
-        made.lab("up", "worker-0")
-        eventually_named(made)
-        assert made.fetch(asked[0], "host.hardway.internal:8001") == ["-", "everywhere"], (
-            "the registry's port"
-        )
+        assert made.fetch("host.hardway.internal:8001") == ["-"], "the port of the registry stays closed"
 
 
 def test_a_closed_lab_reaches_nothing(there: World, tmp_path: Path) -> None:

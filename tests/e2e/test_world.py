@@ -164,8 +164,13 @@ kubectl run hub --image=nginx:1 --overrides='{{"spec": {{"imagePullSecrets": [{{
 
 
 def check_the_stand_ins(machine: Shell) -> None:
-    """The machine is offline: its DNS server does not know Docker Hub. With the other server it is online."""
+    """The machine is offline: its DNS server does not know Docker Hub."""
     assert "Welcome to nginx" in machine.run(BLOCKS["lessons"])
+    machine.run("kubectl delete --now --wait=false pod/app pod/nginx pod/tools pod/box service/nginx")
+
+
+def check_the_public_image(machine: Shell) -> None:
+    """With the other DNS server, the machine is online."""
     machine.there.ask_at("198.51.100.54")
     machine.run(HUB.format(password="wrong"))
     eventually("the real error", lambda: "401" in machine.run("kubectl get pod hub -o jsonpath={.status}"))
@@ -173,7 +178,7 @@ def check_the_stand_ins(machine: Shell) -> None:
     machine.run("kubectl wait pod/hub --for=condition=Ready --timeout=120s")
     assert machine.run("kubectl exec hub -- /bin/busybox ls /bin") == "busybox\n", "the real image"
     machine.there.ask_at(DNS)
-    machine.run("kubectl delete --now --wait=false pod/app pod/nginx pod/tools pod/box pod/hub service/nginx")
+    machine.run("kubectl delete --now --wait=false pod/hub")
 
 
 def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
@@ -187,6 +192,7 @@ def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
         assert re.search(r"^motd +Reconcile +1 ", added, re.M), added
         check_the_registry(machine, "localhost:5000")
         check_the_stand_ins(machine)
+        check_the_public_image(machine)
         check_the_way_out(machine)
         machine.run(POLITE)
         visitor = Visitor(machine.front, "http://127.240.1.1/hostname")
