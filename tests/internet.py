@@ -3,11 +3,13 @@
 198.51.100.53, .54   DNS; the second has other addresses, and says that the registry is Docker Hub
 198.51.100.80:80     web site www.example.org, which returns the client's address
 198.51.100.5:443     registry.example.org, with TLS and a password; the image is `web:1`
+198.51.100.5:444     the same, with an expired certificate
 169.254.10.1:80      a link-local server, which pods must not reach
 """
 
 from __future__ import annotations
 
+import datetime
 import http.server
 import os
 import socketserver
@@ -17,8 +19,11 @@ import sys
 import threading
 from pathlib import Path
 
+from cryptography.hazmat.primitives.asymmetric import ec
 from dnslib import QTYPE, RCODE, RR, A, DNSRecord
 
+from pki.ca import Authority, certificate_pem, key_pem, utc_now
+from pki.certs import Profile, Usage
 from tests.e2e.registry import Registry, image
 from tests.world import LINK_LOCAL
 
@@ -70,6 +75,19 @@ def authority(folder: Path) -> None:
     subprocess.run(["openssl", "req", "-x509", *kind, *files, *subject], check=True, capture_output=True)
 
 
+def expired_registry(folder: Path) -> socketserver.BaseServer:
+    """A registry whose certificate expired years ago."""
+    long_ago, key = utc_now() - datetime.timedelta(days=3000), ec.generate_private_key(ec.SECP256R1())
+    profile = Profile(common_name="registry", ips=(REGISTRY,), usages=frozenset({Usage.SERVER}))
+    certificate = Authority.create("old", key, now=long_ago).issue(profile, key, now=long_ago)
+    (folder / "expired.pem").write_bytes(certificate_pem(certificate) + key_pem(key))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(folder / "expired.pem")
+    server = http.server.ThreadingHTTPServer((REGISTRY, 444), Registry)
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    return server
+
+
 def main(folder: Path) -> None:
     """Serve until killed."""
     Registry.manifest, Registry.held = image("/bin/busybox", WEB_SERVER)
@@ -79,6 +97,7 @@ def main(folder: Path) -> None:
     registry.socket = context.wrap_socket(registry.socket, server_side=True)
     servers: list[socketserver.BaseServer] = [
         registry,
+        expired_registry(folder),
         *(http.server.ThreadingHTTPServer((address, 80), Site) for address in (WEB, LINK_LOCAL)),
         *(socketserver.ThreadingUDPServer((address, 53), Dns) for address in NAMES),
     ]

@@ -97,10 +97,11 @@ def base_archive(name: str, directory: Path, scratch: Path) -> Path:
     for archive in kept.current(directory):
         if reference in archive.references:
             return archive.path
-    repository, _, tag = reference.removeprefix("docker.io/").rpartition(":")
+    public = reference.removeprefix("docker.io/").replace("hardway.internal/", "hardway/", 1)
+    repository, _, tag = public.rpartition(":")
     if not lessons.has(repository, tag):
         raise LoadError(
-            f"--base: {name} is not loaded, and is not nginx, busybox or hardway/toolbox: "
+            f"--base: {name} is not loaded, and is not nginx, busybox or hardway.internal/toolbox: "
             "`hardway load` it first"
         )
     try:

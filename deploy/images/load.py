@@ -44,7 +44,9 @@ def add_command(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -
         help="a name for an image whose archive has none, or another one",
     )
     plain = load.add_argument_group("an image from a plain folder", f"hardway load ./site {folder.EXAMPLE}")
-    plain.add_argument("--base", metavar="NAME", help="nginx, busybox, hardway/toolbox, or a loaded image")
+    plain.add_argument(
+        "--base", metavar="NAME", help="nginx, busybox, hardway.internal/toolbox, or a loaded image"
+    )
     plain.add_argument("--to", metavar="PATH", help="the place of the folder's files in the image")
     plain.add_argument("--command", help="a command line that runs there, instead of that of the base")
     return load

@@ -11,13 +11,18 @@ import subprocess
 import sys
 import sysconfig
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 
-from deploy import debs
+from deploy import debs, sizes
+from deploy.images import oci, standard
 from deploy.outside import router
+from deploy.topology import TOPOLOGIES
 from tests import elsewhere
 from tests.e2e import applications
 from tests.e2e.lab import eventually
@@ -108,7 +113,70 @@ print(asked, failed, flush=True)
 
 
 def test_there_are_blocks() -> None:
-    assert list(BLOCKS) == ["up", "deploy", "registry", "lessons", "addons", "workers"]
+    assert list(BLOCKS) == ["up", "deploy", "load", "folder", "registry", "lessons", "addons", "workers"]
+
+
+# No Docker engine runs here. This one has an image once it was asked to build it.
+DOCKER = """#!/bin/sh
+case "$*" in
+  "build -t shop:1 .") cp shop.tar built.tar ;;
+  "image save shop:1") cat built.tar ;;
+  *) exit 1 ;;
+esac
+"""
+
+
+def check_own_images(machine: Shell) -> None:
+    """An image from Docker, whose layer the workers have already, and one from a folder."""
+    shop = replace(standard.busybox_image(), references=("shop:1",), command=("sleep", "600"))
+    oci.write_archive([shop], machine.folder / "shop.tar")
+    (machine.folder / "bin/docker").write_text(DOCKER)
+    (machine.folder / "bin/docker").chmod(0o755)
+    said = machine.run(f"cd {machine.folder}\n{BLOCKS['load']}{BLOCKS['folder']}")
+    assert "shop:1: worker-1 has it (it had 1 of the layers)" in said, said
+    assert said.endswith("<h1>My site</h1>\n"), said
+    assert '"GET / HTTP/1.1" 200' in machine.run("kubectl logs deployment/site")
+    machine.run("kubectl delete --wait=false deployment/shop deployment/site service/site")
+    machine.run("kubectl delete --wait=false --now pod -l app=shop")
+
+
+NOT_PULLED = {
+    "unknown": ("registry.example.org/web:2", "not found"),
+    "down": ("registry.example.org:445/web:1", "connection re"),  # refused, or reset by the way out
+    "expired": ("registry.example.org:444/web:1", "x509: certificate has expired"),
+}
+
+
+def check_failed_pulls(machine: Shell) -> None:
+    """The events of a pod say why containerd cannot pull its image."""
+    for name, (image, _) in NOT_PULLED.items():
+        machine.run(f"kubectl run {name} --image={image}")
+
+    def unexplained() -> list[str]:
+        events = machine.run("kubectl get events --field-selector=reason=Failed")
+        return [name for name, (_, why) in NOT_PULLED.items() if not re.search(f"pod/{name} .*{why}", events)]
+
+    eventually("the causes are named", lambda: not unexplained(), 60)
+    machine.run(f"kubectl delete pod --now --wait=false {' '.join(NOT_PULLED)}")
+
+
+def check_a_second_cluster(machine: Shell) -> None:
+    """It has the embedded runtime with root, and serves on the same port. Then a daemon of it breaks."""
+    document = sizes.sized(sizes.named(yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text()), "two"), 1, 1)
+    topology, state = machine.folder / "two.yaml", machine.folder / "two"
+    topology.write_text(yaml.safe_dump({**document, "runtime": "embedded"}))
+    two = f"export HARDWAY_TOPOLOGY={topology} HARDWAY_STATE={state}\n"
+    two += "export KUBECONFIG=$HARDWAY_STATE/pki/admin.kubeconfig\n"
+    try:
+        answer = machine.run(f"{two}hardway up --timeout 500\n{BLOCKS['deploy']}").split()[-1]
+        assert "embedded://" in machine.run(f"{two}kubectl get pod {answer} -o yaml")
+        first = machine.run("curl --fail --silent http://127.240.1.1/hostname").strip()
+        assert "containerd://" in machine.run(f"kubectl get pod {first} -o yaml")
+        breaking = "hardway exec worker-0 -- sh -c 'rm /etc/*/kube-proxy-config.yaml'"
+        said = machine.run(f"{two}{breaking}\nhardway restart worker-0 kubeproxy\n! hardway up 2>&1")
+        assert re.search(r"worker-0: kubeproxy cannot start.*kube-proxy-config\.yaml", said, re.S), said
+    finally:
+        machine.run(f"{two}hardway clean")
 
 
 # The server ignores SIGTERM, so each pod lasts as long as it may.
@@ -188,6 +256,11 @@ def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
         assert re.search(r"web +LoadBalancer +\S+ +127\.240\.1\.1 ", said), said
         assert said.splitlines()[-1].startswith("web-"), said
         assert "http://127.240.1.1" in machine.run("hardway status")
+        check_failed_pulls(machine)
+        with ThreadPoolExecutor(1) as beside:  # both wait most of the time
+            images = beside.submit(check_own_images, machine)
+            check_a_second_cluster(machine)
+        images.result()
         added = machine.run(BLOCKS["addons"].replace("motd.yaml", str(tmp_path / "motd.yaml")))
         assert re.search(r"^motd +Reconcile +1 ", added, re.M), added
         check_the_registry(machine, "localhost:5000")
