@@ -26,7 +26,7 @@ NAME = re.compile(r"[a-z0-9][a-z0-9+.-]+")  # Debian Policy 5.6.1
 LIBRARY = re.compile(r"lib.+|.+-libs")
 TIMEOUT = 120.0
 APT = (
-    *("apt-get", "--quiet", "--yes", "-o", "Debug::NoLocking=true"),
+    *("apt-get", "--quiet", "--yes", "-o", "Debug::NoLocking=true", "-o", "Dir::Cache::pkgcache="),
     *("-o", "Acquire::Retries=0", "-o", "Acquire::http::Timeout=10"),
 )
 
@@ -163,7 +163,14 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
             apt += ["-o", f"Dir::State::status={shutil.copy(STATUS, folder)}"]
         if Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2] == "1":
             apt += ["-o", "APT::Sandbox::User=root"]  # a lab without root has no second user
-        fetch = ["install", "--download-only", "--reinstall", "--no-install-recommends", *names]
+        fetch = [
+            "install",
+            "--download-only",
+            "--reinstall",
+            "--fix-broken",
+            "--no-install-recommends",
+            *names,
+        ]
         try:
             _run([*apt, *fetch])
         except DebError:
@@ -179,8 +186,7 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
 def _with_new_lists(apt: Sequence[str], fetch: Sequence[str], lists: Path) -> None:
     """Try again with lists of our own: those of the machine may be empty or old, and need root."""
     (lists / "partial").mkdir(parents=True)
-    own = [*apt, "-o", f"Dir::State::lists={lists}"]
-    own += ["-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache="]
+    own = [*apt, "-o", f"Dir::State::lists={lists}", "-o", "Dir::Cache::srcpkgcache="]
     try:
         _run([*own, "update", "--error-on=any"])
     except DebError:
