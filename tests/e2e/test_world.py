@@ -256,14 +256,14 @@ def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
         assert re.search(r"web +LoadBalancer +\S+ +127\.240\.1\.1 ", said), said
         assert said.splitlines()[-1].startswith("web-"), said
         assert "http://127.240.1.1" in machine.run("hardway status")
-        check_failed_pulls(machine)
-        with ThreadPoolExecutor(1) as beside:  # both wait most of the time
-            images = beside.submit(check_own_images, machine)
-            check_a_second_cluster(machine)
-        images.result()
-        added = machine.run(BLOCKS["addons"].replace("motd.yaml", str(tmp_path / "motd.yaml")))
-        assert re.search(r"^motd +Reconcile +1 ", added, re.M), added
-        check_the_registry(machine, "localhost:5000")
+        with ThreadPoolExecutor(1) as beside:  # all of them wait most of the time
+            second = beside.submit(check_a_second_cluster, machine)
+            check_failed_pulls(machine)
+            check_own_images(machine)
+            added = machine.run(BLOCKS["addons"].replace("motd.yaml", str(tmp_path / "motd.yaml")))
+            assert re.search(r"^motd +Reconcile +1 ", added, re.M), added
+            check_the_registry(machine, "localhost:5000")
+        second.result()
         check_the_stand_ins(machine)
         check_the_public_image(machine)
         check_the_way_out(machine)
