@@ -11,9 +11,6 @@ from componentbase.grpcwire.frames import ErrorCode, H2Error, Setting
 from componentbase.grpcwire.hpack import Fields
 from componentbase.grpcwire.status import Code, RpcError, encode_message
 
-_ANSWER: Final[Fields] = ((":status", "200"), ("content-type", rpc.CONTENT_TYPE))
-_OK: Final[Fields] = (("grpc-status", "0"),)
-
 
 class ServerConnection(Connection):
     """The server end. `accept(stream, request)` sets the receiver of each new call."""
@@ -107,7 +104,7 @@ class ServerConnection(Connection):
         size = len(message) + messages.PREFIX_BYTES
         if size <= self._peer_frame and size <= stream.send_window and size <= self._send_window:
             self._send_window -= size
-            headers, trailers, id = self._encoder.encode(_ANSWER), self._encoder.encode(_OK), stream.id
+            headers, trailers, id = self._encoder.encode(rpc.ANSWER), self._encoder.encode(rpc.OK), stream.id
             self.out += (
                 frames.head(len(headers), frames.HEADERS, frames.END_HEADERS, id) + headers,
                 frames.head(size, frames.DATA, 0, id) + messages.prefix(len(message)) + message,
@@ -118,13 +115,13 @@ class ServerConnection(Connection):
         else:
             self.respond_headers(stream)
             self.send_message(stream, message)
-            self.send_fields(stream, _OK, end=True)
+            self.send_fields(stream, rpc.OK, end=True)
         self._finish(stream)
 
     def respond_headers(self, stream: Stream) -> None:
         """Begin a streaming response."""
         self.spoke = True
-        self.send_fields(stream, _ANSWER, end=False)
+        self.send_fields(stream, rpc.ANSWER, end=False)
 
     def respond_status(self, stream: Stream, code: Code, text: str) -> None:
         """End a call with a status. If nothing was sent before, this takes only trailers."""
@@ -146,7 +143,7 @@ def _status_fields(code: Code, text: str, *, headers_sent: bool) -> Fields:
     status: Fields = (("grpc-status", str(int(code))),)
     if text:
         status += (("grpc-message", encode_message(text)),)
-    return status if headers_sent else _ANSWER + status
+    return status if headers_sent else rpc.ANSWER + status
 
 
 class _Nobody:

@@ -26,6 +26,7 @@ _CLIENT_LIMITS: Final = Limits(max_message=1 << 31, max_buffered=1 << 31, stream
 # PINGs are sent only during calls, and not more often than an etcd server allows.
 _CLIENT_KEEPALIVE: Final = Keepalive(interval=10.0, timeout=2.0)
 _STREAM_HIGH_WATER: Final = 64 << 10
+_OK: Final = rpc.parse_answer(rpc.OK)
 
 
 class _Dialled(asyncio.Protocol):
@@ -182,7 +183,9 @@ class _UnaryCall:
         self.stream: Stream | None = None
 
     def on_headers(self, fields: Fields) -> None:
-        answer = _parse(fields)
+        if fields == rpc.ANSWER:
+            return
+        answer = _OK if fields == rpc.OK else _parse(fields)
         if answer.code is None or self.future.done():
             return
         if answer.code is not Code.OK:
@@ -397,8 +400,7 @@ class Channel:
             deadline = loop.time() + timeout
             connection = await self._ready(timeout)
             timeout = max(deadline - loop.time(), 0.0)
-        loop = connection.loop
-        future: asyncio.Future[bytes] = loop.create_future()
+        future: asyncio.Future[bytes] = connection.loop.create_future()
         call = _UnaryCall(future)
         stream = connection.core.call(self._headers(path, timeout, metadata), call, message)
         connection.schedule(at_once=not connection.deadlines)  # several calls share one write

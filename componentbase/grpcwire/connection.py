@@ -207,7 +207,10 @@ class Connection(ABC):
 
     def _on_data(self, flags: int, id: int, payload: bytes) -> None:
         size = len(payload)
-        self._take_window(size)
+        self._window -= size
+        self._taken += size
+        if self._window < 0 or self._taken * 2 >= self.limits.connection_window:
+            self._give_window_back()
         stream = self.streams.get(id)
         if stream is None or stream.remote_closed:
             self._stray(id)
@@ -238,18 +241,15 @@ class Connection(ABC):
             self._broken(stream, RpcError(Code.RESOURCE_EXHAUSTED, text))
         elif ended:
             self._end_of(stream)
-        else:
+        elif reader.held or stream.window * 2 <= self.limits.stream_window:
             self._grant(stream)
 
-    def _take_window(self, size: int) -> None:
-        self._window -= size
+    def _give_window_back(self) -> None:
         if self._window < 0:
             raise H2Error(ErrorCode.FLOW_CONTROL_ERROR, "data beyond the connection's window")
-        self._taken += size
-        if self._taken * 2 >= self.limits.connection_window:
-            self.out.append(frames.window_update(0, self._taken))
-            self._window += self._taken
-            self._taken = 0
+        self.out.append(frames.window_update(0, self._taken))
+        self._window += self._taken
+        self._taken = 0
 
     def _end_of(self, stream: Stream) -> None:
         if stream.reader.held:
@@ -300,10 +300,12 @@ class Connection(ABC):
     def _on_headers(self, flags: int, id: int, payload: bytes) -> None:
         if flags & (frames.PADDED | frames.PRIORITISED):
             payload = frames.without_padding(payload, flags)
-        if flags & frames.END_HEADERS:
-            self._take_block(id, payload, flags)
-        else:
+        if not flags & frames.END_HEADERS:
             self._block = (id, flags, bytearray(payload))
+        elif (fields := self._decoder.known.get(payload)) is not None:
+            self._on_fields(id, fields, bool(flags & frames.END_STREAM))
+        else:
+            self._take_block(id, payload, flags)
 
     def _on_continuation(self, flags: int, id: int, payload: bytes) -> None:
         if self._block is None or self._block[0] != id:

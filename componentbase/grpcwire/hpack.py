@@ -90,12 +90,12 @@ class Decoder:
     def __init__(self, *, max_list: int = 64 * 1024) -> None:
         self._table = _Table()
         self._max_list = max_list
-        self._known: dict[bytes, Fields] = {}
+        self.known: dict[bytes, Fields] = {}  # blocks that `decode` need not read again
         self._block, self._position, self._changed = b"", 0, False
 
     def decode(self, block: bytes) -> Fields:
         """The fields, in order. Raises HpackError, HeaderListTooLarge."""
-        known = self._known.get(block)
+        known = self.known.get(block)
         if known is not None:
             return known
         self._block, self._position, self._changed = block, 0, False
@@ -105,9 +105,9 @@ class Decoder:
             raise HpackError(str(error) or "the block ends early") from error
         finally:
             if self._changed:
-                self._known.clear()
-        if not self._changed and len(self._known) < _REMEMBERED:
-            self._known[block] = fields
+                self.known.clear()
+        if not self._changed and len(self.known) < _REMEMBERED:
+            self.known[block] = fields
         return fields
 
     def _fields(self) -> Fields:

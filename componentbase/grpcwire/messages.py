@@ -32,6 +32,9 @@ class MessageReader:
 
     def feed(self, data: bytes) -> list[bytes]:
         """The messages that `data` completes. Raises RpcError for one that is too large or compressed."""
+        length = len(data) - PREFIX_BYTES
+        if not self.held and 0 <= length <= self._limit and _PREFIX.unpack_from(data) == (0, length):
+            return [data[PREFIX_BYTES:]]  # the common case: exactly one message
         if self.held:
             self._parts.append(data)
             self.held += len(data)

@@ -17,6 +17,8 @@ from componentbase.grpcwire.status import Code, decode_message, decode_timeout, 
 
 CONTENT_TYPE: Final = "application/grpc"
 Metadata = tuple[tuple[str, str | bytes], ...]
+ANSWER: Final[Fields] = ((":status", "200"), ("content-type", CONTENT_TYPE))  # the headers of a response
+OK: Final[Fields] = (("grpc-status", "0"),)  # the trailers of a call that has succeeded
 
 _RESERVED: Final = frozenset(
     {

@@ -15,6 +15,7 @@ import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from types import TracebackType
 from typing import Any, Final, Protocol, Self, cast
 
@@ -75,11 +76,20 @@ class Conversation(Caller, Protocol):
         """Send one message. Waits until the client has room for it."""
 
 
+Begun = tuple[asyncio.Future[Any], Callable[[], bytes]]
+"""A future, and a function that returns the response. It is called once, when the future is done."""
+
+
 @dataclass(frozen=True, slots=True)
 class Unary:
-    """A method with one request and one response."""
+    """A method with one request and one response.
+
+    A `shortcut` begins calls that wait for one future only, which saves their task. If it returns None, it
+    has done nothing, and the handler gets the call.
+    """
 
     handler: Callable[[bytes, Caller], Awaitable[bytes]]
+    shortcut: Callable[[bytes], Begun | None] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +110,7 @@ class Call:
     def __init__(self, connection: _Accepted, stream: Stream, request: rpc.Request, method: Any) -> None:
         self.connection, self.stream, self.request = connection, stream, request
         self.method = method
-        self.task: asyncio.Task[None] | None = None
+        self.task: asyncio.Future[Any] | None = None
         self._message: bytes | None = None
 
     @property
@@ -127,7 +137,25 @@ class Call:
         if self._message is None:
             self.fail(RpcError(Code.INTERNAL, "a unary call without a message"))
         elif not self.stream.local_closed:
-            self.start(self._run(self._message))
+            shortcut = self.method.shortcut
+            if shortcut is None or (begun := shortcut(self._message)) is None:
+                self.start(self._run(self._message))
+            else:
+                self.task, finish = begun
+                self.task.add_done_callback(partial(self._answer, finish))
+
+    def _answer(self, finish: Callable[[], bytes], future: object) -> None:
+        self._done(future)
+        try:
+            answer = finish()
+        except asyncio.CancelledError:
+            return
+        except Exception as error:
+            self.connection.end(self.stream, *_status_of(error, self.request.path))
+            return
+        if not self.stream.local_closed:  # the client may have left since the future got its result
+            self.connection.core.respond(self.stream, answer)
+            self.connection.schedule()
 
     def start(self, work: Any) -> None:
         """Run the handler."""
@@ -390,7 +418,7 @@ class _Accepted(asyncio.Protocol):
         if isinstance(call, StreamCall):
             call.run()
 
-    def tasks(self) -> list[asyncio.Task[None]]:
+    def tasks(self) -> list[asyncio.Future[Any]]:
         """Tasks of the running calls."""
         calls = (stream.receiver for stream in self.core.streams.values())
         return [call.task for call in calls if isinstance(call, Call) and call.task is not None]
