@@ -60,6 +60,7 @@ class EtcdClient:
 
     async def __aenter__(self) -> Self:
         self._endpoints = EndpointSet(self._urls, read_credentials(*self._files))
+        self._loop = asyncio.get_running_loop()
         self._tasks = await asyncio.TaskGroup().__aenter__()
         probe = self._endpoints.follow_leader if self._follows else self._endpoints.watch_over
         self._watcher = self._tasks.create_task(probe(), name="etcd-endpoints")
@@ -138,9 +139,9 @@ class EtcdClient:
             return await self._read("KV/Txn", request, rpc.TxnResponse, timeout)
         return await self._write("KV/Txn", request, rpc.TxnResponse, timeout)
 
-    async def swap(
+    def swap(
         self, key: bytes, expected: int, value: bytes | None, *, lease: int = 0, timeout: float | None = None
-    ) -> rpc.TxnResponse:
+    ) -> Awaitable[rpc.TxnResponse]:
         """Put `value` (None: delete the key) if the key was last changed at `expected`, or else read it.
 
         This is the `txn` of `compare_mod`, `op_put` and `op_get`, built without copying those messages.
@@ -154,7 +155,7 @@ class EtcdClient:
             put = request.success.add().request_put
             put.key, put.value, put.lease = key, value, lease
         request.failure.add().request_range.key = key
-        return await self._write("KV/Txn", request, rpc.TxnResponse, timeout)
+        return self._call("KV/Txn", request, rpc.TxnResponse, timeout, repeatable=False)
 
     async def compact(
         self, revision: int, *, physical: bool = False, timeout: float | None = None
@@ -290,7 +291,7 @@ class EtcdClient:
 
         A write is not repeated if it may have been carried out.
         """
-        members, loop = self._members(), asyncio.get_running_loop()
+        members, loop = self._members(), self._loop
         deadline = loop.time() + (self._timeout if timeout is None else timeout)
         backoff: Backoff | None = None
         failures, reason = 0, "no attempt was made"

@@ -95,7 +95,11 @@ class Watch:
             raise StopAsyncIteration
         if self._call is None:
             await self.open()
-        response = await self._read_joined()
+        response = await self._read()
+        while response.fragment:
+            more = await self._read()
+            response.events.extend(more.events)
+            response.fragment = more.fragment
         if response.canceled:
             return self._ended(response)
         events = response.events[:]
@@ -115,14 +119,6 @@ class Watch:
         if response.compact_revision:
             return WatchBatch(revision=response.header.revision, compacted=response.compact_revision)
         raise WatchBroken(f"cancelled by the member: {response.cancel_reason or 'no reason given'}")
-
-    async def _read_joined(self) -> rpc.WatchResponse:
-        response = await self._read()
-        while response.fragment:
-            more = await self._read()
-            response.events.extend(more.events)
-            response.fragment = more.fragment
-        return response
 
     async def _read(self) -> rpc.WatchResponse:
         assert self._call is not None

@@ -491,6 +491,16 @@ class Consensus:
         self._opened.propose(data, settled)
         self._wake()
 
+    def propose_at_once(self, data: bytes, settled: Callable[[], bool]) -> bool:
+        """Like `propose`. Returns False, and does nothing, if that would wait or fail."""
+        engine = self._engine
+        if engine is None or self._stopped or self._no_room or len(data) > self.config.max_request_bytes:
+            return False
+        if not engine.offer(data, settled):
+            return False
+        self._wake()
+        return True
+
     async def read_index(self, *, timeout: float = 5.0) -> int:
         """The index that must be applied before a read counts as linearizable.
 

@@ -27,12 +27,12 @@ class Pace:
     """Runs the disk jobs of a member, one at a time, and measures them."""
 
     def __init__(self, worker: Executor, clock: Callable[[], float] = time.perf_counter) -> None:
-        self._worker, self._clock = worker, clock
+        self._worker, self._clock, self._loop = worker, clock, asyncio.get_running_loop()
         self._average = 10 * FAST  # nothing is known of the disk yet
 
     def start(self, job: DiskJob, finish: Finish, *, resting: bool = False) -> None:
         """Run a job soon, and call `finish` on the loop with the job and a function that raises its error."""
-        loop = asyncio.get_running_loop()
+        loop = self._loop
         if self.may_block(job, resting=resting):  # not at once: the messages of this turn leave first
             loop.call_soon(finish, job, functools.partial(self._run, job))
             return

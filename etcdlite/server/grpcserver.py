@@ -6,10 +6,12 @@ refused by name.
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -17,7 +19,7 @@ from urllib.parse import urlsplit
 from google.protobuf.message import DecodeError
 
 from componentbase import tlsutil
-from componentbase.grpcwire.server import Caller, Conversation, Method, Server, Streaming, Unary
+from componentbase.grpcwire.server import Begun, Caller, Conversation, Method, Server, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
@@ -27,6 +29,7 @@ from etcdlite.server.cluster import Cluster, Maintenance
 from etcdlite.server.context import Credentials, Member, credentials
 from etcdlite.server.coordination import Election, Lock
 from etcdlite.server.kv import KV, Lease
+from etcdlite.server.machine import Applied
 from etcdlite.server.watching import WatchService
 
 UnaryMethod = Callable[[Any], Awaitable[bytes]]
@@ -104,7 +107,9 @@ def _decode(request_type: Any, message: bytes) -> Any:
         raise RpcError(Code.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
 
 
-def _unary(gate: _Gate, name: str, method: UnaryMethod, request_type: Any) -> Unary:
+def _unary(
+    gate: _Gate, name: str, method: UnaryMethod, request_type: Any
+) -> Callable[[bytes, Caller], Awaitable[bytes]]:
     async def handle(message: bytes, call: Caller) -> bytes:
         request = _decode(request_type, message)
         try:
@@ -113,7 +118,36 @@ def _unary(gate: _Gate, name: str, method: UnaryMethod, request_type: Any) -> Un
         except StoreError as error:
             raise _refusal(error) from None
 
-    return Unary(handle)
+    return handle
+
+
+def _shortcut(
+    member: Member, entry_of: Callable[[Any], Any], request_type: Any
+) -> Callable[[bytes], Begun | None]:
+    """Begins the usual write, which the gate lets in at once. Refusals are left to the handler."""
+
+    def finish(id: int, outcome: asyncio.Future[Applied]) -> bytes:
+        member.requests.forget(id, outcome)
+        try:
+            applied = outcome.result()
+        except StoreError as error:
+            raise _refusal(error) from None
+        if applied.error is not None:
+            raise _refusal(applied.error)
+        return member.header(applied.revision) + applied.body
+
+    def begin(message: bytes) -> Begun | None:
+        if member.rest.may_lag or member.machine.auth.enabled or member.is_learner:
+            return None
+        member.rest.called = True
+        try:
+            entry = entry_of(request_type.FromString(message))
+            waiting = None if entry is None else member.requests.begin(entry)
+        except (DecodeError, StoreError):
+            return None
+        return None if waiting is None else (waiting[1], partial(finish, *waiting))
+
+    return begin
 
 
 def _server_stream(
@@ -231,6 +265,8 @@ def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[
     """Handlers of all methods, by path. Methods of the API without a handler are refused by name."""
     gate = _Gate(member, trust_certificates=tls is not None and tls.names_users)
     unary = _unary_methods(member)
+    kv = KV(member)
+    writes: dict[str, Callable[[Any], Any]] = {"KV/Put": kv.entry_of_put, "KV/Txn": kv.entry_of_txn}
     found: dict[str, Method] = {}
     for module in _MODULES.values():
         for service in module.DESCRIPTOR.services_by_name.values():
@@ -238,7 +274,9 @@ def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[
                 name = f"{service.name}/{method.name}"
                 answer = unary.get(name) or _refused(name)
                 path = f"/{service.full_name}/{method.name}"
-                found[path] = _unary(gate, name, answer, _message(method.input_type))
+                request_type = _message(method.input_type)
+                shortcut = _shortcut(member, writes[name], request_type) if name in writes else None
+                found[path] = Unary(_unary(gate, name, answer, request_type), shortcut)
     return found | {
         "/etcdserverpb.Watch/Watch": _watch(gate, watch),
         "/etcdserverpb.Lease/LeaseKeepAlive": _streams(

@@ -26,6 +26,8 @@ class Consensus(Protocol):
 
     async def propose(self, data: bytes, settled: Callable[[], bool], *, timeout: float = 5.0) -> None: ...
 
+    def propose_at_once(self, data: bytes, settled: Callable[[], bool]) -> bool: ...
+
     async def read_index(self, *, timeout: float = 5.0) -> int: ...
 
     def read_at_once(self) -> bool: ...
@@ -113,27 +115,48 @@ class Requests:
         caller = NOBODY if internal else self.caller()
         if caller is not NOBODY:
             request.username, request.auth_revision = caller.name, caller.revision
-        if len(self._waiting) >= MAX_WAITING:
-            raise errors.TooManyRequests
-        request.id = id = self.new_id()
-        data = request.SerializeToString()
-        if len(data) > self._max_request_bytes:
-            raise errors.RequestTooLarge
-        loop = asyncio.get_running_loop()
-        future: asyncio.Future[Applied] = loop.create_future()
-        self._waiting[id] = future
-        self._deadlines.add(future, self._timeout)
+        id, data, future = self._register(request)
         try:
             await self._propose(data, future)
             outcome = await future
         except ConsensusError as error:
             raise errors.from_consensus(error) from error
         finally:
-            self._deadlines.remove(future)
-            self._waiting.pop(id, None)
+            self.forget(id, future)
         if outcome.error is not None:
             raise outcome.error
         return outcome
+
+    def begin(self, request: internal_pb2.InternalRaftRequest) -> tuple[int, asyncio.Future[Applied]] | None:
+        """Propose a request without a user. Returns None, and does nothing, if `submit` must wait for that.
+
+        Otherwise returns the id and the future of the outcome, which the caller must `forget` in the end.
+        Raises TooManyRequests, RequestTooLarge.
+        """
+        id, data, future = self._register(request)
+        if self.consensus.propose_at_once(data, future.done):
+            return id, future
+        self.forget(id, future)
+        return None
+
+    def _register(
+        self, request: internal_pb2.InternalRaftRequest
+    ) -> tuple[int, bytes, asyncio.Future[Applied]]:
+        """Give a request its id and its deadline. Returns the id, the entry and the future of the outcome."""
+        if len(self._waiting) >= MAX_WAITING:
+            raise errors.TooManyRequests
+        request.id = id = self.new_id()
+        data = request.SerializeToString()
+        if len(data) > self._max_request_bytes:
+            raise errors.RequestTooLarge
+        future = self._waiting[id] = asyncio.Future()
+        self._deadlines.add(future, self._timeout)
+        return id, data, future
+
+    def forget(self, id: int, future: asyncio.Future[Applied]) -> None:
+        """Stop waiting for the outcome of a request."""
+        self._deadlines.remove(future)
+        self._waiting.pop(id, None)
 
     async def _propose(self, data: bytes, outcome: asyncio.Future[Applied]) -> None:
         while not outcome.done():
