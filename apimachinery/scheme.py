@@ -141,22 +141,18 @@ class Kind:
     # Converts objects between the stored apiVersion and this one.
     converter: Converter | None = None
     name_rule: str = "subdomain"  # a key of meta.NAME_RULES: the format of metadata.name
+    api_version: str = field(init=False)
+    group_resource: str = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "storage_prefix", self.storage_prefix or self.resource)
         object.__setattr__(self, "singular", self.singular or self.kind.lower())
-
-    @property
-    def api_version(self) -> str:
-        return f"{self.group}/{self.version}" if self.group else self.version
+        object.__setattr__(self, "api_version", f"{self.group}/{self.version}".removeprefix("/"))
+        object.__setattr__(self, "group_resource", f"{self.resource}.{self.group}".removesuffix("."))
 
     @property
     def list_kind(self) -> str:
         return f"{self.kind}List"
-
-    @property
-    def group_resource(self) -> str:
-        return f"{self.resource}.{self.group}" if self.group else self.resource
 
 
 class Scheme:

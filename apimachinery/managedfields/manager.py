@@ -16,6 +16,7 @@ The rules are those of KEP-555 and of `structured-merge-diff`, package merge:
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -46,6 +47,7 @@ STRIPPED: FieldSet = {
     "f:metadata": {".": {}, **{"f:" + name: {} for name in NOBODYS.split()}},
 }
 _NOBODYS = frozenset(NOBODYS.split())
+_UNOWNED = _NOBODYS | {"apiVersion", "kind"}
 NOTHING: FieldSet = {}
 
 
@@ -93,7 +95,7 @@ def _first_entries(write: Write, new: Object) -> list[Object]:
     ownable = {name: value for name, value in new.items() if name not in ("apiVersion", "kind", "metadata")}
     if metadata := {name: value for name, value in metadata_of(new).items() if name not in _NOBODYS}:
         ownable["metadata"] = metadata
-    fields = fieldset.difference(walk.compare(write.kind, {}, ownable).changed, STRIPPED)
+    fields = fieldset.difference(walk.fields_of_new(write.kind, ownable), STRIPPED)
     if write.ignored:
         fields = fieldset.recursive_difference(fields, write.ignored)
     owned = Owned(fields, write.api_version, write.now)
@@ -111,7 +113,10 @@ def _is_only_manager(write: Write, entries: Any) -> bool:
 
 def _update_alone(write: Write, live: Object, new: Object, entry: Object) -> Object:
     """Like `_updated`, without other managers that could lose fields."""
-    changes, before = walk.compare(write.kind, live, new), entry["fieldsV1"]
+    before = entry["fieldsV1"]
+    if _replaced_values(live, new, before) > 0:
+        return with_entries(new, [{**entry, "time": write.now}])
+    changes = walk.compare(write.kind, live, new)
     taken = fieldset.difference(changes.changed, STRIPPED)
     fields = fieldset.union(fieldset.difference(before, changes.removed), taken)
     if fields is not before:
@@ -119,6 +124,29 @@ def _update_alone(write: Write, live: Object, new: Object, entry: Object) -> Obj
     if taken:
         entry = {**entry, "time": write.now}
     return with_entries(new, [entry] if fields else None)
+
+
+def _replaced_values(old: Object, new: Object, owned: FieldSet) -> float:
+    """The number of scalars that an update has replaced, if all are in `owned` and nothing else has changed.
+
+    Otherwise the result is negative. Such an update needs no types, and changes no set of fields.
+    """
+    if old.keys() != new.keys():
+        return -math.inf
+    count = 0.0
+    for name, value in new.items():
+        before, kind = old[name], type(value)
+        if before is value or (kind is str and before == value):
+            continue
+        if kind is not type(before):
+            return -math.inf
+        if kind is dict:
+            count += _replaced_values(before, value, owned.get("f:" + name, NOTHING))
+        elif kind is list:
+            count += 0 if walk.same(before, value) else -math.inf
+        elif before != value:
+            count += 1 if owned.get("f:" + name) == {} and name not in _UNOWNED else -math.inf
+    return count
 
 
 def _chosen(live: Any, new: Any, from_live: bool) -> Any:

@@ -230,6 +230,19 @@ def compare(kind: Type, old: Any, new: Any) -> Comparison:
     )
 
 
+def fields_of_new(kind: Type, new: Mapping[str, Any]) -> FieldSet:
+    """The paths that a creation adds or modifies. Only fields with a zero value need a comparison."""
+    if type(kind) is not Map:
+        return compare(kind, {}, new).changed
+    out: FieldSet = {}
+    for name, item in new.items():
+        if name in kind.zero:
+            out |= compare(kind, {}, {name: item}).changed
+        else:
+            out["f:" + name] = _all(kind.fields.get(name) or kind.element or ANY, item)
+    return out
+
+
 def _compare(kind: Type, old: Any, new: Any) -> Difference | None:
     """The difference of two existing values; None if they are equal."""
     if type(kind) is Map and type(old) is dict and type(new) is dict:  # the common case; `match` is slower

@@ -211,3 +211,33 @@ def test_the_shortcuts_for_one_manager_change_no_result(
             general = manager.update(later, live, new)
         live = manager.update(later, live, new)
         assert repr(live) == repr(general)
+
+
+SCALARS = st.sampled_from(["x", "y", 0, 1, 1.0, True, None])
+VALUES = st.recursive(
+    SCALARS,
+    lambda inner: st.lists(inner, max_size=1) | st.dictionaries(st.sampled_from(["a", "name"]), inner),
+    max_leaves=4,
+)
+
+
+def _with_other_scalars(value: Any, draw: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _with_other_scalars(item, draw) for name, item in value.items()}
+    if isinstance(value, list):
+        return [_with_other_scalars(item, draw) for item in value]
+    return draw(st.just(value) | SCALARS)
+
+
+@settings(max_examples=300, deadline=None)
+@given(VALUES, VALUES, st.data())
+def test_the_shortcut_for_replaced_values_changes_no_result(
+    spec: Any, unowned: Any, data: st.DataObject
+) -> None:
+    first = replace(write("a"), kind=types.ANY)
+    live = {**manager.update(first, None, {"metadata": {"name": "c"}, "spec": spec}), "extra": unowned}
+    new = {**live, **{name: _with_other_scalars(live[name], data.draw) for name in ("spec", "extra")}}
+    later = replace(first, now="2027-01-01T00:00:00Z")
+    with mock.patch.object(manager, "_is_only_manager", return_value=False):
+        general = manager.update(later, live, new)
+    assert repr(manager.update(later, live, new)) == repr(general)
