@@ -16,7 +16,6 @@ import random
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from dataclasses import dataclass
-from functools import lru_cache
 from pathlib import Path
 from types import TracebackType
 from typing import Any, NamedTuple, Self
@@ -351,9 +350,7 @@ class RestClient:
             code = str(answer.status)
             return answer.status, answer.headers, answer.content
         finally:
-            count, observe = _meters(code, method)
-            count()
-            observe(self._clock.monotonic() - started)
+            metrics.later(_record, code, method, self._clock.monotonic() - started)
 
     def _request(
         self,
@@ -400,10 +397,10 @@ def _decode(answer: bytes) -> dict[str, Any]:
     return decoded
 
 
-@lru_cache(256)
-def _meters(code: str, method: str) -> tuple[Callable[[], None], Callable[[float], None]]:
-    """The functions that count a request and record its duration."""
-    return _requests.labels(code, method).inc, _duration.labels(method).observe
+def _record(code: str, method: str, seconds: float) -> None:
+    """Count a request and record its duration."""
+    _requests.labels(code, method).inc()
+    _duration.labels(method).observe(seconds)
 
 
 async def _lines(stream: Stream) -> AsyncIterator[bytes]:

@@ -126,8 +126,7 @@ class _ByResource:
 
     def of(self, call: Call) -> Sequence[Plugin]:
         """The plugins that may concern a call."""
-        plugins = self._named.get(call.kind.resource, self._general)
-        return [each for each in plugins if each.configuration is None or each.configuration.entries]
+        return self._named.get(call.kind.resource, self._general)
 
 
 class AdmissionChain:
@@ -142,12 +141,16 @@ class AdmissionChain:
     async def mutate(self, call: Call) -> None:
         connects = call.verb == "connect"
         for plugin in self._mutating.of(call):
+            if plugin.configuration is not None and not plugin.configuration.entries:
+                continue
             if (plugin.connects or not connects) and plugin.handles(call):
                 await plugin.mutate(call)
 
     async def validate(self, call: Call) -> None:
         connects = call.verb == "connect"
         for plugin in self._validating.of(call):
+            if plugin.configuration is not None and not plugin.configuration.entries:
+                continue
             if (plugin.connects or not connects) and plugin.handles(call):
                 await plugin.validate(call)
 

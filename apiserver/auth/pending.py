@@ -7,11 +7,12 @@ other server and asks again.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from typing import TypeVar, TypeVarTuple
 
 from apimachinery import errors
 
 T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
 
 MOST = 100  # requests to other servers for one request
 
@@ -24,21 +25,21 @@ class Pending(Exception):
         self.wait = wait
 
 
-async def decided(ask: Callable[[], T]) -> T:
+async def decided(ask: Callable[[*Ts], T], *arguments: *Ts) -> T:
     """The result of `ask`, which is repeated after each wait for another server."""
     for _ in range(MOST):
         try:
-            return ask()
+            return ask(*arguments)
         except Pending as pending:
             await pending.wait()
     raise _too_many()
 
 
-async def settled(ask: Callable[[], Awaitable[T]]) -> T:
+async def settled(ask: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
     """Like `decided`, for a request that is handled in several steps."""
     for _ in range(MOST):
         try:
-            return await ask()
+            return await ask(*arguments)
         except Pending as pending:
             await pending.wait()
     raise _too_many()

@@ -138,7 +138,7 @@ class Registry:
         obj = call.obj
         kind.strategy.default(obj)
         reservation = await self._reserve(kind, obj, None, call.dry_run)
-        return await self._settle(reservation, self._create_checked(call, obj, generated))
+        return await _settled(reservation, self._create_checked(call, obj, generated))
 
     async def _create_checked(self, call: Call, obj: Object, generated: bool) -> Object:
         kind = call.kind
@@ -184,7 +184,7 @@ class Registry:
                 continue
             removes = deletion.is_finished(call.kind, new)
             try:
-                return await self._settle(reservation, self._swap(call, new, current, removes)), False
+                return await _settled(reservation, self._swap(call, new, current, removes)), False
             except RevisionMismatch as lost:
                 current = await _current(call.kind, lost)
                 live = True
@@ -360,18 +360,6 @@ class Registry:
         allocator = self._allocators.get(kind.group_resource)
         return await allocator.reserve(new, old, dry_run) if allocator else None
 
-    @staticmethod
-    async def _settle(reservation: Reservation | None, write: Awaitable[Object]) -> Object:
-        try:
-            out = await write
-        except BaseException:
-            if reservation is not None:
-                await reservation.rollback()
-            raise
-        if reservation is not None:
-            await reservation.commit()
-        return out
-
     async def _create(self, call: Call, obj: Object, generated: bool) -> Object:
         kind = call.kind
         if metadata.take_version(obj) and call.verb == "create" and not call.dry_run:
@@ -433,6 +421,21 @@ class Registry:
 
     def _ttl(self, kind: Kind) -> int:
         return self.settings.event_ttl if kind.resource == "events" else 0
+
+
+def _settled(reservation: Reservation | None, write: Awaitable[Object]) -> Awaitable[Object]:
+    """The write, followed by the commit or rollback of its reservation."""
+    return write if reservation is None else _settle(reservation, write)
+
+
+async def _settle(reservation: Reservation, write: Awaitable[Object]) -> Object:
+    try:
+        out = await write
+    except BaseException:
+        await reservation.rollback()
+        raise
+    await reservation.commit()
+    return out
 
 
 async def _current(kind: Kind, lost: RevisionMismatch) -> Object | None:

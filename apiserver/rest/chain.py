@@ -38,7 +38,6 @@ from apiserver.request.message import (
     prettified,
     wants_pretty,
 )
-from apiserver.request.user import User
 from apiserver.rest.audit import Audit, Trail
 from apiserver.rest.impersonation import Acting
 from apiserver.rest.meters import Meters
@@ -114,7 +113,7 @@ class Chain:
                 answer = prettified(answer)
             await _send_whole(send, answer, request)
         if request.info.is_resource:  # after the answer: the client need not wait for this
-            self._meters.record(request.info, status, seconds)
+            metrics.later(self._meters.record, request.info, status, seconds)
         if isinstance(answer, Stream):
             try:
                 with LONG.labels(request.info.verb, request.info.resource).track_inprogress():
@@ -184,16 +183,11 @@ class Chain:
         tls = request.extensions.get("tls") or {}
         if tls.get("peer_cert_error") and "authorization" not in request.headers:
             raise errors.unauthorized()  # an invalid certificate is refused, not ignored
-
-        def caller() -> User:
-            return self._authenticator.authenticate(tls.get("peer_cert_der"), request.headers, info.path)
-
-        request.user = await decided(caller)
+        authenticate = self._authenticator.authenticate
+        request.user = await decided(authenticate, tls.get("peer_cert_der"), request.headers, info.path)
         if self._audit is not None:
             request.trail = await self._audit.begin(request)
-
-        impersonate = self._impersonate
-        acting = None if impersonate is None else await decided(lambda: impersonate(request))
+        acting = None if self._impersonate is None else await decided(self._impersonate, request)
         if acting is not None:
             request.caller, request.user = request.user, acting.user
             if request.trail is not None:
@@ -220,12 +214,12 @@ class Chain:
             if not may:
                 raise refusal(wanted, reason)
 
-        await decided(lambda: check(request.info))
+        await decided(check, request.info)
         request.authorize = check
         if self._elsewhere is not None and (backend := self._elsewhere(request.info)) is not None:
             return await backend.handle(request)
         if request.info.is_resource:
-            return await settled(lambda: self._resources(request))
+            return await settled(self._resources, request)
         request.scope[STATE] = request
         try:
             await self._shell(request.scope, request.receive, send)

@@ -27,13 +27,11 @@ Handler = Callable[[Request], Awaitable[Answer]]
 def only_for_holders(answer: Handler, leases: Kind, reader: Reader) -> Handler:
     """A handler that answers requests with the header only if the lease has this holder."""
 
-    async def ask(request: Request) -> Answer:
-        claim = request.headers.get(HEADER)
-        if claim is not None:
-            await _check(claim, leases, reader)
+    async def checked(request: Request) -> Answer:
+        await _check(request.headers[HEADER], leases, reader)
         return await answer(request)
 
-    return ask
+    return lambda request: checked(request) if HEADER in request.headers else answer(request)
 
 
 async def _check(claim: str, leases: Kind, reader: Reader) -> None:

@@ -76,7 +76,7 @@ class Resources:
             if info.verb not in virtual:
                 raise errors.method_not_supported(info.group, info.resource, info.verb)
             return await virtual[info.verb](request)
-        kind = await self._find(info)
+        kind = self._scheme.resource(*asked) or await self._find_new(info)
         if kind is None or not _scope_fits(kind, info):
             if info.group not in OWN_GROUPS:
                 return no_page()
@@ -102,12 +102,12 @@ class Resources:
             )
         return await endpoint(request, kind)
 
-    async def _find(self, info: RequestInfo) -> Kind | None:
-        kind = self._scheme.resource(info.group, info.version, info.resource)
-        if kind is None and self._settle is not None and "." in info.group:
-            await self._settle()
-            kind = self._scheme.resource(info.group, info.version, info.resource)
-        return kind
+    async def _find_new(self, info: RequestInfo) -> Kind | None:
+        """The kind, if its definition was stored a moment ago."""
+        if self._settle is None or "." not in info.group:
+            return None
+        await self._settle()
+        return self._scheme.resource(info.group, info.version, info.resource)
 
     async def _subresource(self, request: Request, kind: Kind) -> Answer:
         info = request.info

@@ -15,6 +15,7 @@ from typing import cast
 
 import httptools
 
+from componentbase.deadlines import Timetable
 from kubeclient.http1.message import Answer, ConnectionFailed, Request
 
 MAX_HEAD = 1 << 20
@@ -43,12 +44,17 @@ class Connection(asyncio.Protocol):
         self._exchange: _Exchange | None = None
         self._usable = True
         self.idle_since = self._loop.time()
+        self.deadlines = Timetable(_Exchange.check)
 
     # -- for the pool ----------------------------------------------------------------------------------------
 
     @property
     def reusable(self) -> bool:
         return self._usable and self._exchange is None
+
+    @property
+    def idle_seconds(self) -> float:
+        return self._loop.time() - self.idle_since
 
     async def exchange(self, request: Request, data: bytes) -> Answer:
         """Send `data`, the bytes of `request`, and wait for the answer.
@@ -63,6 +69,7 @@ class Connection(asyncio.Protocol):
             raise Broken("the server closed the connection", silent=True)
         exchange = self._exchange = _Exchange(self, request, self._loop)
         self._transport.write(data)
+        self.deadlines.add(exchange, request.timeout)
         try:
             return await exchange.answer
         finally:
@@ -72,7 +79,7 @@ class Connection(asyncio.Protocol):
     def finish(self, exchange: _Exchange) -> None:
         """End the exchange: nothing reads its answer any more."""
         if self._exchange is exchange:
-            exchange.timer.cancel()
+            self.deadlines.remove(exchange)
             self._exchange = None
             self.idle_since = self._loop.time()
             if not exchange.complete:
@@ -145,7 +152,9 @@ class Connection(asyncio.Protocol):
 
     def on_header(self, name: bytes, value: bytes) -> None:
         if self._exchange is not None:
-            self._exchange.header(name, value)
+            headers = self._exchange.headers
+            key, text = name.decode("latin-1").lower(), value.decode("latin-1")
+            headers[key] = f"{headers[key]}, {text}" if key in headers else text
 
     def on_headers_complete(self) -> None:
         if self._exchange is not None:
@@ -172,7 +181,7 @@ class _Exchange:
         self._timeout = request.timeout
         self._bodiless = request.method == "HEAD"
         self._status = 0
-        self._headers: dict[str, str] = {}
+        self.headers: dict[str, str] = {}
         self._head_bytes = 0
         self._chunks: deque[bytes] = deque()
         self._waiting = 0  # bytes in _chunks, for streams
@@ -184,7 +193,6 @@ class _Exchange:
         self.complete = False
         self.stream = self if request.stream else None
         self.answer: asyncio.Future[Answer] = loop.create_future()
-        self.timer = loop.call_later(self._timeout, self._check)
 
     @property
     def answered(self) -> bool:
@@ -194,7 +202,7 @@ class _Exchange:
     @property
     def ends_with_connection(self) -> bool:
         """True if the end of the connection is the end of the body (RFC 9112, 6.3, rule 8)."""
-        framed = "content-length" in self._headers or "transfer-encoding" in self._headers
+        framed = "content-length" in self.headers or "transfer-encoding" in self.headers
         return self._status >= 200 and not framed
 
     # -- received data ---------------------------------------------------------------------------------------
@@ -208,23 +216,19 @@ class _Exchange:
                 self.fail("the answer's head is too large")
                 self._connection.abort()
 
-    def header(self, name: bytes, value: bytes) -> None:
-        key, text = name.decode("latin-1").lower(), value.decode("latin-1")
-        self._headers[key] = f"{self._headers[key]}, {text}" if key in self._headers else text
-
     def head(self, status: int) -> None:
         if status == 101:
             self.fail("the server switches protocols, which nobody asked for")
             return
         if status < 200:
-            self._headers.clear()  # an interim answer (RFC 9110, 15.2): the final one follows
+            self.headers.clear()  # an interim answer (RFC 9110, 15.2): the final one follows
             return
         self._status = status
         if self._bodiless:
             self.end()
             self._connection.abort()  # the parser would wait for a body, but HEAD has none
         elif self.stream is not None and not self.answer.done():
-            self.answer.set_result(Answer(status, self._headers, stream=self))
+            self.answer.set_result(Answer(status, self.headers, stream=self))
 
     def body(self, chunk: bytes) -> None:
         self._chunks.append(chunk)
@@ -240,7 +244,7 @@ class _Exchange:
             return
         self.complete = True
         if self.stream is None and not self.answer.done():
-            self.answer.set_result(Answer(self._status, self._headers, b"".join(self._chunks)))
+            self.answer.set_result(Answer(self._status, self.headers, b"".join(self._chunks)))
         self._wake()
 
     def fail(self, message: str) -> None:
@@ -255,7 +259,7 @@ class _Exchange:
         if self._reader is not None and not self._reader.done():
             self._reader.set_result(None)
 
-    def _check(self) -> None:
+    def check(self) -> None:
         """Check the deadline.
 
         It counts from the last byte, and pauses while a slow reader makes the server wait.
@@ -263,7 +267,7 @@ class _Exchange:
         idle = self.answer.done() and self._reader is None
         left = self._timeout if idle else self._since + self._timeout - self._loop.time()
         if left > 0:
-            self.timer = self._loop.call_later(left, self._check)
+            self._connection.deadlines.add(self, left)
             return
         self.fail(f"nothing heard for {self._timeout:g}s")
         self._connection.abort()

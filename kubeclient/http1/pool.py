@@ -112,10 +112,9 @@ class Pool:
     # -- connections -----------------------------------------------------------------------------------------
 
     def _take(self) -> Connection | None:
-        now = asyncio.get_running_loop().time()
         while self._idle:
             connection = self._idle.pop()
-            idle = now - connection.idle_since
+            idle = connection.idle_seconds
             if not connection.reusable:
                 continue
             if idle > KEEP_ALIVE or (idle > _FRESH and connection.has_news()):
