@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from componentbase.backoff import Backoff
-from etcdlite.consensus import transport, wire
+from etcdlite.consensus import newcomer, transport, wire
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.engine import Engine
 from etcdlite.consensus.errors import BadChange, ConfigurationError
@@ -67,12 +67,15 @@ async def find(config: ConsensusConfig, owner: Metadata | None) -> Place:
     return place
 
 
-async def told(config: ConsensusConfig, seconds: float) -> Place:
-    """Cluster id and members from the first peer that answers. Raises ConfigurationError."""
+async def told(config: ConsensusConfig, seconds: float, *, founding: bool = False) -> Place:
+    """Cluster id and members from the first peer that answers. Raises ConfigurationError.
+
+    A member that is `founding` gives up as soon as all peers have said that they have no data.
+    """
     urls = [u for name, each in config.initial_cluster.items() if name != config.name for u in each]
     if not urls:
         raise ConfigurationError("--initial-cluster names no member that could be asked about the cluster")
-    backoff, reasons = Backoff(0.1, 1.0), dict[str, str]()
+    backoff, reasons = Backoff(0.025, 1.0), dict[str, str]()
     try:
         async with asyncio.timeout(seconds):
             while True:
@@ -86,6 +89,8 @@ async def told(config: ConsensusConfig, seconds: float) -> Place:
                     if membership.members:
                         return Place(Identity(answer.cluster_id, NodeId(0)), membership)
                     reasons[url] = "it knows no members yet"
+                if founding and set(reasons.values()) == {newcomer.NO_DATA}:
+                    raise ConfigurationError("no peer has data")
                 await asyncio.sleep(backoff.next())
     except TimeoutError:
         said = "; ".join(f"{url}: {reason}" for url, reason in reasons.items()) or "no answer"
@@ -110,7 +115,8 @@ async def _refuse_lost_data(config: ConsensusConfig, identity: Identity) -> None
     if len(config.initial_cluster) == 1:
         return
     try:
-        found = await told(config, LOOK_SECONDS)
+        async with newcomer.announced(config):
+            found = await told(config, LOOK_SECONDS, founding=True)
     except ConfigurationError as reason:
         log.debug("no cluster yet: %s", reason)
         return

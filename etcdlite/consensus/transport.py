@@ -533,7 +533,7 @@ class TcpTransport:
 
     async def _server(self, url: str) -> asyncio.Server:
         """A server that does not listen yet, so that it can be closed whenever the member ends."""
-        host, port, tls = _address(url, listen=True)
+        host, port, tls = address(url, listen=True)
         if tls and self._server_tls is None:
             raise ConfigurationError(f"{url} needs a peer certificate (--peer-cert-file, --peer-key-file)")
         loop = asyncio.get_running_loop()
@@ -547,7 +547,7 @@ async def _greet(
     url: str, hello: pb.Hello, tls: ssl.SSLContext | None, *, timeout: float = HANDSHAKE_SECONDS
 ) -> tuple[_Dialled, pb.Welcome]:
     """Connect and exchange greetings. Raises OSError, ConfigurationError."""
-    host, port, secure = _address(url)
+    host, port, secure = address(url)
     if secure and tls is None:
         raise ConfigurationError(f"{url} needs a peer certificate (--peer-cert-file, --peer-key-file)")
     try:
@@ -584,7 +584,7 @@ async def ask(
     return welcome
 
 
-def _address(url: str, *, listen: bool = False) -> tuple[str, int, bool]:
+def address(url: str, *, listen: bool = False) -> tuple[str, int, bool]:
     """Host, port and TLS of a peer URL. Port 0 is for listening only: the system chooses one."""
     parts, port = urlsplit(url), None
     with contextlib.suppress(ValueError):  # the port is no number, or out of range

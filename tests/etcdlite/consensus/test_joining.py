@@ -6,10 +6,11 @@ import asyncio
 import contextlib
 import shutil
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from etcdlite.consensus import joining
+from etcdlite.consensus import joining, newcomer
 from etcdlite.consensus.errors import BadChange, ConfigurationError, Stopped
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, member_id
 from tests.etcdlite.consensus.harness import Harness, ListMachine, run, running
@@ -111,6 +112,51 @@ def test_a_member_that_lost_its_data_does_not_vote_again(tmp_path: Path, state: 
             cluster.start("m2")
             reason = await cluster.ended("m2")
             assert isinstance(reason, ConfigurationError) and "already been bootstrapped" in str(reason)
+
+    run(test)
+
+
+def test_founders_that_start_together_do_not_wait_for_an_older_cluster(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(joining, "LOOK_SECONDS", 3600.0)
+
+    async def test() -> None:
+        async with running(tmp_path, 3) as cluster:
+            await cluster.put("m0", b"x")
+
+    run(test)
+
+
+def test_two_members_that_lost_their_data_still_ask_the_third(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(joining, "LOOK_SECONDS", 3600.0)
+    asked, answers = joining.transport.ask, list[str]()
+
+    async def ask(*arguments: Any) -> Any:
+        try:
+            return await asked(*arguments)
+        except OSError as reason:
+            answers.append(str(reason))
+            raise
+
+    async def test() -> None:
+        async with running(tmp_path, 3) as cluster:
+            await cluster.put("m0", b"x")
+            await cluster.until(
+                lambda: all(m.client_urls for m in cluster.members["m0"].status().members.values())
+            )
+            await cluster.stop("m0", "m1", "m2")
+            monkeypatch.setattr(joining.transport, "ask", ask)
+            for name in ("m1", "m2"):
+                shutil.rmtree(tmp_path / name)
+                cluster.machines[name] = ListMachine()
+            cluster.start("m1", "m2")
+            await cluster.until(lambda: answers.count(newcomer.NO_DATA) >= 4)
+            cluster.start("m0")
+            for name in ("m1", "m2"):
+                assert "already been bootstrapped" in str(await cluster.ended(name))
 
     run(test)
 
