@@ -21,7 +21,7 @@ from componentbase import metrics
 from componentbase.clock import Clock, RealClock, until_beat
 from componentbase.flags import Flags, Values
 from kubeclient.resources import LEASES
-from kubeclient.rest import ConnectionFailed, RestClient
+from kubeclient.rest import ConnectionFailed, RestClient, retry_on_conflict
 
 log = logging.getLogger(__name__)
 
@@ -285,13 +285,16 @@ class LeaderElector:
             "renewTime": wall,
             "leaseTransitions": int(self._observed.spec.get("leaseTransitions") or 0),
         }
+
+        async def release() -> None:
+            """A renewal that was cancelled may have been written, or may still be. So this reads first."""
+            self._see(await self._client.get(LEASES, self._name, self._namespace))
+            if self._observed.holder == self._identity:
+                await self._client.update(LEASES, {**self._lease, "spec": spec})
+
         try:
             async with asyncio.timeout(_RELEASE_TIMEOUT):
-                if not self._lease:
-                    self._see(await self._client.get(LEASES, self._name, self._namespace))
-                    if self._observed.holder != self._identity:
-                        return
-                await self._client.update(LEASES, {**self._lease, "spec": spec})
+                await retry_on_conflict(release)
         except (StatusError, ConnectionFailed, OSError, TimeoutError) as error:
             log.warning("lease not released: %s", error, extra={"lease": self._name})
 

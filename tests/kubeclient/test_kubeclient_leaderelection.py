@@ -121,6 +121,23 @@ def test_one_leads_and_hands_over_at_once_when_it_leaves() -> None:
     on_loop(test)
 
 
+@pytest.mark.parametrize(("written_by", "left"), [("a", ""), ("b", "b")])
+def test_a_leader_that_leaves_during_a_renewal_releases_its_own_lease(written_by: str, left: str) -> None:
+    async def test() -> None:
+        all_ = Candidates(FakeClock())
+        async with asyncio.TaskGroup() as group:
+            leader = group.create_task(all_.elector("a").run(all_.work("a")))
+            await all_.clock.settle()
+            lease = all_.store.lease
+            assert lease is not None
+            # The leader has not seen the answer to this write.
+            all_.store._write({**lease, "spec": {**lease["spec"], "holderIdentity": written_by}})
+            leader.cancel()
+        assert all_.store.holder == left
+
+    on_loop(test)
+
+
 def test_who_waits_asks_a_cache_and_is_not_held_up_by_one_that_stands_still() -> None:
     async def test() -> None:
         all_ = Candidates(FakeClock())
