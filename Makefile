@@ -95,6 +95,7 @@ environment:
 $(SYSTEM): $(READY) deploy/packages.py deploy/debs.py
 	@# The second core packs the image of cluster DNS meanwhile.
 	@$(BIN)/python -m deploy.images.standard & $(BIN)/hardway install-packages; code=$$?; wait; exit $$code
+	@$(BIN)/python -m deploy.images.stock
 	@touch $@
 
 $(CHECKS): $(READY) requirements-test.lock
@@ -105,4 +106,5 @@ $(CHECKS): $(READY) requirements-test.lock
 
 $(TESTS): $(CHECKS) deploy/packages.py deploy/debs.py
 	@$(BIN)/hardway install-packages --tests
+	@$(BIN)/python -m deploy.images.stock
 	@touch $@

@@ -1,7 +1,12 @@
 """`python -m deploy` is `hardway`."""
 
+import gc
 import sys
 
-from deploy.cli import main
+if __name__ == "__main__":
+    gc.disable()  # imports make many objects and little garbage
+    from deploy.cli import main
 
-sys.exit(main())
+    gc.freeze()
+    gc.enable()
+    sys.exit(main())

@@ -23,6 +23,7 @@ from deploy import (
     runtimes,
     sizes,
     topology,
+    updates,
     userconfig,
     why,
     workers,
@@ -92,8 +93,9 @@ def _up(context: Context) -> int:
     with context.state.lock():
         run = Raise(context.topology, context.state, report, timeout=timeout)
         missed = run.run()
-    for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
-        print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")
+    if run.topology.runtime == "embedded":
+        for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
+            print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")
     registry = context.topology.local_registry_name
     if problem := reach.registry_problem(context.state, registry):
         report.step(f"warning: no local registry: {problem}")
@@ -249,7 +251,7 @@ def _worker_remove(context: Context) -> int:
         api = Api.from_kubeconfig(context.admin_kubeconfig)
         workers.Drain(api, name, context.arguments.timeout, report.step).run()
         changed = _resized(context, rest)
-        Raise(changed.topology, context.state, report).tell_the_hosts(changed.topology.hosts)
+        updates.of_hosts(changed.topology, context.state, changed.topology.hosts)
         workers.end(context.state, api, name)
     report.step(f"{name} has ended")
     return 0

@@ -2,12 +2,13 @@
 
 Started with the store and the apiservers, they would take CPU time from them, and then sleep between tries.
 The balancer, too, would find the apiservers not ready, and ask again only after two seconds.
-The clients on all controllers but the first only stand by, so they come last.
+The clients on all controllers but the first only stand by, so they come last. So does the add-on manager:
+`up` applies the add-ons itself.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -19,6 +20,8 @@ from deploy.units import Unit
 BALANCER = "balancer started"
 FIRST = "clients of the API started"
 STANDBY = "standby daemons started"
+PAUSE = 0.2  # seconds before the last ones start, in which `up` has the processor for its report
+LAST = ("addonmanager",)
 CLIENTS = frozenset(
     {
         "controllers",
@@ -43,12 +46,12 @@ def is_held(unit: Mapping[str, Any]) -> bool:
     return bool(unit["state"] == "waiting" and not unit["last_exit"])
 
 
-def start(controls: Iterable[Control]) -> str | None:
-    """Start the held units of all hosts. Returns what went wrong, or None."""
+def start(controls: Iterable[Control], later: Collection[str] = (), pause: float = 0.0) -> str | None:
+    """Start the held units of all hosts, except those for `later`. Returns what went wrong, or None."""
     try:
         for control in controls:
             if any(map(is_held, control.call("status")["units"].values())):
-                control.call("release")
+                control.call("release", later=list(later), pause=pause)
     except (HostDown, Refused) as error:
         return str(error)
     return None
@@ -56,4 +59,7 @@ def start(controls: Iterable[Control]) -> str | None:
 
 def goal(name: str, controls: Iterable[Control], *, after: str = "", prefers: Iterable[str] = ()) -> Goal:
     """The goal that starts the held units of these hosts."""
-    return Goal(name, partial(start, list(controls)), acts=True, after=after, prefers=tuple(prefers))
+    later, pause = LAST if name == FIRST else (), PAUSE if name == STANDBY else 0.0
+    return Goal(
+        name, partial(start, list(controls), later, pause), acts=True, after=after, prefers=tuple(prefers)
+    )

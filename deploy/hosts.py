@@ -363,6 +363,7 @@ def raise_hosts(
         pid = one.await_ready(deadline)
         if one.plan.own_network:
             network.connect_host(state.router_netns, one.plan.host, topology.network, pid)
+    for one in raising:  # not earlier: a host that asks for an absent neighbour asks again after a second
         one.go()
         on_up(one.plan.host.name)
 

@@ -27,12 +27,12 @@ from deploy import (
     network,
     podnetwork,
     probes,
-    registries,
     renewal,
     runtimes,
     staticpods,
     steps,
     systemd,
+    updates,
     warm,
 )
 from deploy.addons import applying
@@ -43,7 +43,7 @@ from deploy.failing import Watch
 from deploy.goals import Goal, Missed, Reporter, pursue
 from deploy.hosts import HostPlan
 from deploy.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
-from deploy.images import kept, nodes
+from deploy.images import kept, nodes, stock
 from deploy.outside import claim, router
 from deploy.outside import plan as beside
 from deploy.readiness import deployment_lacking, node_lacking, refused
@@ -51,7 +51,6 @@ from deploy.state import State
 from deploy.steps import CLUSTER_DNS, CONTROL_PLANE, STEPS, STORE, WORKERS, Step
 from deploy.topology import API_PORT, Host, Topology
 from deploy.units import (
-    CLOUD_CONFIG,
     METRICS_PORT,
     OUTSIDE_FD_VARIABLE,
     Unit,
@@ -111,7 +110,7 @@ class Raise:
 
     def root(self, host: Host) -> Path:
         """The file tree of a running host, as this process sees it. Raises HostDown."""
-        return Path(f"/proc/{self.control(host).pid()}/root")
+        return updates.root(self.state, host)
 
     # -- before anything is forked ------------------------------------------------------------------------
 
@@ -211,29 +210,6 @@ class Raise:
 
     # -- hosts --------------------------------------------------------------------------------------------
 
-    def tell_the_hosts(self, up: Iterable[Host]) -> None:
-        """Update the list of the topology's machines on hosts that were already up."""
-        cloud = {CLOUD_CONFIG: (configs.cloud_config(self.topology).encode(), configs.mode(CLOUD_CONFIG))}
-        for host in up:
-            names = {"/etc/hosts": (configs.hosts_file(self.topology, host).encode(), 0o644)}
-            with contextlib.suppress(HostDown):
-                hosts.write_files(self.root(host), names | (cloud if host.role == "controller" else {}))
-
-    def tell_of_registries(self, up: Iterable[Host]) -> None:
-        """Tell all workers, up or not, how to reach the registries."""
-        running = list(up)
-        for host in self.topology.nodes:
-            with contextlib.suppress(HostDown):
-                root = self.root(host) if host in running else self.state.host(host.name)
-                registries.configure(root, self.topology)
-
-    def tell_of_the_way_out(self, up: Iterable[Host]) -> None:
-        """Update the DNS servers on hosts that were already up, after the way out has changed."""
-        text = configs.resolv_conf(self.topology, doctor.machine())
-        for host in up:
-            with contextlib.suppress(HostDown):
-                hosts.write_files(self.root(host), {"/etc/resolv.conf": (text.encode(), 0o644)})
-
     def refuse_bare(self, up: Iterable[Host]) -> None:
         """Refuse to go on if a host was started for the labs and lacks units, or for another pod network.
 
@@ -270,10 +246,7 @@ class Raise:
 
         The next host waits until this one works again, because most members of the store must always work.
         After RENEWAL_TIMEOUT it does not: if all certificates have expired, no host works alone.
-        The gateway uses the administrator's certificate.
         """
-        if any(change.startswith("admin.") for change in inventory.changed):
-            renewal.restart(router.control(self.state), ["gateway"])
         for host in up:
             with contextlib.suppress(HostDown):
                 files = inventory.host_files(host.name)
@@ -322,26 +295,41 @@ class Raise:
         self.report.step(f"hosts up: {', '.join(names)}")
 
     def raise_all(self, down: Sequence[Host], inventory: Inventory, images: Images) -> None:
-        """Start the workers and the router, then the other hosts.
+        """Start the hosts in two groups. The daemons of the second are imported while the first one works.
 
-        New workers import images while the daemons of the controllers are imported. That needs one core, so
+        The controllers come first, unless workers must import images. Imports of daemons need one core, so
         only as many workers begin as there are others. The rest begins while the store finds its leader.
         """
         workers = [host for host in down if host.role == "worker"]
+        others = [host for host in down if host not in workers]
         new = [host for host in workers if not (self.state.host(host.name) / CONTAINERD).exists()]
+        if self.topology.runtime == "embedded" or not new or stock.find(images.dns.archive):
+            self.raise_group(others, inventory)
+            for host in new if self.topology.runtime != "embedded" else ():
+                self.give_stock(host, images)
+            self.raise_group(workers, inventory)
+            return
         imports = [self.image_goal(host, each) for host in new for each in (images.basic, images.dns)]
-        if workers or not router.control(self.state).is_up():
-            gateway = beside.units(self.topology, os.environ, "")
-            self.warm([*(unit for host in workers for unit in self.units(host)), *gateway])
-            self.raise_hosts(workers, inventory)
+        self.raise_group(workers, inventory)
         for goal in imports:
             if goal.host in new[: (os.cpu_count() or 1) - 1]:
                 goal.begin()
-        if others := [host for host in down if host not in workers]:
-            self.warm(unit for host in others for unit in self.units(host))
-            self.raise_hosts(others, inventory)
+        self.raise_group(others, inventory)
         for goal in imports:
             goal.begin()
+
+    def raise_group(self, group: Sequence[Host], inventory: Inventory) -> None:
+        """Import the daemons of these hosts, and start them. The router starts with the first group."""
+        gateway = () if router.control(self.state).is_up() else beside.units(self.topology, os.environ, "")
+        if group or gateway:
+            self.warm([*(unit for host in group for unit in self.units(host)), *gateway])
+            self.raise_hosts(group, inventory)
+
+    def give_stock(self, host: Host, images: Images) -> None:
+        """Give a new worker the standard images. If that fails, it imports them later."""
+        if stock.give(images.dns.archive, self.state.host(host.name) / CONTAINERD):
+            for each in (images.basic, images.dns):
+                self.imports[host.name, each.name] = ImageArchive(self, host, each)
 
     # -- goals --------------------------------------------------------------------------------------------
 
@@ -349,9 +337,12 @@ class Raise:
         """The goals of all steps, in their order. Together they make the cluster usable."""
         goals = [goal for step in self.steps for goal in self.goals_of(step, inventory, images)]
         yield from goals
-        if self.holds and (others := self.topology.by_role("controller")[1:]):
-            names = [goal.name for goal in goals]
-            yield held.goal(held.STANDBY, map(self.control, others), after=self.api_answers, prefers=names)
+        if self.holds:
+            names, controls = (
+                [goal.name for goal in goals],
+                map(self.control, self.topology.by_role("controller")),
+            )
+            yield held.goal(held.STANDBY, controls, after=self.api_answers, prefers=names)
 
     def goals_of(self, step: Step, inventory: Inventory, images: Images) -> Iterator[Goal]:
         """The goals of one step."""
@@ -547,13 +538,17 @@ class Raise:
         up = [host for host in self.topology.hosts if host not in down]
         self.holds = not self.topology.has_static_pods and not any(host.role == "controller" for host in up)
         if router.end_if_changed(self.state, self.topology):
-            self.tell_of_the_way_out(up)
-        self.tell_of_registries(up)
+            updates.of_the_way_out(self.topology, self.state, up)
+        updates.of_registries(self.topology, self.state, up)
         if self.topology.runtime == "embedded" and not any(self.topology.runs_pods(host) for host in up):
             kept.tidy(self.state.root)
         Folders(self.topology, self.state).spread()
+        if router.control(self.state).is_up() and any(
+            name.startswith("admin.") for name in inventory.changed
+        ):
+            renewal.restart(router.control(self.state), ["gateway"])  # it has the administrator's certificate
         self.raise_all(down, inventory, images)
-        self.tell_the_hosts(up)
+        updates.of_hosts(self.topology, self.state, up)
         self.start_stopped_units(up)
         self.renew_certificates(up, inventory, images)
         goals = list(self.goals(inventory, images))

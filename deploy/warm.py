@@ -5,9 +5,13 @@
 
 from __future__ import annotations
 
+import codecs
+import contextlib
 import gc
 import importlib
 import os
+import ssl
+import sys
 from collections.abc import Iterable
 
 # Modules that a daemon imports when it runs. They are imported before the fork too: after
@@ -35,9 +39,19 @@ def import_daemons(packages: Iterable[str]) -> list[str]:
                 importlib.import_module(module)
         except Exception as error:
             troubles.append(f"{package} cannot be imported: {type(error).__name__}: {error}")
+    _prepare_libraries()
     gc.freeze()  # a collection in a forked process would copy the shared pages
     gc.enable()
     return troubles
+
+
+def _prepare_libraries() -> None:
+    """Do once what each forked daemon would do at its first connection."""
+    ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # OpenSSL loads its algorithms; the context is dropped at once
+    codecs.lookup("idna")
+    if (table := sys.modules.get("apimachinery.schema.table")) is not None:
+        with contextlib.suppress(FileNotFoundError):  # the daemon that needs it says so
+            table.load()
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 
 from hardway import rooms
@@ -13,6 +14,9 @@ def main() -> int:
     if sys.argv[1:] and sys.argv[1] in commands.HELP:
         return commands.main(sys.argv[1:])
     rooms.prefer()
+    gc.disable()  # imports make many objects and little garbage
     from deploy.cli import main as command
 
+    gc.freeze()
+    gc.enable()
     return command(sys.argv[1:], commands.HELP)

@@ -1,0 +1,120 @@
+"""A data directory of containerd that has the standard images already. New workers begin with a copy of it.
+
+An import reads and hashes every byte several times, on each worker. That takes a quarter of the CPU time of a
+first `up`. So `python -m deploy.images.stock` imports once for the virtual environment; `make` runs it. The
+stock fits only the sources and programs of that moment. Without a stock that fits, workers import.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from deploy.images import nodes, shared, standard
+from deploy.images.standard import Archive, ImageError
+
+TIMEOUT = 120.0  # seconds for each program
+_OWN_NAMESPACES = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child")
+_NOT_NEEDED = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]
+
+
+def place(dns: Archive) -> Path:
+    """The place of the stock with this image of cluster DNS. Raises OSError if a program is missing."""
+    digest = hashlib.sha256(dns.references[0].encode())
+    for program in (shutil.which("containerd") or "containerd", standard.BUSYBOX):
+        found = Path(program).stat()
+        digest.update(f"{found.st_size} {found.st_mtime_ns}".encode())
+    for source in (standard.WGET, Path(standard.__file__)):
+        digest.update(source.read_bytes())
+    return shared.FOLDER / f"containerd-{digest.hexdigest()[:12]}"
+
+
+def find(dns: Archive) -> Path | None:
+    """The stock with this image of cluster DNS, if there is one."""
+    with contextlib.suppress(OSError):
+        if (found := place(dns)).is_dir():
+            return found
+    return None
+
+
+def give(dns: Archive, target: Path) -> bool:
+    """Make `target` a copy of the stock. Returns False, and leaves nothing, if that is not possible.
+
+    containerd changes only its databases, so all other files are hard links where the file system allows it.
+    """
+    source, unfinished = find(dns), target.with_name(f"{target.name}.part")
+    if source is None:
+        return False
+    try:
+        target.parent.mkdir(parents=True, exist_ok=True)
+        shutil.rmtree(unfinished, ignore_errors=True)
+        link = ["--link"] if source.stat().st_dev == target.parent.stat().st_dev else []
+        _run("cp", "--archive", *link, str(source), str(unfinished))
+        for database in source.glob("*/*.db"):
+            own = unfinished / database.relative_to(source)
+            own.unlink()
+            shutil.copy(database, own)
+        unfinished.rename(target)
+    except (OSError, ImageError):
+        shutil.rmtree(unfinished, ignore_errors=True)
+        return False
+    return True
+
+
+def build(sources: Path) -> None:
+    """Make the stock if it is absent, and remove older ones. It needs root. Raises ImageError, OSError."""
+    with tempfile.TemporaryDirectory(prefix="hardway-stock-") as name:
+        folder = Path(name)
+        dns = standard.dns(folder, sources)
+        target = place(dns)
+        if target.is_dir():
+            return
+        standard.build_basic(folder)
+        standard.build_dns(dns, sources)
+        for older in shared.FOLDER.glob("containerd-*"):
+            shutil.rmtree(older)
+        unfinished = target.with_name(f"{target.name}.{os.getpid()}")
+        with _containerd(unfinished, folder) as socket:
+            for archive in (standard.basic(folder), dns):
+                ctr = ["ctr", "--address", socket, "-n", "k8s.io", "images", "import", str(archive.path)]
+                _run(*nodes.after_socket(socket, ctr, tries=600))
+        _run("sync", "--file-system", str(unfinished))  # after a crash, all new workers would copy half of it
+        unfinished.rename(target)
+
+
+@contextlib.contextmanager
+def _containerd(root: Path, folder: Path) -> Iterator[str]:
+    """Run a containerd of its own with the data directory `root`. Yields its socket."""
+    socket, config = str(folder / "socket"), folder / "config.toml"
+    config.write_text(f"version = 2\ndisabled_plugins = {json.dumps(_NOT_NEEDED)}\n")
+    places = [f"--config={config}", f"--root={root}", f"--state={folder / 'state'}", f"--address={socket}"]
+    with subprocess.Popen([*_OWN_NAMESPACES, "containerd", *places], stderr=subprocess.DEVNULL) as process:
+        try:
+            yield socket
+        finally:
+            process.kill()  # its databases are complete after each transaction
+
+
+def _run(*command: str) -> None:
+    """Raises ImageError, OSError."""
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    except subprocess.TimeoutExpired:
+        raise ImageError(f"{command[0]} has not ended within {TIMEOUT:g} s") from None
+    if done.returncode != 0:
+        raise ImageError(done.stderr.strip()[-300:])
+
+
+if __name__ == "__main__" and os.geteuid() == 0 and sys.prefix != sys.base_prefix:
+    try:
+        build(Path(__file__).resolve().parents[2])
+    except (ImageError, OSError) as error:
+        print(f"warning: each new worker will import the standard images itself: {error}", file=sys.stderr)
