@@ -193,6 +193,9 @@ def haproxy_config(topology: Topology, host: Host) -> str:
     answer. The apiserver answers within 5 seconds, also without a store. A single server is not checked,
     since there is no other to use.
 
+    Checks use TLS 1.2, which resumes a session without a key exchange. Full handshakes would be a large part
+    of the load of an idle cluster.
+
     On machines that have too much to do, all servers may miss their checks. If none is left, new connections
     go to any of them: a late answer is better than none.
     """
@@ -206,9 +209,11 @@ def haproxy_config(topology: Topology, host: Host) -> str:
     late = host.machine and check
     choose = "    use_backend late if { nbsrv(apiservers) eq 0 }\n" if late else ""
     rest = f"\nbackend late\n    balance leastconn\n{servers.replace(check, '')}\n" if late else ""
+    resumed = "" if _needs_tls_13(topology) else " ssl-max-ver TLSv1.2"
     return f"""\
 global
     maxconn 4096
+    nbthread 1
 
 defaults
     mode tcp
@@ -232,10 +237,15 @@ backend apiservers
     http-check send meth GET uri /readyz ver HTTP/1.1 hdr Host kubernetes
     http-check expect ! status 500 error-status L7OKC
     http-check expect status 200
-    default-server check-ssl verify required verifyhost kubernetes ca-file {PKI}/ca.pem
+    default-server check-ssl verify required verifyhost kubernetes ca-file {PKI}/ca.pem{resumed}
     default-server inter 2s fastinter 250ms downinter 500ms fall 3 rise 1 on-marked-down shutdown-sessions
 {servers}
 {rest}"""
+
+
+def _needs_tls_13(topology: Topology) -> bool:
+    changed = topology.units.get("apiserver")
+    return changed is not None and changed.flags.get("tls-min-version") == "VersionTLS13"
 
 
 def kubelet_config(topology: Topology, machine: Machine, role: str = "worker") -> str:

@@ -15,7 +15,7 @@ import yaml
 
 from deploy import configs
 from deploy.configs import Machine, files_for
-from deploy.topology import TOPOLOGIES, load
+from deploy.topology import TOPOLOGIES, UnitOverride, load
 from deploy.units import ADDONS, units_for
 from pki import layout
 
@@ -97,3 +97,11 @@ def test_haproxy_accepts_its_configuration(tmp_path: Path) -> None:
     assert "WARNING" not in done.stderr
     for controller in LAB.by_role("controller"):
         assert f"server {controller.name} {controller.address}:6443 check" in text
+
+
+@pytest.mark.parametrize(("least", "limited"), [("VersionTLS12", True), ("VersionTLS13", False)])
+def test_the_balancer_checks_with_a_version_of_tls_that_the_apiservers_accept(
+    least: str, limited: bool
+) -> None:
+    changed = replace(LAB, units={"apiserver": UnitOverride(flags={"tls-min-version": least})})
+    assert ("ssl-max-ver TLSv1.2" in configs.haproxy_config(changed, LAB.host("balancer"))) is limited

@@ -66,6 +66,23 @@ def test_a_held_unit_starts_when_told_or_after_a_while(monkeypatch: pytest.Monke
         assert [life.pid for life in host.lives.values()] == [11, 13, 12]
 
 
+def test_held_units_start_in_two_groups(monkeypatch: pytest.MonkeyPatch) -> None:
+    now, pids = 100.0, iter((11, 12))
+    monkeypatch.setattr(Unit, "log", os.devnull)
+    monkeypatch.setattr(os, "fork", lambda: next(pids))
+    units = [Unit(name=name, package=name, held=True) for name in ("last", "first")]
+    with socket.socket() as listener:
+        host = Supervisor("host", units, listener, clock=lambda: now)
+        host.boot()
+        host.command({"command": "release", "later": ["last"]})
+        host.command({"command": "release", "pause": 0.5, "later": ["first"]})
+        host.tick()
+        assert [life.pid for life in host.lives.values()] == [None, 11]
+        now += 0.5
+        host.tick()
+        assert [life.pid for life in host.lives.values()] == [12, 11]
+
+
 def test_a_log_that_cannot_be_copied_stays_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     log = tmp_path / "a.log"
     log.write_bytes(b"line\n" * 100)
