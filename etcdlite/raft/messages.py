@@ -93,11 +93,13 @@ class HeartbeatRequest(Message):
 
     `commit` never exceeds the entries that the receiver is known to hold. `read_round` is
     the newest round of reads. `lease` is the leader's time if it asks for a promise (`lease`), and 0 if not.
+    With `quiet`, a resting follower does not answer.
     """
 
     commit: Index
     read_round: int
     lease: int = 0
+    quiet: bool = False
 
 
 @dataclass(slots=True)

@@ -104,12 +104,18 @@ def _send_snapshot(raft: Raft, to: NodeId, progress: Progress) -> bool:
 
 
 def broadcast_heartbeat(raft: Raft) -> None:
-    """Send heartbeats. They keep the followers and confirm reads."""
+    """Send heartbeats. They keep the followers and confirm reads.
+
+    A resting follower with the whole log need not answer if it has answered since the last check for a
+    majority, and no read needs it.
+    """
     asked = lease.request(raft)
+    idle = not asked and not raft.reads_waiting
     for node, progress in raft.progress.items():
         if node != raft.id:
             commit = min(progress.match, raft.log.committed)
-            raft.send(m.HeartbeatRequest(raft.id, node, raft.term, commit, raft.read_round, asked))
+            quiet = idle and progress.resting and progress.recent_active and progress.match == raft.log.last
+            raft.send(m.HeartbeatRequest(raft.id, node, raft.term, commit, raft.read_round, asked, quiet))
 
 
 def handle_append(raft: Raft, message: m.AppendRequest) -> None:
@@ -175,6 +181,8 @@ def _handle_rejection(raft: Raft, progress: Progress, message: m.AppendReply) ->
 def handle_heartbeat(raft: Raft, message: m.HeartbeatRequest) -> None:
     """Follower: the leader is alive, and knows that this log holds everything up to `commit`."""
     raft.log.commit_to(message.commit)
+    if message.quiet and raft.resting:
+        return
     promised = lease.promise(raft, message.lease)
     raft.send(
         m.HeartbeatReply(raft.id, message.sender, raft.term, message.read_round, promised, raft.resting)

@@ -28,7 +28,7 @@ MESSAGES: list[m.Message] = [
     m.AppendRequest(*HEAD, Index(4), Term(3), Index(2), [Entry(Term(9), Index(5), EntryKind.NORMAL, b"\0x")]),
     m.AppendRequest(*HEAD, Index(4), Term(3), Index(2), [], quiet=True),
     m.AppendReply(*HEAD, Index(4), True, Index(2), Term(1)),
-    m.HeartbeatRequest(*HEAD, Index(4), 2**40, 2**50),
+    m.HeartbeatRequest(*HEAD, Index(4), 2**40, 2**50, True),
     m.HeartbeatReply(*HEAD, 2**40, 2**50, True),
     m.InstallSnapshot(*HEAD, SnapshotMeta(Index(4), Term(3), MEMBERS.conf_state(), ENCODED)),
     m.TimeoutNow(*HEAD),
