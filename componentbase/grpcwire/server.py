@@ -1,4 +1,4 @@
-"""The asyncio server: listeners, TLS, one task per call, deadlines, graceful shutdown.
+"""The asyncio server: listeners, TLS, tasks for calls, deadlines, graceful shutdown.
 
 A method is either `Unary` or `Streaming`. A unary handler takes one message and returns one. A streaming
 handler reads and writes any number, which covers the three other kinds of gRPC methods. An RpcError that a
