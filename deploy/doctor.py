@@ -262,7 +262,7 @@ def overlaps(topology: Topology, routes: Iterable[Mapping[str, Any]]) -> list[st
 
 
 def addresses(topology: Topology) -> Finding:
-    """Whether a VPN or Docker uses the lab's addresses. The lab works anyway: it has its own network."""
+    """Warns if a VPN or Docker uses the lab's addresses. The lab works anyway: it has its own network."""
     try:
         routes = json.loads(subprocess.run(ROUTES, capture_output=True, timeout=10, check=True).stdout)
     except (OSError, ValueError, subprocess.SubprocessError) as error:

@@ -25,7 +25,7 @@ DOCKER_LAYER = "application/vnd.docker.image.rootfs.diff.tar"
 
 @dataclass(frozen=True)
 class Plan:
-    """How a folder becomes an image: its base, the place of its files, and a command if it has its own."""
+    """The plan for the image of a folder: its base, the place of its files, and its own command, if any."""
 
     base: str
     to: PurePosixPath

@@ -51,7 +51,7 @@ def contents(archive: Path) -> list[Content]:
 
 @dataclass(frozen=True, kw_only=True)
 class Sources:
-    """What the registry needs of the world.
+    """The sources of the registry's images, and its contact with the world.
 
     `loaded` is the folder of `hardway load`. `build` gives a repository's archive, or raises NotPrepared.
     `online` is true if the real registry can be reached. `failed` learns repository, tag and cause.

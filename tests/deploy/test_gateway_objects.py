@@ -1,4 +1,4 @@
-"""What the gateway writes to a real API: the ConfigMap of the local registry, and events of failed builds."""
+"""The gateway's objects in a real API: the ConfigMap of the local registry, and events of failed builds."""
 
 from __future__ import annotations
 
