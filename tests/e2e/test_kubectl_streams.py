@@ -272,7 +272,12 @@ def test_top_shows_nodes_and_containers(kubectl: Kubectl) -> None:
 
     def all_of_it() -> bool:
         text = kubectl("top", "pods", "--containers", "--sort-by=memory")
-        return bool(re.search(r"talker +web +\d+m +\d+Mi", text))
+        if not re.search(r"talker +web +\d+m +\d+Mi", text):
+            return False
+        # Earlier tests restart a container. Metrics from before that vanish for one round.
+        started = kubectl("get", "pod", "talker", "-o", "jsonpath={..running.startedAt}").split()
+        measured = kubectl("get", "pods.metrics.k8s.io", "talker", "-o", "jsonpath={.timestamp}")
+        return len(started) >= 2 and measured > max(started)
 
     eventually("top pods", all_of_it, 120)
     for _ in range(5):  # what was told once is told by whichever API server is asked
