@@ -410,7 +410,8 @@ class Raise:
             after = DNS_READY if name in AFTER_DNS else DNS_SERVICE
             goal = Goal(f"add-on {name} applied", apply, acts=True, after=after)
             # Otherwise all pods of cluster DNS would go to the node that is ready first.
-            yield replace(goal, prefers=usable) if goal.name == DNS_APPLIED else goal
+            spreads = goal.name == DNS_APPLIED and len(usable) > 1
+            yield replace(goal, prefers=usable) if spreads else goal
             if goal.name == DNS_APPLIED:
                 service = partial(refused, partial(applying.settle_services, api, self.addon(name)))
                 yield Goal(DNS_SERVICE, service, acts=True, after=self.api_answers)
