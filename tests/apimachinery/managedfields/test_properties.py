@@ -234,10 +234,17 @@ def _with_other_scalars(value: Any, draw: Any) -> Any:
 def test_the_shortcut_for_replaced_values_changes_no_result(
     spec: Any, unowned: Any, data: st.DataObject
 ) -> None:
-    first = replace(write("a"), kind=types.ANY)
+    first = replace(write("a"), kind=types.FREE)
     live = {**manager.update(first, None, {"metadata": {"name": "c"}, "spec": spec}), "extra": unowned}
+    assert live["metadata"]["managedFields"]
     new = {**live, **{name: _with_other_scalars(live[name], data.draw) for name in ("spec", "extra")}}
     later = replace(first, now="2027-01-01T00:00:00Z")
     with mock.patch.object(manager, "_is_only_manager", return_value=False):
         general = manager.update(later, live, new)
     assert repr(manager.update(later, live, new)) == repr(general)
+
+
+def test_the_only_manager_takes_a_value_that_nobody_owned() -> None:
+    live = {**manager.update(write("a"), None, config_map({"k1": "1"})), "data": {"k1": "1", "k2": "1"}}
+    after = manager.update(write("a"), live, {**live, "data": {"k1": "2", "k2": "2"}})
+    assert "f:k2" in after["metadata"]["managedFields"][0]["fieldsV1"]["f:data"]
