@@ -101,6 +101,7 @@ def _etcd(topology: Topology, host: Host) -> Unit:
         "initial-cluster": members,
         "initial-cluster-token": f"hardway-{topology.name}",
         "initial-cluster-state": "new",
+        "heartbeat-interval": "200",  # half the idle load of the default; the election timeout stays 1 s
     }
     return Unit(name="etcdlite", package="etcdlite", flags=flags)
 
@@ -219,6 +220,7 @@ def _metricsserver(topology: Topology, host: Host) -> Unit:
 
 def _addonmanager(topology: Topology, host: Host) -> Unit:
     flags = {"kubeconfig": f"{ETC}/addon-manager.kubeconfig", "addon-path": ADDONS}
+    flags["leader-elect-retry-period"] = "4s"  # no client waits for this leader
     return Unit(name="addonmanager", package="controllers.addons", flags=flags)
 
 

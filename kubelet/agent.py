@@ -48,6 +48,7 @@ from kubelet.pods.spec import about_container
 from kubelet.pods.static import is_mirror, is_static
 from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.probes import Probes
+from kubelet.relist import Relister
 from kubelet.shutdown import ShutdownManager
 from kubelet.statuses import StatusManager
 from kubelet.turns import Turns, starts_at_once
@@ -539,7 +540,9 @@ class Kubelet:
 
     async def run(self) -> None:
         """Run until cancelled. A part that fails is restarted and does not stop the others."""
+        relister = Relister(self.runtime, self.cache, self.clock)
         works: dict[str, Callable[[], Awaitable[None]]] = {
+            "runtime events": relister.listen,
             "events": self.recorder.run,
             "services": self.service_informer.run,
             "node": self.node.run,
@@ -552,7 +555,7 @@ class Kubelet:
         async with asyncio.TaskGroup() as group:
             for name, work in works.items():
                 group.create_task(kept(name, work, self.clock), name=name)
-            relist = forever("relist", self.cache.relist, RELIST, on_beat=True, backoff=Backoff(0.2, 3.0))
+            relist = forever("relist", relister.once, RELIST, on_beat=True, backoff=Backoff(0.2, 3.0))
             group.create_task(relist, name="relist")
             rotate = forever("log rotation", self._rotate_logs, self.settings.config.log_interval)
             group.create_task(rotate, name="log-rotation")

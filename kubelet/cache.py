@@ -1,4 +1,4 @@
-"""The state of all pods in the runtime, read once a second and after every action of the kubelet.
+"""The state of all pods in the runtime, read periodically (`relist.py`) and after every action of the kubelet.
 
 The relist (PLEG in Kubernetes) compares only ids and states. If those of a pod have changed, the whole pod is
 read again and its worker is woken. Views are always replaced, never patched, so they cannot drift.
@@ -64,6 +64,11 @@ class RuntimeCache:
     @property
     def healthy(self) -> bool:
         return self.relisted_at is not None and self._clock.monotonic() - self.relisted_at < HEALTHY_WITHIN
+
+    @property
+    def settled(self) -> bool:
+        """False if a pod must be read again, although the runtime's list may stay the same."""
+        return not self._unread and None not in self._marks.values()
 
     async def _list(self) -> Listed:
         sandboxes: dict[str, list[pb.PodSandbox]] = defaultdict(list)

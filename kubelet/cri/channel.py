@@ -27,8 +27,12 @@ FAILURES = {
 }
 
 
+def _failure(error: RpcError) -> RuntimeFailure:
+    return FAILURES.get(error.code, RuntimeFailure)(error.text or error.code.name)
+
+
 class StubChannel:
-    """Unary calls to `unix:///path`. A call connects if there is no connection."""
+    """Calls to `unix:///path`. A call connects if there is no connection."""
 
     def __init__(self, endpoint: str) -> None:
         path = endpoint.removeprefix("unix://")
@@ -50,13 +54,28 @@ class StubChannel:
             try:
                 answer = await self._channel.unary(path, message, timeout=timeout, metadata=metadata)
             except RpcError as error:
-                raise FAILURES.get(error.code, RuntimeFailure)(error.text or error.code.name) from error
+                raise _failure(error) from error
             return response_deserializer(answer)
 
         return call
 
     def unary_stream(self, path: str, **_: object) -> None:
-        """Streaming methods get no function: the kubelet calls none."""
+        """The streaming methods of CRI get no function: the kubelet calls none."""
+
+    async def follow(self, path: str, heard: Callable[[], None]) -> None:
+        """Send an empty request. Call `heard` then, and for each answer. Raises `RuntimeFailure`."""
+        try:
+            stream = await self._channel.stream(path)
+            try:
+                await stream.write(b"")
+                stream.done_writing()
+                heard()
+                while await stream.read() is not None:
+                    heard()
+            finally:
+                stream.cancel()
+        except RpcError as error:
+            raise _failure(error) from error
 
     async def close(self) -> None:
         """Close the connection. Calls that wait on it raise `Unavailable`."""

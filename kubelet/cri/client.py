@@ -1,6 +1,6 @@
 """A client for CRI v1 over gRPC. The runtime is another process behind a Unix socket.
 
-Every call has a deadline. gRPC status codes become the exceptions of `port`. The first call opens the
+Every call but `announce` has a deadline. gRPC status codes become the exceptions of `port`. The first call opens the
 channel, so creating a client starts nothing.
 """
 
@@ -30,6 +30,7 @@ Response = TypeVar("Response")
 
 CALL_TIMEOUT = 120.0  # seconds; also the default of Kubernetes' runtimeRequestTimeout
 PULL_TIMEOUT = 600.0
+EVENTS = "/containerd.services.events.v1.Events/Subscribe"
 MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
 
 
@@ -100,6 +101,12 @@ class CriRuntime:
             said = await self._status_in_full() if old else pb.StatusResponse()
             self._containerd = snapshotter_in(said.info.get("config", "")) if old else ""
         return self._containerd
+
+    async def announce(self, heard: Callable[[], None]) -> None:
+        """Follow containerd's own events. Those of CRI are missing before version 1.7."""
+        self._connect()
+        assert self._channel is not None
+        await self._channel.follow(EVENTS, heard)
 
     async def close(self) -> None:
         if self._channel is not None:

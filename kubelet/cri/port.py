@@ -11,7 +11,7 @@ import functools
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from kubelet.cri.pb import api_pb2 as pb
 
@@ -94,6 +94,18 @@ class Abilities:
     """True if claims of devices (spec.resourceClaims) are supported."""
     systemd_cgroups: bool = False
     """True if the runtime requires the systemd cgroup driver, which this kubelet does not support."""
+
+
+@runtime_checkable
+class Announcing(Protocol):
+    """A runtime that may be able to announce its changes."""
+
+    async def announce(self, heard: Callable[[], None]) -> None:
+        """Call `heard` at the start and after each change, until the connection ends.
+
+        Raises `Unimplemented` if the runtime has no such events.
+        """
+        ...
 
 
 class Runtime(Protocol):

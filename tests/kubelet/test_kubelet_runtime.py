@@ -129,6 +129,28 @@ def test_a_sandbox_from_its_creation_to_its_removal(play: Play, tmp_path: Path) 
     play(scenario)
 
 
+@pytest.mark.root
+def test_containerd_announces_the_end_of_a_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
+    async def scenario() -> None:
+        runtime, config, heard = CriRuntime(daemon.endpoint), sandbox_config(tmp_path), asyncio.Event()
+        async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+            listening = group.create_task(runtime.announce(heard.set))
+            sandbox_id = await runtime.run_sandbox(config)
+            made = container_config("sleep", "1000")
+            container_id = await runtime.create_container(sandbox_id, made, config)
+            await runtime.start_container(container_id)
+            await runtime.exec_sync(container_id, ["true"], 5)
+            heard.clear()
+            await runtime.stop_container(container_id, 0)
+            await heard.wait()
+            assert not listening.done()
+            await runtime.remove_sandbox(sandbox_id)
+            listening.cancel()
+        await runtime.close()
+
+    asyncio.run(scenario())
+
+
 def test_a_container_runs_answers_and_is_stopped(play: Play, tmp_path: Path) -> None:
     async def scenario(runtime: Runtime) -> None:
         config = sandbox_config(tmp_path)
@@ -246,6 +268,8 @@ def test_a_runtime_that_is_not_there_is_unavailable(tmp_path: Path) -> None:
         runtime = CriRuntime(f"unix://{tmp_path}/absent.sock")
         with pytest.raises(Unavailable):
             await runtime.version()
+        with pytest.raises(Unavailable):
+            await runtime.announce(lambda: None)
         await runtime.close()
 
     asyncio.run(scenario())
