@@ -15,7 +15,7 @@ from typing import Final
 
 from etcdlite.consensus.engine import DiskJob
 
-FAST: Final = 0.001  # seconds that a write may take on the loop, on average
+FAST: Final = 0.004  # seconds that a write may take on the loop, on average
 _MEMORY: Final = 16  # writes that count in the average; older ones fade out
 _ENTRIES: Final = 2  # with more, others wait too, and the loop has better things to do
 _BYTES: Final = 16_384
