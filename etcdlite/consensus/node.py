@@ -379,9 +379,11 @@ class Consensus:
         self._wake()
 
     def on_connect(self, node: NodeId) -> None:
-        """Messages reach `node` again."""
+        """Messages reach `node` again. A campaign that it missed is repeated soon."""
         if self._engine is not None:
             self._engine.node.greet()
+            if self._engine.node.raft.leader == NOBODY:
+                self._engine.node.hasten()
             self._wake()
 
     def on_disconnect(self, node: NodeId) -> None:

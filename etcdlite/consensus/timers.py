@@ -47,7 +47,8 @@ class Ticker:
         self._now, self._interval, self._tick = loop.time, interval, tick
         self._timer = Timer(loop, self._expire)
         self._last = loop.time()
-        self._timer.start(interval)
+        # Members that start together would campaign together, and split the vote.
+        self._timer.start(interval * random.uniform(0.25, 1))
 
     def heard_leader(self) -> bool:
         """True if the caller should tick now, in place of the next tick of the timer.

@@ -22,6 +22,7 @@ from etcdlite.consensus.errors import (
 )
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange
 from etcdlite.consensus.node import Consensus
+from etcdlite.raft.types import NOBODY
 from etcdlite.wal.log import NoRoom
 from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.consensus.harness import Harness, ListMachine, run, running
@@ -41,6 +42,19 @@ def test_writes_and_reads_through_every_member(tmp_path: Path, size: int) -> Non
             await cluster.settled()
             data = [machine.data for machine in cluster.machines.values()]
             assert len(data[0]) == 50 * size and all(item == data[0] for item in data)
+
+    run(test)
+
+
+def test_a_new_connection_brings_the_campaign_forward_only_without_a_leader(tmp_path: Path) -> None:
+    async def test() -> None:
+        async with running(tmp_path, 3) as cluster:
+            member, other = (cluster.members[name] for name in await cluster.followers())
+            raft = member._opened.node.raft
+            for leader, soon in ((raft.leader, False), (NOBODY, True)):
+                raft.become_follower(raft.term, leader)
+                member.on_connect(other.member_id)
+                assert (raft.election_elapsed >= raft.config.election_ticks) is soon
 
     run(test)
 

@@ -33,15 +33,25 @@ class Loop:
         self.now = end
 
 
+def test_members_that_start_together_do_not_tick_together() -> None:
+    loops = [Loop() for _ in range(100)]
+    for loop in loops:
+        Ticker(cast(Any, loop), 1.0, lambda: None)
+    firsts = [loop.timer[0] for loop in loops if loop.timer]
+    assert len(set(firsts)) == 100 and 0 < min(firsts) < 0.5 < max(firsts) <= 1
+
+
 def test_heartbeats_take_the_place_of_the_timer() -> None:
     loop, ticks = Loop(), []
     ticker = Ticker(cast(Any, loop), 1.0, lambda: ticks.append(loop.now))
-    for second in range(2, 10):
-        loop.run_until(second + 0.75)
+    loop.run_until(1.0)
+    (first,) = ticks
+    for second in range(1, 9):
+        loop.run_until(first + second + 0.75)
         assert ticker.heard_leader()
         assert not ticker.heard_leader(), "heartbeats for reads come much more often"
-    assert ticks == [1.0, 2.0]
-    loop.run_until(9.75 + 10.5)
+    assert ticks == [first, first + 1]
+    loop.run_until(first + 8.75 + 10.5)
     assert len(ticks) - 2 == 9, "with the tick of the last heartbeat, ten intervals are ten ticks"
     ticker.stop()
     assert loop.timer is None
