@@ -143,9 +143,9 @@ class Page:
 
 
 class ReadyPage(Page):
-    """`/ready`. It waits a moment for the first lists, because a probe that fails returns a period later."""
+    """`/ready`. It waits for the first lists, because a probe that fails returns a period later."""
 
-    PATIENCE = 0.5  # seconds; less than the timeout of a probe
+    PATIENCE = 4.5  # seconds; less than the timeout of the add-on's probe
 
     def __init__(self, factory: InformerFactory, good: Callable[[], bool]) -> None:
         super().__init__("/ready", good)

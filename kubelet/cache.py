@@ -1,4 +1,4 @@
-"""The state of all pods in the runtime, read periodically (`relist.py`) and after every action of the kubelet.
+"""The state of all pods in the runtime, read periodically and after every action of the kubelet.
 
 The relist (PLEG in Kubernetes) compares only ids and states. If those of a pod have changed, the whole pod is
 read again and its worker is woken. Views are always replaced, never patched, so they cannot drift.

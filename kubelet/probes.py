@@ -24,7 +24,8 @@ log = logging.getLogger(__name__)
 
 STARTUP, LIVENESS, READINESS = "startupProbe", "livenessProbe", "readinessProbe"
 KINDS = (STARTUP, LIVENESS, READINESS)
-EAGER_PAUSES = (0.1, 0.1, 0.1, 0.1, 0.12, 0.15, 0.18)  # seconds; together less than the shortest period
+EAGER = 10.0  # seconds from the first readiness probe, in which a refused one is repeated
+EAGER_PAUSE = 0.1  # seconds between such attempts at first; later, an eighth of the time since the first
 Key = tuple[str, str]  # container id, kind of probe
 
 
@@ -152,31 +153,36 @@ class Probes:
                 return Outcome(None, reason(error))
 
         eager = kind == READINESS and tally.success_threshold == 1 and "exec" not in probe
+        while kind != STARTUP and STARTUP in container and not self._verdict(container_id, STARTUP):
+            await self._clock.sleep(min(period, 1.0))
+        began = self._clock.monotonic()
         while True:
-            if kind == STARTUP or STARTUP not in container or self._verdict(container_id, STARTUP):
-                outcome = await ask()
-                self._count(tally, outcome, pod, container, kind)
-                if kind == STARTUP and tally.verdict:
-                    return
-                due = self._clock.monotonic() + period
-                if eager and outcome.refused and await self._begins_to_answer(ask):
-                    self._count(tally, Outcome(True), pod, container, kind)
-                eager = False
-                await self._clock.sleep(max(0.0, due - self._clock.monotonic()))
-            else:
-                await self._clock.sleep(min(period, 1.0))
+            outcome = await ask()
+            self._count(tally, outcome, pod, container, kind)
+            if kind == STARTUP and tally.verdict:
+                return
+            due = self._clock.monotonic() + period
+            if eager and outcome.refused and await self._begins_to_answer(ask, began, due):
+                self._count(tally, Outcome(True), pod, container, kind)
+            eager = eager and not tally.verdict
+            await self._clock.sleep(max(0.0, due - self._clock.monotonic()))
 
-    async def _begins_to_answer(self, ask: Callable[[], Awaitable[Outcome]]) -> bool:
-        """Repeat a first readiness probe while nothing listens. True if it succeeds.
+    async def _begins_to_answer(
+        self, ask: Callable[[], Awaitable[Outcome]], began: float, due: float
+    ) -> bool:
+        """Repeat a new container's probe while nothing listens, until `due`. True if it succeeds.
 
         Most servers open their port a moment after their start, and would then wait for a whole period.
         Kubernetes, too, probes a container that is not ready more often than its period says.
         """
-        for pause in EAGER_PAUSES:
+        while True:
+            now = self._clock.monotonic()
+            pause = max(EAGER_PAUSE, (now - began) / 8)
+            if now + pause >= min(due, began + EAGER):
+                return False
             await self._clock.sleep(pause)
             if not (outcome := await ask()).refused:
                 return bool(outcome.ok)
-        return False
 
     def _count(
         self, tally: Tally, outcome: Outcome, pod: Mapping[str, Any], container: Mapping[str, Any], kind: str

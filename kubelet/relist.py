@@ -46,7 +46,9 @@ class Relister:
         listed_at = self._cache.relisted_at
         if self._heard_at is None or listed_at is None or not self._cache.settled:
             return False
-        return listed_at >= self._heard_at + QUIET_AFTER and self._clock.monotonic() < listed_at + QUIET_PERIOD
+        return (
+            listed_at >= self._heard_at + QUIET_AFTER and self._clock.monotonic() < listed_at + QUIET_PERIOD
+        )
 
     async def listen(self) -> None:
         """Follow the runtime's events until cancelled. Returns at once if it has none."""

@@ -97,7 +97,8 @@ spec:
             limits: {memory: 170Mi}
           readinessProbe:
             httpGet: {path: /ready, port: 8181, scheme: HTTP}
-            periodSeconds: 1
+            periodSeconds: 5
+            timeoutSeconds: 5
             failureThreshold: 3
           livenessProbe:
             httpGet: {path: /health, port: 8080, scheme: HTTP}

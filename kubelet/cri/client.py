@@ -1,7 +1,7 @@
 """A client for CRI v1 over gRPC. The runtime is another process behind a Unix socket.
 
-Every call but `announce` has a deadline. gRPC status codes become the exceptions of `port`. The first call opens the
-channel, so creating a client starts nothing.
+Every call but `announce` has a deadline. gRPC status codes become the exceptions of `port`. The first call
+opens the channel, so creating a client starts nothing.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -30,7 +31,7 @@ FAILED, GOOD = Outcome(False, "HTTP probe failed with statuscode: 503"), Outcome
     [
         ("readinessProbe", 1, [REFUSED, REFUSED, GOOD]),
         ("readinessProbe", 1, [REFUSED, FAILED]),
-        ("readinessProbe", 1, [REFUSED] * 8),
+        ("readinessProbe", 1, [*[REFUSED] * 15, GOOD]),
         ("readinessProbe", 1, [FAILED]),
         ("readinessProbe", 2, [REFUSED]),
         ("livenessProbe", 1, [REFUSED]),
@@ -53,6 +54,32 @@ def test_the_attempts_in_the_first_period(kind: str, threshold: int, outcomes: l
             assert ask.call_count == len(outcomes) + 1, "the period begins at the first attempt"
 
     asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("period", [1, 10])
+def test_a_closed_port_is_tried_often_for_ten_seconds_and_counts_once_a_period(period: int) -> None:
+    clock, unhealthy = FakeClock(), Mock()
+    asked: list[float] = []
+
+    async def ask(*_: object) -> Outcome:
+        asked.append(clock.monotonic())
+        return REFUSED
+
+    async def scenario() -> None:
+        async with Background("test") as tasks:
+            probes = Probes(FakeRuntime(clock.now), clock, tasks, Mock(), unhealthy, ask)
+            made = pod(container() | {"readinessProbe": {"httpGet": {}, "periodSeconds": period}})
+            probes.sync(made, view(sandbox(), seen()), "10.0.0.1")
+            for _ in range(30 * 16):
+                await clock.settle()
+                clock.advance(1 / 16)
+
+    asyncio.run(scenario())
+    early = [when for when in asked if when < 10]
+    assert 20 < len(early) < 40
+    assert all(after - before <= 0.2 + before / 8 for before, after in itertools.pairwise(early))
+    assert asked[len(early) :] == list(range(10, 30, period))
+    assert unhealthy.call_count == 30 // period
 
 
 def test_folders_that_hold_nothing(tmp_path: Path) -> None:
