@@ -11,7 +11,8 @@ import asyncio
 import copy
 import datetime
 import logging
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,7 @@ from apiserver.request.options import ListOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import StorageError, Store
 from componentbase.backoff import Backoff
+from componentbase.tasks import all_of
 
 logger = logging.getLogger("apiserver.bootstrap")
 
@@ -40,6 +42,7 @@ Step = Callable[[], Awaitable[None]]
 
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 REPAIR_SECONDS = 180.0
+AT_ONCE = 8  # creations of one step
 PRIORITY_TEXT = {
     "system-node-critical": "Used for system critical pods that must not be moved from their current node.",
     "system-cluster-critical": "Used for system critical pods that must run in the cluster, but can be "
@@ -147,7 +150,21 @@ class Bootstrap:
             ("rolebindings", policy.role_bindings()),
         )
         for resource, objects in made:
-            await _together(self._reconcile_policy(resource, obj) for obj in objects)
+            await self._shared(partial(self._reconcile_policy, resource), objects)
+
+    async def _shared(self, step: Callable[[Object], Awaitable[object]], objects: Iterable[Object]) -> None:
+        """Run a step for each object, several at once, so that the store can commit them together.
+
+        The order is random. So servers that start together find most objects made by the others.
+        """
+        waiting = list(objects)
+        self._registry.settings.rng.shuffle(waiting)
+
+        async def work() -> None:
+            while waiting:
+                await step(waiting.pop())
+
+        await all_of(work() for _ in range(AT_ONCE))
 
     async def _reconcile_policy(self, resource: str, wanted: Object) -> None:
         """Add missing parts to a role or binding, unless its annotation disables
@@ -190,7 +207,7 @@ class Bootstrap:
         group = "flowcontrol.apiserver.k8s.io"
         made = (("prioritylevelconfigurations", flow_defaults.LEVELS), ("flowschemas", flow_defaults.SCHEMAS))
         for resource, objects in made:
-            await _together(self._ensure(group, "v1", resource, copy.deepcopy(obj)) for obj in objects)
+            await self._shared(partial(self._ensure, group, "v1", resource), map(copy.deepcopy, objects))
 
     async def _authentication_info(self) -> None:
         data = authentication_data(self._values)
@@ -272,16 +289,6 @@ class Bootstrap:
     @staticmethod
     def _call(kind: Kind, verb: str, namespace: str, name: str) -> Call:
         return Call(verb, kind, namespace, name, LOOPBACK)
-
-
-async def _together(steps: Iterable[Coroutine[Any, Any, Any]]) -> None:
-    """Run all steps at once, so that the store can commit them together. Raises the first failure."""
-    try:
-        async with asyncio.TaskGroup() as tasks:
-            for step in steps:
-                tasks.create_task(step, name="bootstrap-step")
-    except BaseExceptionGroup as failed:
-        raise failed.exceptions[0] from failed
 
 
 def authentication_data(values: Any) -> dict[str, str]:
