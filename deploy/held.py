@@ -9,7 +9,7 @@ The clients on all controllers but the first only stand by, so they come last. S
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -17,11 +17,22 @@ from deploy.control import Control, HostDown, Refused
 from deploy.goals import Goal
 from deploy.units import Unit
 
-BALANCER = "balancer started"
-FIRST = "clients of the API started"
-STANDBY = "standby daemons started"
-PAUSE = 0.2  # seconds before the last ones start, in which `up` has the processor for its report
-LAST = ("addonmanager",)
+
+@dataclass(frozen=True)
+class Stage:
+    """A start of held units, `pause` seconds after it is reached. The units for `later` stay held."""
+
+    name: str
+    later: tuple[str, ...] = ()
+    pause: float = 0.0
+
+
+BALANCER = Stage("balancer started")
+CORE = Stage(
+    "kubelets and controllers started", ("cloudcontroller", "kubeproxy", "metricsserver", "addonmanager")
+)
+WITH_ROLES = Stage("clients of the API started", ("addonmanager",))  # add-ons have brought their roles
+STANDBY = Stage("standby daemons started", pause=0.2)  # meanwhile, `up` has the processor for its report
 CLIENTS = frozenset(
     {
         "controllers",
@@ -57,9 +68,7 @@ def start(controls: Iterable[Control], later: Collection[str] = (), pause: float
     return None
 
 
-def goal(name: str, controls: Iterable[Control], *, after: str = "", prefers: Iterable[str] = ()) -> Goal:
+def goal(stage: Stage, controls: Iterable[Control], *, after: str = "", prefers: Iterable[str] = ()) -> Goal:
     """The goal that starts the held units of these hosts."""
-    later, pause = LAST if name == FIRST else (), PAUSE if name == STANDBY else 0.0
-    return Goal(
-        name, partial(start, list(controls), later, pause), acts=True, after=after, prefers=tuple(prefers)
-    )
+    act = partial(start, list(controls), stage.later, stage.pause)
+    return Goal(stage.name, act, acts=True, after=after, prefers=tuple(prefers))

@@ -382,14 +382,16 @@ class Raise:
         if self.holds:
             servers = [f"{host.name}: apiserver ready" for host in self.topology.by_role("controller")]
             yield held.goal(held.BALANCER, [self.control(balancer)], prefers=servers)
-        yield Goal(self.api_answers, front, haproxy, after=held.BALANCER)
+        yield Goal(self.api_answers, front, haproxy, after=held.BALANCER.name)
+        needed = [self.topology.by_role("controller")[0], *self.topology.by_role("worker")]
+        if self.holds:
+            yield held.goal(held.CORE, map(self.control, needed), after=self.api_answers)
         for name in CONTROL_PLANE.addons:
             apply = partial(self.apply_addon, api, name, [])
             yield Goal(f"add-on {name} applied", apply, acts=True, after=self.api_answers)
         if self.holds:  # a client that lacks its role would wait for seconds
             roles = [f"add-on {name} applied" for name in (*CONTROL_PLANE.addons, METRICS)]
-            needed = [self.topology.by_role("controller")[0], *self.topology.by_role("worker")]
-            yield held.goal(held.FIRST, map(self.control, needed), after=self.api_answers, prefers=roles)
+            yield held.goal(held.WITH_ROLES, map(self.control, needed), after=self.api_answers, prefers=roles)
 
     @property
     def api_answers(self) -> str:

@@ -78,12 +78,13 @@ def test_daemons_start_when_they_can_succeed(tmp_path: Path, monkeypatch: pytest
         sleep=Mock(),
     )
     for earlier, later in (
-        ("controller-2: apiserver ready", held.BALANCER),
-        ("add-on 12-cloud-controller-manager applied", held.FIRST),
-        ("add-on 15-network-policy applied", held.FIRST),
+        ("controller-2: apiserver ready", held.BALANCER.name),
+        (run.api_answers, held.CORE.name),
+        ("add-on 12-cloud-controller-manager applied", held.WITH_ROLES.name),
+        ("add-on 15-network-policy applied", held.WITH_ROLES.name),
         ("Service of cluster DNS applied", DNS_APPLIED),
         ("Service of cluster DNS applied", "add-on 30-metrics-server applied"),
         ("worker-2: node Ready", DNS_APPLIED),
     ):
         assert order.index(earlier) < order.index(later)
-    assert order[-1] == held.STANDBY
+    assert order[-1] == held.STANDBY.name
