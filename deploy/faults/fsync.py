@@ -24,6 +24,7 @@ import signal
 import socket
 import struct
 import sys
+import threading
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -70,7 +71,7 @@ def _ruled(name: str, path: str | Path, rule: dict[str, float | int]) -> Fault:
     target = Path(path)
 
     def apply() -> None:
-        fresh = target.with_name(target.name + ".new")
+        fresh = target.with_name(f"{target.name}.{threading.get_native_id()}")  # two faults may begin at once
         fresh.write_text(json.dumps(rule))
         fresh.replace(target)
 
