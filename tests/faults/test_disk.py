@@ -5,12 +5,14 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from deploy.faults import disk, fsync, process
-from deploy.faults.fault import FaultError
+from deploy.faults.fault import Fault, FaultError
 from tests.faults.conftest import Host
 
 pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
@@ -57,6 +59,20 @@ def test_fsync_is_slow_then_fails_then_works_again(tmp_path: Path) -> None:
         assert not rule.exists()
     finally:
         syncer.end()
+
+
+def test_two_rules_can_be_applied_at_the_same_moment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    rule, written, replace = tmp_path / "rule", threading.Barrier(2, timeout=30), Path.replace
+
+    def replace_together(source: Path, target: Path) -> Path:
+        written.wait()
+        return replace(source, target)
+
+    monkeypatch.setattr(Path, "replace", replace_together)
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(Fault.apply, (fsync.slow_fsync(rule, 0.3), fsync.failing_fsync(rule, 5))))
+    assert fsync.read_rule(rule) in (fsync.Rule(delay=0.3), fsync.Rule(error=5))
+    assert list(tmp_path.iterdir()) == [rule]
 
 
 def test_the_program_keeps_its_pid_and_has_no_strange_child(tmp_path: Path) -> None:
