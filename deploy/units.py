@@ -101,7 +101,7 @@ def _etcd(topology: Topology, host: Host) -> Unit:
         "initial-cluster": members,
         "initial-cluster-token": f"hardway-{topology.name}",
         "initial-cluster-state": "new",
-        "heartbeat-interval": "200",  # half the idle load of the default; the election timeout stays 1 s
+        "heartbeat-interval": "200",  # idle members wake less often; the election timeout stays 1 s
     }
     return Unit(name="etcdlite", package="etcdlite", flags=flags)
 

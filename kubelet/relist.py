@@ -15,7 +15,7 @@ from kubelet.cri.port import Announcing, Runtime, RuntimeFailure, Unimplemented
 
 log = logging.getLogger(__name__)
 
-QUIET_AFTER = 5.0  # seconds after an event; containerd announces an exit before its list shows it
+QUIET_AFTER = 5.0  # seconds after an event; containerd may announce an exit before its list shows it
 QUIET_PERIOD = 10.0  # seconds between two lists of a quiet runtime
 
 

@@ -82,6 +82,22 @@ def test_a_closed_port_is_tried_often_for_ten_seconds_and_counts_once_a_period(p
     assert unhealthy.call_count == 30 // period
 
 
+def test_a_container_that_was_ready_is_probed_once_a_period() -> None:
+    clock, ask = FakeClock(), AsyncMock(side_effect=[GOOD, *[REFUSED] * 50])
+
+    async def scenario() -> None:
+        async with Background("test") as tasks:
+            probes = Probes(FakeRuntime(clock.now), clock, tasks, Mock(), Mock(), ask)
+            made = pod(container() | {"readinessProbe": {"httpGet": {}, "periodSeconds": 1}})
+            probes.sync(made, view(sandbox(), seen()), "10.0.0.1")
+            for _ in range(5 * 4):
+                await clock.settle()
+                clock.advance(0.25)
+            assert ask.call_count == 5
+
+    asyncio.run(scenario())
+
+
 def test_folders_that_hold_nothing(tmp_path: Path) -> None:
     assert holds_nothing(tmp_path) and holds_nothing(tmp_path / "file")
     (tmp_path / "file").touch()

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from componentbase.clock import FakeClock
+from kubelet.cache import KILLED, REASON_WITHIN, RuntimeCache
 from kubelet.cri.fake import FakeRuntime
+from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure, Unavailable, Unimplemented
+from kubelet.pods.observed import POD_UID
 from kubelet.relist import Relister
 
 
@@ -74,6 +79,26 @@ def test_a_pod_that_must_be_read_again_ends_the_quiet() -> None:
         assert await node.lists(3) == [1, 2, 3]
 
     play(scenario)
+
+
+@pytest.mark.parametrize("cause", ["it cannot be read", "the reason for a kill may follow"])
+def test_the_cache_is_not_settled_while_a_pod_must_be_read_again(cause: str, tmp_path: Path) -> None:
+    async def scenario() -> None:
+        clock, runtime, labels = FakeClock(), AsyncMock(), {POD_UID: "uid"}
+        runtime.list_sandboxes.return_value = []
+        runtime.list_containers.return_value = [pb.Container(id="c", labels=labels)]
+        killed = pb.ContainerStatus(id="c", state=pb.CONTAINER_EXITED, exit_code=KILLED, labels=labels)
+        ended = pb.ContainerStatus(id="c", state=pb.CONTAINER_EXITED, labels=labels)
+        answers = [RuntimeFailure("broken"), ended] if cause == "it cannot be read" else [killed, killed]
+        runtime.container_status.side_effect = answers
+        cache = RuntimeCache(runtime, clock, Mock(), lambda *_: tmp_path / "message")
+        await cache.relist()
+        assert not cache.settled
+        clock.advance(REASON_WITHIN)
+        await cache.relist()
+        assert cache.settled
+
+    asyncio.run(scenario())
 
 
 def test_the_quiet_ends_with_the_connection_and_begins_again_after_it_is_back() -> None:

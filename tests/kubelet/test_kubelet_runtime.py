@@ -130,10 +130,12 @@ def test_a_sandbox_from_its_creation_to_its_removal(play: Play, tmp_path: Path) 
 
 
 @pytest.mark.root
-def test_containerd_announces_the_end_of_a_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
-    async def scenario() -> None:
-        runtime, config, heard = CriRuntime(daemon.endpoint), sandbox_config(tmp_path), asyncio.Event()
-        async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+@pytest.mark.parametrize("play", ["containerd"], indirect=True)
+def test_containerd_announces_the_end_of_a_container(play: Play, tmp_path: Path) -> None:
+    async def scenario(runtime: Runtime) -> None:
+        assert isinstance(runtime, CriRuntime)
+        config, heard = sandbox_config(tmp_path), asyncio.Event()
+        async with asyncio.TaskGroup() as group:
             listening = group.create_task(runtime.announce(heard.set))
             sandbox_id = await runtime.run_sandbox(config)
             made = container_config("sleep", "1000")
@@ -144,11 +146,9 @@ def test_containerd_announces_the_end_of_a_container(daemon: containerd.Containe
             await runtime.stop_container(container_id, 0)
             await heard.wait()
             assert not listening.done()
-            await runtime.remove_sandbox(sandbox_id)
             listening.cancel()
-        await runtime.close()
 
-    asyncio.run(scenario())
+    play(scenario)
 
 
 def test_a_container_runs_answers_and_is_stopped(play: Play, tmp_path: Path) -> None:
