@@ -61,6 +61,7 @@ class Member:
     generation: int = 0
     process: subprocess.Popen[bytes] | None = None
     ordered: bool = False  # its end was asked for
+    replacing: bool = False  # it stays down, whichever fault wants to start it
     torn: tuple[str, int] | None = None  # the log's last segment and its size, when its end was torn
     trouble: list[str] = field(default_factory=list)  # what must not be
 
@@ -138,7 +139,7 @@ class Member:
 
         Must be called in the main thread, since the process is killed when the thread that started it ends.
         """
-        if self.running:
+        if self.running or self.replacing:
             return
         self.ordered = False
         argv = [*program(self.kind), *(f"--{flag}={value}" for flag, value in self.flags().items())]

@@ -279,24 +279,34 @@ async def replace(stage: Stage) -> None:
     ids = [line.split(", ")[0] for line in listed.splitlines() if f", {member.name}, " in line]
     if not ids or len(listed.splitlines()) < 3:
         return
-    await asyncio.to_thread(member.end, signal.SIGKILL)
+    member.replacing = True
+    try:
+        await asyncio.to_thread(member.end, signal.SIGKILL)
+        removed, added = await _remove_and_add(helper, member, ids[0])
+        if removed:
+            member.generation += 1
+            member.state = "existing"
+        stage.say(f"  replaced {member.name}: removed {removed}, added {added}")
+    finally:
+        member.replacing = False
+    member.start()
+
+
+async def _remove_and_add(helper: Member, member: Member, old_id: str) -> tuple[bool, bool]:
+    """Ask `helper` for both changes. Returns for each if it was made in time."""
     removed = added = False
     deadline = time.monotonic() + REPLACE_SECONDS
     while not added and time.monotonic() < deadline:
         # A command that failed may have been carried out: what the members are says what is left to do.
         listed = await etcdctl(helper, "member", "list")
-        removed = removed or (bool(listed) and ids[0] not in listed)
+        removed = removed or (bool(listed) and old_id not in listed)
         added = removed and member.peer_url in listed
         if listed and not removed:
-            await etcdctl(helper, "member", "remove", ids[0])
+            await etcdctl(helper, "member", "remove", old_id)
         elif listed and not added:
             await etcdctl(helper, "member", "add", member.name, f"--peer-urls={member.peer_url}")
         await asyncio.sleep(0.2)
-    if removed:
-        member.generation += 1
-        member.state = "existing"
-    stage.say(f"  replaced {member.name}: removed {removed}, added {added}")
-    member.start()
+    return removed, added
 
 
 def ctl(member: Member, *arguments: str) -> list[str]:

@@ -116,3 +116,34 @@ def test_a_removal_that_was_carried_out_without_an_answer_is_gone_on_from(
     asyncio.run(schedule.replace(cast(schedule.Stage, stage)))
     assert said == ["  replaced m0: removed True, added True"]
     assert (victim.generation, victim.state, victim.starts) == (1, "existing", 1)
+
+
+def test_no_other_fault_starts_a_member_that_is_being_replaced(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """With its old data, it would learn of its removal and end. That would count as a violation."""
+    listed = {f"1{n}": f"1{n}, started, m{n}, peer, client, false" for n in range(3)}
+    members = [
+        Member(ETCDLITE, Host(f"m{n}", f"10.77.0.1{n}", 1), {}, tmp_path, Certificates(*[tmp_path] * 5))
+        for n in range(3)
+    ]
+    victim, started = members[0], list[str]()
+
+    def popen(argv: list[str], **_: object) -> SimpleNamespace:
+        started.extend(Path(word).name for word in argv if word.startswith("--data-dir="))
+        return SimpleNamespace(poll=lambda: None)
+
+    async def etcdctl(member: object, *words: str) -> str:
+        if words[1] == "remove":
+            victim.start()  # the end of a `restart` or `torn-tail` at the same time
+            del listed[words[2]]
+        elif words[1] == "add":
+            listed["20"] = f"20, unstarted, , {victim.peer_url}, , false"
+        return "\n".join(listed.values())
+
+    monkeypatch.setattr(schedule, "etcdctl", etcdctl)
+    monkeypatch.setattr("tests.robustness.members.subprocess.Popen", popen)
+    monkeypatch.setattr("tests.robustness.members.fsync.command", lambda rule, argv: argv)
+    stage = SimpleNamespace(members=members, one=lambda: victim, say=print)
+    asyncio.run(schedule.replace(cast(schedule.Stage, stage)))
+    assert started == ["data-1"]
