@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import abc
 import contextlib
-import os
-import signal
 import subprocess
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from deploy import hosts
+from deploy.background import Background
 from deploy.control import HostDown
 from deploy.images import nodes, standard
 from deploy.images.standard import Archive
@@ -22,53 +20,6 @@ if TYPE_CHECKING:
     from deploy.up import Raise
 
 START_TIMEOUT = 30  # seconds for the start of containerd
-
-
-@dataclass
-class Background:
-    """An action that runs in a forked child while this process goes on."""
-
-    name: str
-    action: Callable[[], None]
-    pid: int = 0
-    error: str | None = None
-    _read: int = -1
-
-    def start(self) -> Background:
-        """Fork; return self."""
-        self._read, write = os.pipe()
-        self.pid = os.fork()
-        if self.pid == 0:
-            code = 0
-            try:
-                self.action()
-            except BaseException as error:
-                code = 1
-                os.write(write, f"{type(error).__name__}: {error}".encode()[:4000])
-            os._exit(code)
-        os.close(write)
-        return self
-
-    def lacking(self) -> str | None:
-        """None if it succeeded, else a message: it still runs, or the reason of its failure."""
-        if self.pid == 0:
-            return self.error
-        done, status = os.waitpid(self.pid, os.WNOHANG)
-        if done == 0:
-            return f"{self.name} is not finished"
-        self.pid = 0
-        with os.fdopen(self._read, "rb") as pipe:
-            text = pipe.read().decode(errors="replace")
-        if status != 0:
-            self.error = f"{self.name}: {text or 'died'}"
-        return self.error
-
-    def abandon(self) -> None:
-        """Kill it if it still runs."""
-        if self.pid:
-            os.kill(self.pid, signal.SIGKILL)
-            os.waitpid(self.pid, 0)
-            self.pid = 0
 
 
 @dataclass(frozen=True)

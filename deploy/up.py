@@ -43,7 +43,8 @@ from deploy.failing import Watch
 from deploy.goals import Goal, Missed, Reporter, pursue
 from deploy.hosts import HostPlan
 from deploy.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
-from deploy.images import kept, nodes, stock
+from deploy.images import kept, nodes
+from deploy.launch import Launch
 from deploy.outside import claim, router
 from deploy.outside import plan as beside
 from deploy.readiness import deployment_lacking, node_lacking, refused
@@ -67,7 +68,6 @@ DEFAULT_TIMEOUT = 90.0
 STATIC_PODS_TIMEOUT = 300.0
 RENEWAL_TIMEOUT = 30.0
 MERGE = "application/merge-patch+json"
-CONTAINERD = "var-lib/containerd"  # its images, below a host's state
 METRICS = "30-metrics-server"  # this add-on has no pods
 DNS_SERVICE = "Service of cluster DNS applied"  # before other Services, which could take its address
 DNS_APPLIED = "add-on 20-cluster-dns applied"
@@ -294,43 +294,6 @@ class Raise:
                     sock.close()
         self.report.step(f"hosts up: {', '.join(names)}")
 
-    def raise_all(self, down: Sequence[Host], inventory: Inventory, images: Images) -> None:
-        """Start the hosts in two groups. The daemons of the second are imported while the first one works.
-
-        The controllers come first, unless workers must import images. Imports of daemons need one core, so
-        only as many workers begin as there are others. The rest begins while the store finds its leader.
-        """
-        workers = [host for host in down if host.role == "worker"]
-        others = [host for host in down if host not in workers]
-        new = [host for host in workers if not (self.state.host(host.name) / CONTAINERD).exists()]
-        if self.topology.runtime == "embedded" or not new or stock.find(images.dns.archive):
-            self.raise_group(others, inventory)
-            for host in new if self.topology.runtime != "embedded" else ():
-                self.give_stock(host, images)
-            self.raise_group(workers, inventory)
-            return
-        imports = [self.image_goal(host, each) for host in new for each in (images.basic, images.dns)]
-        self.raise_group(workers, inventory)
-        for goal in imports:
-            if goal.host in new[: (os.cpu_count() or 1) - 1]:
-                goal.begin()
-        self.raise_group(others, inventory)
-        for goal in imports:
-            goal.begin()
-
-    def raise_group(self, group: Sequence[Host], inventory: Inventory) -> None:
-        """Import the daemons of these hosts, and start them. The router starts with the first group."""
-        gateway = () if router.control(self.state).is_up() else beside.units(self.topology, os.environ, "")
-        if group or gateway:
-            self.warm([*(unit for host in group for unit in self.units(host)), *gateway])
-            self.raise_hosts(group, inventory)
-
-    def give_stock(self, host: Host, images: Images) -> None:
-        """Give a new worker the standard images. If that fails, it imports them later."""
-        if stock.give(images.dns.archive, self.state.host(host.name) / CONTAINERD):
-            for each in (images.basic, images.dns):
-                self.imports[host.name, each.name] = ImageArchive(self, host, each)
-
     # -- goals --------------------------------------------------------------------------------------------
 
     def goals(self, inventory: Inventory, images: Images) -> Iterator[Goal]:
@@ -477,7 +440,10 @@ class Raise:
         if host.pod_cidr is None:
             configured = partial(self.configure_pods, api, host)
             name = f"{host.name}: pods' network configured"
-            yield Goal(name, configured, (kubelet,), acts=True, after=after)
+            # All nodes get their CIDRs at about the same time. Until then, one probe is load enough.
+            first = f"{self.topology.nodes[0].name}: pods' network configured"
+            prefers = () if name == first else (first,)
+            yield Goal(name, configured, (kubelet,), acts=True, after=after, prefers=prefers)
             after = name
         ready = partial(node_lacking, api, host.name, self.raised_at)
         yield Goal(f"{host.name}: node Ready", ready, (kubelet, *basic.logs), after=after)
@@ -550,7 +516,7 @@ class Raise:
             name.startswith("admin.") for name in inventory.changed
         ):
             renewal.restart(router.control(self.state), ["gateway"])  # it has the administrator's certificate
-        self.raise_all(down, inventory, images)
+        Launch(self, inventory, images).start(down)
         updates.of_hosts(self.topology, self.state, up)
         self.start_stopped_units(up)
         self.renew_certificates(up, inventory, images)

@@ -15,9 +15,10 @@ from typing import Any
 
 from deploy import configs, doctor, systemd
 from deploy.api import Api, APIError, Unreachable, collection_path
+from deploy.background import Background
 from deploy.control import HostDown
 from deploy.goals import pursue
-from deploy.imagegoals import Background, Building, ImageImport, Images
+from deploy.imagegoals import Building, ImageImport, Images
 from deploy.images import standard
 from deploy.labs import commandlines
 from deploy.labs.prepare import Prepare

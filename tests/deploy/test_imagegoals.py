@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from deploy.imagegoals import Background, Building, ImageImport
+from deploy.background import Background
+from deploy.imagegoals import Building, ImageImport
 from deploy.images import nodes
 from deploy.images.standard import Archive
 from deploy.topology import TOPOLOGIES, load

@@ -1,0 +1,67 @@
+"""An action that runs in a forked child, so that `up` can use a second core without a second thread."""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+from collections.abc import Callable
+from dataclasses import dataclass
+
+LIMIT = 4000  # bytes of a result or an error; they fit into a pipe that nobody reads yet
+
+
+@dataclass
+class Background:
+    """An action in a child. `result` is the text that it returned."""
+
+    name: str
+    action: Callable[[], str | None]
+    pid: int = 0
+    error: str | None = None
+    result: str = ""
+    _read: int = -1
+
+    def start(self) -> Background:
+        """Fork; return self."""
+        self._read, write = os.pipe()
+        self.pid = os.fork()
+        if self.pid == 0:
+            code = 1
+            try:
+                os.write(write, (self.action() or "").encode()[:LIMIT])
+                code = 0
+            except BaseException as error:
+                os.write(write, f"{type(error).__name__}: {error}".encode()[:LIMIT])
+            finally:
+                os._exit(code)
+        os.close(write)
+        return self
+
+    def lacking(self, timeout: float = 0.0) -> str | None:
+        """None if it succeeded, else a message: it still runs after `timeout` seconds, or why it failed."""
+        if self.pid == 0:
+            return self.error
+        if timeout:
+            child = os.pidfd_open(self.pid)
+            select.select([child], [], [], timeout)
+            os.close(child)
+        done, status = os.waitpid(self.pid, os.WNOHANG)
+        if done == 0:
+            return f"{self.name} is not finished"
+        self.pid = 0
+        with os.fdopen(self._read, "rb") as pipe:
+            text = pipe.read().decode(errors="replace")
+        if status == 0:
+            self.result = text
+        else:
+            self.error = f"{self.name}: {text or 'died'}"
+        return self.error
+
+    def abandon(self) -> None:
+        """Kill it if it still runs."""
+        if self.pid:
+            os.kill(self.pid, signal.SIGKILL)
+            os.waitpid(self.pid, 0)
+            os.close(self._read)
+            self.pid = 0
