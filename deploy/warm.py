@@ -17,7 +17,12 @@ from collections.abc import Iterable
 # Modules that a daemon imports when it runs. They are imported before the fork too: after
 # a change of the sources, a daemon that is restarted must not mix old and new code.
 LATER = {
-    "apiserver": ("apiserver.rest.shell", "apiserver.auth.pb.externaljwt_pb2", "httpx"),
+    "apiserver": (
+        "apiserver.rest.shell",
+        "apiserver.auth.pb.externaljwt_pb2",
+        "componentbase.streams.websocket",
+        "httpx",
+    ),
     "controllers": ("pki.selfsigned",),
     "etcdlite": ("componentbase.http.server",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
@@ -31,6 +36,8 @@ SINGLE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_N
 def import_daemons(packages: Iterable[str]) -> list[str]:
     """Import daemons with all that they need later. Returns a message for each that cannot be imported."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
+    # httpx loads its own command line with `rich` and `click`, unless that import fails.
+    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]
     troubles = []
     gc.disable()  # imports make many objects and little garbage
     for package in packages:

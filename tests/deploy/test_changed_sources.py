@@ -35,9 +35,11 @@ print("looked at", len(ours))
 """
 
 
-@pytest.mark.parametrize(("roles", "least"), [(("worker",), 250), (("worker", "controller"), 500)])
+@pytest.mark.parametrize(
+    ("roles", "least"), [(("worker",), 250), (("controller",), 500), (("worker", "controller"), 500)]
+)
 def test_nothing_is_imported_after_the_fork(roles: tuple[str, ...], least: int) -> None:
-    """Workers are forked before the daemons of controllers are imported."""
+    """Each group of hosts may be forked without the daemons of the other."""
     done = subprocess.run(
         [sys.executable, "-c", LATE, *roles],
         capture_output=True,
