@@ -1,8 +1,12 @@
 """`python -m clusterdns`."""
 
+import gc
 import sys
 
-from clusterdns.app import main
-
 if __name__ == "__main__":
+    gc.disable()  # imports make many objects and little garbage
+    from clusterdns.app import main
+
+    gc.freeze()
+    gc.enable()
     sys.exit(main(sys.argv[1:]))
