@@ -20,6 +20,7 @@ from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from controllers.runtime import gather_limited
 from kubeclient.http1.message import Transport
+from kubeclient.http1.pool import LIMIT
 from kubeclient.resources import SERVICEACCOUNTS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import Target, open_transport
@@ -123,7 +124,7 @@ async def open_clients(
     config_file: str | Path,
     accounts: Collection[str],
     clock: Clock,
-    transport: Callable[[Target], Transport] = open_transport,
+    transport: Callable[[Target, int], Transport] = open_transport,
 ) -> AsyncIterator[Mapping[str, RestClient]]:
     """A client per account, each with a first token that is renewed while the context lasts.
 
@@ -138,10 +139,12 @@ async def open_clients(
         tokens = [AccountToken(root, account, clock) for account in sorted(accounts)]
         # A new cluster has none of the accounts, and each waits for the disk of the store.
         await gather_limited([partial(_first_token, token, clock) for token in tokens], AT_ONCE)
+        # Only the tokens differ, so the clients share their connections. Each adds to the limit.
+        shared = transport(Target(config.server, context), LIMIT * len(tokens))
         for token in tokens:
             target = Target(config.server, context, token)
             agent = f"kube-controller-manager/{token.account}"
-            client = RestClient(target, user_agent=agent, transport=transport(target))
+            client = RestClient(target, user_agent=agent, transport=shared)
             clients[token.account] = await stack.enter_async_context(client)
         async with asyncio.TaskGroup() as group:
             keeper = group.create_task(keep(tokens, clock), name="tokens")

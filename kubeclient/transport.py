@@ -10,7 +10,7 @@ from pathlib import Path
 
 from componentbase import tlsutil
 from kubeclient.http1.message import Transport
-from kubeclient.http1.pool import Pool
+from kubeclient.http1.pool import LIMIT, Pool
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 TOKEN_REFRESH = 60.0
@@ -90,6 +90,6 @@ def in_cluster(
     return Target(f"https://{authority}:{port}", context, token)
 
 
-def open_transport(target: Target) -> Transport:
+def open_transport(target: Target, limit: int = LIMIT) -> Transport:
     """A pool of connections to the target's server, opened when needed. Raises ValueError for a bad URL."""
-    return Pool(target.server, target.context)
+    return Pool(target.server, target.context, limit=limit)

@@ -12,6 +12,7 @@ from componentbase.health import Health
 from componentbase.zpages import Pages, WithPages
 from kubeclient import guarding, transport
 from kubeclient.http1.message import Transport
+from kubeclient.http1.pool import LIMIT
 from kubeclient.leaderelection import LeaderElector, LeaseLost
 from kubeclient.manager.fence import Fence, FencedTransport, NotingTransport
 from kubeclient.rest import RestClient
@@ -74,9 +75,9 @@ class Manager(abc.ABC):
                 raise LeaseLost(values.leader_elect_resource_name)
             await self.lead(client)
 
-    def open_transport(self, target: transport.Target) -> Transport:
+    def open_transport(self, target: transport.Target, limit: int = LIMIT) -> Transport:
         """The transport under every controller's client. It refuses writes once the lease has run out."""
-        pool = transport.open_transport(target)
+        pool = transport.open_transport(target, limit)
         return FencedTransport(pool, self._fence) if self._values.leader_elect else pool
 
     def _client(self, target: transport.Target, under: Transport) -> RestClient:

@@ -7,11 +7,15 @@ import json
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 from apimachinery import errors
 from apimachinery import objects as o
 from componentbase.clock import FakeClock
 from controllers.credentials import LIFETIME, AccountToken, keep, open_clients
+from kubeclient.http1.message import Answer, Request
+from kubeclient.http1.pool import LIMIT
+from kubeclient.transport import Target
 from pki import kubeconfig
 
 
@@ -92,3 +96,29 @@ def test_the_first_tokens_are_requested_at_the_same_time(tmp_path: Path) -> None
             assert set(clients) == {"a", "b"}
 
     asyncio.run(asyncio.wait_for(scenario(), 60))
+
+
+def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path) -> None:
+    tokens: list[bytes] = []
+    limits: list[int] = []
+
+    async def send(request: Request) -> Answer:
+        tokens.extend(value for name, value in request.headers if name.lower() == b"authorization")
+        return Answer(200, {}, b"{}")
+
+    def transport(target: Target, limit: int) -> Any:
+        limits.append(limit)
+        return SimpleNamespace(send=send, aclose=AsyncMock())
+
+    async def scenario() -> None:
+        clock = FakeClock()
+        root: Any = Server(clock)
+        config = tmp_path / "kubeconfig"
+        config.write_text(json.dumps(kubeconfig.build("a", "http://127.0.0.1:1", b"", b"", b"", user="a")))
+        async with open_clients(root, config, {"a", "b"}, clock, transport) as clients:
+            for account in "ab":
+                await clients[account].raw("GET", "/version")
+
+    asyncio.run(scenario())
+    assert tokens == [b"Bearer token-1", b"Bearer token-2"]
+    assert limits == [2 * LIMIT]
