@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from clusterdns.app import ReadyPage
 from deploy import addons
 from deploy.api import collection_path
 from deploy.images import python, standard
@@ -87,3 +88,8 @@ def test_other_addons_find_what_they_import_in_the_image_of_cluster_dns() -> Non
     )
     own = {root / name for name in standard.DNS_PACKAGES}
     assert needed <= packed | own
+
+
+def test_cluster_dns_answers_its_readiness_probe_in_time() -> None:
+    (container,) = found("Deployment", "clusterdns")["spec"]["template"]["spec"]["containers"]
+    assert container["readinessProbe"]["timeoutSeconds"] > ReadyPage.PATIENCE

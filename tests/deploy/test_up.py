@@ -88,3 +88,20 @@ def test_daemons_start_when_they_can_succeed(tmp_path: Path, monkeypatch: pytest
     ):
         assert order.index(earlier) < order.index(later)
     assert order[-1] == held.STANDBY.name
+
+
+@pytest.mark.parametrize(
+    ("stage", "started"),
+    [
+        (held.CORE, {"controllers", "scheduler", "kubelet"}),
+        (
+            held.WITH_ROLES,
+            {"controllers", "scheduler", "kubelet", "cloudcontroller", "metricsserver", "kubeproxy"},
+        ),
+    ],
+)
+def test_the_units_that_run_after_a_stage(stage: held.Stage, started: set[str]) -> None:
+    run = Raise(LAB, State("lab", Path("/nowhere")), Reporter())
+    units = held.hold([*run.units(CONTROLLER), *run.units(LAB.by_role("worker")[0])])
+    assert {unit.name for unit in units if not unit.held} == {"etcdlite", "apiserver", "containerd"}
+    assert {unit.name for unit in units if unit.held} - set(stage.later) == started
