@@ -13,11 +13,11 @@ READY  := $(VENV)/.ready
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver pki scheduler webui
 
 # Tests and measurements need nothing of the world, so their clusters have no way out.
-test unit e2e labs robustness bench: export HARDWAY_OUTSIDE := none
+test unit beside e2e labs robustness bench: export HARDWAY_OUTSIDE := none
 # A cluster starts many Python programs, which must not compile the same modules each time.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help up down status smoke labs chaos test unit e2e simulate robustness verify fix bench clean generate environment
+.PHONY: help up down status smoke labs chaos test unit beside e2e simulate robustness verify fix bench clean generate environment
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -41,11 +41,24 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 	@$(BIN)/hardway --state .state/labs clean > /dev/null
 	@$(BIN)/hardway --state .state/labs lab run; code=$$?; $(BIN)/hardway --state .state/labs clean > /dev/null; exit $$code
 
-test: verify unit e2e ## Run all checks of CI: static checks, unit tests, end-to-end tests
+# End-to-end tests mostly wait, so `make test` runs these unit tests meanwhile. They make no namespaces or mounts.
+BESIDE := tests/apimachinery tests/apiserver tests/controllers tests/scheduler tests/judge \
+	$(addprefix tests/etcdlite/,mvcc raft simulation)
+PLAIN  := -m "not e2e and not serial"
+SERIAL := $(BIN)/pytest -q -m "serial and not e2e" $$(grep -rl --include='test_*.py' 'mark\.serial' tests)
+
+test: verify $(TESTS) ## Run all checks of CI: static checks, unit tests, end-to-end tests
+	@$(BIN)/pytest -q -n 2 $(PLAIN) tests $(addprefix --ignore=,$(BESIDE))
+	@$(SERIAL)
+	@$(MAKE) --no-print-directory --jobs=2 e2e beside
 
 unit: $(TESTS) ## Run the tests that need no cluster
-	@$(BIN)/pytest -q -n 2 -m "not e2e and not serial" tests
-	@$(BIN)/pytest -q -m "serial and not e2e" $$(grep -rl --include='test_*.py' 'mark\.serial' tests)
+	@$(BIN)/pytest -q -n 2 $(PLAIN) tests
+	@$(SERIAL)
+
+# `test_down` looks for processes that were left, so it waits for this lock.
+beside: $(TESTS)
+	@said=$$(flock --close $(VENV)/.beside $(BIN)/pytest -q $(PLAIN) $(BESIDE)); code=$$?; printf '\n%s\n' "$$said"; exit $$code
 
 e2e: $(TESTS) ## Run the end-to-end tests on a cluster of their own
 	@$(BIN)/pytest -q -m e2e tests/e2e

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import sys
 from pathlib import Path
 
 from deploy import topology
@@ -18,6 +19,8 @@ def test_down_leaves_nothing_and_up_finds_everything(
     stored = f"docker://{topology.load(lab.topology).local_registry_name}/kept:1"
     run(["skopeo", "copy", "--dest-tls-verify=false", f"oci-archive:{oci(tmp_path / 'kept.tar')}", stored])
     lab.hardway("down")
+    # The unit tests that `make test` runs meanwhile have processes of their own.
+    run(["flock", str(Path(sys.prefix) / ".beside"), "true"], timeout=600)
     after = Machine.look()
     for field in dataclasses.fields(Machine):
         if field.name == "listeners":
