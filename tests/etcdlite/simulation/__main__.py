@@ -1,4 +1,4 @@
-"""Run the simulation with many seeds. Stop at the first one that breaks a rule."""
+"""Run the simulation with many seeds, on all cores. Stop at the first one that breaks a rule."""
 
 from __future__ import annotations
 
@@ -6,10 +6,19 @@ import argparse
 import sys
 import time
 import traceback
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import fields
 
 from tests.etcdlite.simulation.leases import LeaseScenario
 from tests.etcdlite.simulation.scenario import Outcome, Scenario
+
+
+def run(seed: int) -> list[Outcome] | str:
+    """The outcomes of a seed, or the traceback of its failure."""
+    try:
+        return [Scenario(seed).run(), LeaseScenario(seed).run()]
+    except Exception:
+        return traceback.format_exc()
 
 
 def main() -> int:
@@ -19,13 +28,16 @@ def main() -> int:
     parser.add_argument("--start", type=int, default=0, help="the first")
     options = parser.parse_args()
     began, outcomes = time.monotonic(), []
-    for seed in range(options.start, options.start + options.seeds):
-        try:
-            outcomes += [Scenario(seed).run(), LeaseScenario(seed).run()]
-        except Exception:
-            traceback.print_exc()
-            print(f"seed {seed} FAILED; replay: python -m tests.etcdlite.simulation --seeds 1 --start {seed}")
-            return 1
+    seeds = range(options.start, options.start + options.seeds)
+    with ProcessPoolExecutor() as pool:
+        for seed, result in zip(seeds, pool.map(run, seeds), strict=True):
+            if isinstance(result, str):
+                print(result, file=sys.stderr)
+                replay = f"python -m tests.etcdlite.simulation --seeds 1 --start {seed}"
+                print(f"seed {seed} FAILED; replay: {replay}")
+                pool.shutdown(cancel_futures=True)
+                return 1
+            outcomes += result
     print(f"{options.seeds} seeds in {time.monotonic() - began:.1f} s, 0 violations")
     for name in [field.name for field in fields(Outcome) if field.name != "seed"]:
         print(f"{sum(getattr(outcome, name) for outcome in outcomes):>10} {name}")
