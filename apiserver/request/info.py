@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import lru_cache
 from urllib.parse import parse_qsl, unquote
 
 from apimachinery import errors
@@ -18,13 +19,15 @@ METHOD_VERBS = {
     "DELETE": "delete",
 }
 NAMESPACE_SUBRESOURCES = ("status", "finalize")
+_SHORT = 256  # characters of a path and query whose result is kept
 
 
 @dataclass(slots=True)
 class RequestInfo:
     """A request as authorization and routing see it. Requests for other paths have only
     `path` and a verb in lower case.
-    Do not change an instance. It is not frozen, because creating a frozen one takes four times as long.
+    Do not change an instance or its query: equal requests share it. It is not frozen, because creating a
+    frozen one takes four times as long.
     """
 
     path: str
@@ -75,6 +78,10 @@ def split_path(raw_path: str) -> list[str]:
 
 def parse(method: str, raw_path: str, raw_query: bytes) -> RequestInfo:
     """Parse a request line. Raises 404 for a path that cannot exist."""
+    return (_parse_again if len(raw_path) + len(raw_query) <= _SHORT else _parse)(method, raw_path, raw_query)
+
+
+def _parse(method: str, raw_path: str, raw_query: bytes) -> RequestInfo:
     query = parse_query(raw_query) if raw_query else {}
     bare = raw_path.split("?", 1)[0]
     head = bare.split("/", 2)[1] if bare.startswith("/") else ""
@@ -89,6 +96,9 @@ def parse(method: str, raw_path: str, raw_query: bytes) -> RequestInfo:
     if parts[0] == "watch" and len(parts) > 1 and method == "GET":
         return _old_watch(_resource(method, unquote(bare), query, group, version, parts[1:], tail))
     return _resource(method, unquote(bare), query, group, version, parts, tail)
+
+
+_parse_again = lru_cache(2048)(_parse)  # clients repeat their lines: creations, leases, statuses
 
 
 def _before_tail(path: str, skip: int) -> tuple[str, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
 
 from apimachinery import errors
 from apimachinery.scheme import Kind, Scheme
@@ -67,7 +68,7 @@ class Resources:
     async def __call__(self, request: Request) -> Answer:
         info = request.info
         if request.method == "HEAD" and info.subresource != "proxy":
-            info.verb = "head"
+            info = request.info = replace(info, verb="head")
         asked = (info.group, info.version, info.resource)
         if asked in DEPRECATED:
             request.warnings.append(DEPRECATED[asked])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import copy
 
 import pytest
 from cryptography import x509
@@ -14,6 +15,7 @@ from cryptography.x509.oid import NameOID
 from apiserver.auth import policy, wording
 from apiserver.auth.authorize import Attributes
 from apiserver.auth.rules import Rule, from_dict, uncovered
+from apiserver.request.info import parse
 from apiserver.request.user import User
 from apiserver.rest import reviewrules
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
@@ -439,3 +441,24 @@ def test_what_an_access_review_must_be(
 ) -> None:
     found = {cause.field for cause in reviewrules.validate(review, namespace, own=True)}
     assert sorted(found) == expected
+
+
+@pytest.mark.parametrize(
+    ("method", "path"),
+    [
+        ("HEAD", f"{CONFIG_MAPS}/a"),
+        ("GET", f"{CONFIG_MAPS}/a"),
+        ("GET", f"{CONFIG_MAPS}?labelSelector=a%3Db&limit=1"),
+        ("DELETE", f"{CONFIG_MAPS}?dryRun=All"),
+    ],
+)
+def test_a_request_leaves_its_parsed_line_as_it_was(method: str, path: str) -> None:
+    """Equal requests share that line, and the next one is authorized by it."""
+    bare, _, query = path.partition("?")
+
+    async def test(api: Harness) -> None:
+        before = copy.deepcopy(parse(method, bare, query.encode()))
+        await api.call(method, path)
+        assert parse(method, bare, query.encode()) == before
+
+    run(test)
