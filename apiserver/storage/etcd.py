@@ -91,7 +91,7 @@ class EtcdStore:
         sealed = self._transformer_of(key).to_storage(key, value)
         lease = await self._lease(ttl) if ttl else 0
         try:
-            return Stored(key, value, await self._swap(key, 0, sealed, lease))
+            return Stored(key, value, await self._swap(key, 0, sealed, lease, reads=False))
         except RevisionMismatch:
             raise KeyExists(key) from None
 
@@ -153,19 +153,24 @@ class EtcdStore:
         except etcd.EtcdError as error:
             raise translate(error) from error
 
-    async def _swap(self, key: str, expected: int, sealed: bytes | None, lease: int = 0) -> int:
+    async def _swap(
+        self, key: str, expected: int, sealed: bytes | None, lease: int = 0, *, reads: bool = True
+    ) -> int:
         """Make one change if the key is still at `expected`, and return its revision.
 
         `sealed` is the value to write, None for a deletion. If an answer is lost, the same swap is sent
         again: at most one of several equal swaps succeeds, and a later one that fails shows the current
         value. If an answer was lost and the current value is ours, the write has succeeded. Without a lost
-        answer it is a mismatch, because two writers may write equal bytes.
+        answer it is a mismatch, because two writers may write equal bytes. With `reads`, the mismatch has the
+        current value.
         """
         deadline, lost = self._clock() + DEADLINE, False
         while True:
             try:
                 timeout = max(min(ATTEMPT, deadline - self._clock()), 0.1)
-                answer = await self._client.swap(key.encode(), expected, sealed, lease=lease, timeout=timeout)
+                answer = await self._client.swap(
+                    key.encode(), expected, sealed, lease=lease, timeout=timeout, or_read=reads or lost
+                )
             except etcd.OutcomeUnknown as error:
                 lost = True
                 if self._clock() >= deadline:
@@ -178,7 +183,7 @@ class EtcdStore:
                 raise translate(error) from error
             if answer.succeeded:
                 return int(answer.header.revision)
-            kvs = answer.responses[0].response_range.kvs
+            kvs = answer.responses[0].response_range.kvs if answer.responses else ()
             found = kvs[0] if kvs else None
             if lost and _is_outcome(found, sealed, expected):
                 return int(found.mod_revision if found else answer.header.revision)

@@ -140,11 +140,19 @@ class EtcdClient:
         return await self._write("KV/Txn", request, rpc.TxnResponse, timeout)
 
     def swap(
-        self, key: bytes, expected: int, value: bytes | None, *, lease: int = 0, timeout: float | None = None
+        self,
+        key: bytes,
+        expected: int,
+        value: bytes | None,
+        *,
+        lease: int = 0,
+        timeout: float | None = None,
+        or_read: bool = True,
     ) -> Awaitable[rpc.TxnResponse]:
-        """Put `value` (None: delete the key) if the key was last changed at `expected`, or else read it.
+        """Put `value` (None: delete the key) if the key was last changed at `expected`.
 
-        This is the `txn` of `compare_mod`, `op_put` and `op_get`, built without copying those messages.
+        With `or_read`, it is read otherwise. This is the `txn` of `compare_mod`, `op_put` and `op_get`, built
+        without copying those messages.
         """
         request = rpc.TxnRequest()
         compare = request.compare.add()
@@ -154,7 +162,8 @@ class EtcdClient:
         else:
             put = request.success.add().request_put
             put.key, put.value, put.lease = key, value, lease
-        request.failure.add().request_range.key = key
+        if or_read:
+            request.failure.add().request_range.key = key
         return self._call("KV/Txn", request, rpc.TxnResponse, timeout, repeatable=False)
 
     async def compact(

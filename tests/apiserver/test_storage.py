@@ -11,6 +11,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -28,7 +29,7 @@ from apiserver.storage.interface import (
 )
 from apiserver.storage.memory import MemoryStore
 from apiserver.storage.watchcache import Entry, ResourceCache
-from etcdlite.client import EtcdClient
+from etcdlite.client import EtcdClient, OutcomeUnknown
 from tests.apiserver.devserver import ROOT, end
 from tests.apiserver.harness import harness
 from tests.ports import free_port
@@ -123,6 +124,35 @@ def test_compare_and_swap(on: Runner) -> None:
         assert await store.current_revision() == gone
 
     on(test)
+
+
+@pytest.mark.parametrize("kind", ["etcd", "etcdlite"])
+@pytest.mark.parametrize("taken", [False, True])
+def test_a_creation_whose_answer_is_lost(request: pytest.FixtureRequest, kind: str, taken: bool) -> None:
+    """It succeeds if the key has our value then, and fails if another writer had the key before."""
+
+    class Losing(EtcdClient):
+        answers = 0
+
+        async def swap(self, *arguments: Any, **options: Any) -> Any:
+            answer = await super().swap(*arguments, **options)
+            self.answers += 1
+            if self.answers == 1:
+                raise OutcomeUnknown("the connection broke")
+            return answer
+
+    async def main(url: str) -> None:
+        async with Losing([url], timeout=15) as client:
+            await (client.put(KEY.encode(), b"theirs") if taken else client.delete(KEY.encode()))
+            store = EtcdStore(client, lambda key: transform.PLAIN)
+            if taken:
+                with pytest.raises(KeyExists):
+                    await store.create(KEY, b"ours")
+            else:
+                assert await store.create(KEY, b"ours") == (await store.get(KEY))[0]
+            assert client.answers == 2
+
+    asyncio.run(main(request.getfixturevalue(kind)))
 
 
 def _mismatches() -> int:
