@@ -92,10 +92,14 @@ def update(write: Write, live: Object | None, new: Object) -> Object:
 
 def _first_entries(write: Write, new: Object) -> list[Object]:
     """The entries of a new object without other managers: the writer owns all that it has set."""
-    ownable = {name: value for name, value in new.items() if name not in ("apiVersion", "kind", "metadata")}
-    if metadata := {name: value for name, value in metadata_of(new).items() if name not in _NOBODYS}:
-        ownable["metadata"] = metadata
-    fields = fieldset.difference(walk.fields_of_new(write.kind, ownable), STRIPPED)
+    ownable, metadata = dict(new), metadata_of(new)
+    for name in ("apiVersion", "kind", "metadata"):
+        ownable.pop(name, None)
+    if _NOBODYS.issuperset(metadata):
+        fields = walk.fields_of_new(write.kind, ownable)
+    else:
+        ownable["metadata"] = {name: value for name, value in metadata.items() if name not in _NOBODYS}
+        fields = fieldset.difference(walk.fields_of_new(write.kind, ownable), STRIPPED)
     if write.ignored:
         fields = fieldset.recursive_difference(fields, write.ignored)
     owned = Owned(fields, write.api_version, write.now)
