@@ -74,16 +74,16 @@ def waits(here: Space, name: str, reason: str) -> str:
     return str(held().get("message") or "")
 
 
-def event(here: Space, name: str, reason: str) -> str:
-    """Wait for an event with this reason about a pod, and return its message."""
+def event(here: Space, name: str, reason: str, saying: str = "") -> str:
+    """Wait for an event with this reason about a pod, and return its message, which contains `saying`."""
     found: list[str] = []
 
     def there() -> bool:
         events = here.items("events", f"--field-selector=involvedObject.name={name},reason={reason}")
-        found[:] = [str(each["message"]) for each in events]
+        found[:] = [str(each["message"]) for each in events if saying in each["message"]]
         return bool(found)
 
-    eventually(f"{name}: event {reason}", there, 90)
+    eventually(f"{name}: event {reason} {saying}", there, 90)
     return found[0]
 
 
@@ -168,7 +168,8 @@ def test_who_writes_more_than_was_agreed_must_go(here: Space) -> None:
 def test_volumes_that_come_later(here: Space) -> None:
     said = event(here, "pathless", "FailedMount")
     assert 'MountVolume.SetUp failed for volume "path" : hostPath type check failed' in said
-    assert 'secret "comes-later" not found' in event(here, "secretless", "FailedMount")
+    # On a busy machine, an earlier event says that the kubelet's cache of the secret is not ready.
+    assert event(here, "secretless", "FailedMount", saying='secret "comes-later" not found')
     assert waits(here, "secretless", "ContainerCreating") == ""
     here.lab.on_host(NODE, "mkdir", "-p", "/var/lib/e2e-comes-later")
     here.kubectl("create", "secret", "generic", "comes-later", "--from-literal=word=sesame")
