@@ -105,3 +105,14 @@ def test_the_units_that_run_after_a_stage(stage: held.Stage, started: set[str]) 
     units = held.hold([*run.units(CONTROLLER), *run.units(LAB.by_role("worker")[0])])
     assert {unit.name for unit in units if not unit.held} == {"etcdlite", "apiserver", "containerd"}
     assert {unit.name for unit in units if unit.held} - set(stage.later) == started
+
+
+def test_only_one_node_is_asked_for_its_cidr_at_first(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Raise, "control", Mock())
+    run = Raise(LAB, State("lab", tmp_path), Reporter(), holds=True)
+    goals = run.goals(run.certificates(), Mock())
+    first, *others = [goal for goal in goals if goal.name.endswith("pods' network configured")]
+    assert not first.prefers
+    assert [goal.prefers for goal in others] == [(first.name,)] * 2
