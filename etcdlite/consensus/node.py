@@ -9,8 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import heapq
-import itertools
 import logging
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -40,6 +38,7 @@ from etcdlite.consensus.status import ConsensusStatus
 from etcdlite.consensus.succession import succeed
 from etcdlite.consensus.timers import STALL, Ticker, Timer
 from etcdlite.consensus.transport import REMOVED, TcpTransport, Transport
+from etcdlite.consensus.waiters import Waiters
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
 from etcdlite.raft.node import ProposalRefused
@@ -86,9 +85,7 @@ class Consensus:
         self._leaving = False
         self._listeners: list[Callable[[ConsensusStatus], None]] = []
         self.hasher: Callable[[int], Awaitable[pb.Hash]] | None = None  # of the data up to a revision
-        self._changed: list[asyncio.Future[None]] = []  # resolved at the next change of leader or membership
-        self._applied_waiters: list[tuple[int, int, asyncio.Future[None]]] = []  # heap by index
-        self._order = itertools.count()
+        self._waiters = Waiters()
         self._reads = Reads()
         self._tasks: asyncio.TaskGroup | None = None
 
@@ -288,10 +285,7 @@ class Consensus:
         self._wake()
 
     def _after_advance(self, engine: Engine) -> None:
-        while self._applied_waiters and self._applied_waiters[0][0] <= self._machine.applied_index:
-            _, _, future = heapq.heappop(self._applied_waiters)
-            if not future.done():
-                future.set_result(None)
+        self._waiters.applied(self._machine.applied_index)
         raft = engine.node.raft
         if engine.node.may_stall():
             self._deferral.start(STALL)
@@ -319,10 +313,7 @@ class Consensus:
                 self._wake()
 
     def _notify(self) -> None:
-        changed, self._changed = self._changed, []
-        for future in changed:
-            if not future.done():
-                future.set_result(None)
+        self._waiters.changed()
         if self._listeners:
             status = self.status()
             for listener in self._listeners:
@@ -364,8 +355,7 @@ class Consensus:
 
     def _fail_waiters(self, reason: ConsensusError) -> None:
         self._stopped = self._stopped or reason
-        waiting: list[asyncio.Future[Any]] = [*self._reads.waiting(), *self._changed]
-        waiting += [future for _, _, future in self._applied_waiters]
+        waiting: list[asyncio.Future[Any]] = [*self._reads.waiting(), *self._waiters.waiting()]
         for future in waiting:
             if not future.done():
                 future.set_exception(reason)
@@ -531,13 +521,7 @@ class Consensus:
         if self._machine.applied_index >= index:
             return
         self._check_running()
-        future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        heapq.heappush(self._applied_waiters, (index, next(self._order), future))
-        try:
-            async with asyncio.timeout(timeout):
-                await future
-        except TimeoutError:
-            raise DeadlineExceeded(f"index {index} was not applied in time") from None
+        await self._waiters.index(index, timeout)
 
     async def transfer_leadership(self, member: int, *, timeout: float = 5.0) -> None:
         """Hand leadership to `member` (thesis 3.10). Returns when it leads.
@@ -589,10 +573,4 @@ class Consensus:
     async def _wait_change(self, deadline: float | None) -> None:
         """Wait for a change of leader, term, role or membership. Raises DeadlineExceeded at `deadline`."""
         self._check_running()
-        future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._changed.append(future)
-        try:
-            async with asyncio.timeout_at(deadline):
-                await future
-        except TimeoutError:
-            raise DeadlineExceeded("no change in time") from None
+        await self._waiters.change(deadline)
