@@ -12,9 +12,13 @@ Only messages are delayed, which Raft allows. An entry is still committed when a
 
 from __future__ import annotations
 
+from typing import Final
+
 from etcdlite.raft import quorum
 from etcdlite.raft.state import Raft
 from etcdlite.raft.types import NOBODY, NodeId
+
+APPLY_BATCH: Final = 8  # entries
 
 
 def allowed(raft: Raft) -> bool:
@@ -40,6 +44,15 @@ def needed(raft: Raft) -> list[NodeId]:
     ]
     ranked.sort()
     return [rank[-1] for rank in ranked[: quorum.size(voters) - 1]]
+
+
+def collects(raft: Raft) -> bool:
+    """Resting follower: True if it applies its committed entries later, with more of them or at a catch-up.
+
+    That is so while the leader uses it for each write. It would compete with the leader for the CPU.
+    """
+    log = raft.log
+    return log.committed < log.stable and log.committed - log.handed < APPLY_BATCH
 
 
 def catch_up(raft: Raft) -> None:
