@@ -195,11 +195,14 @@ class Consensus:
             return
         try:
             self._take_inputs(engine)
+            applied = self._machine.applied_index
             effects = engine.advance(self._send)
             if effects.reads and self._reads.answer(effects.reads):
                 self._wake()
             if effects.job is not None:
-                self._pace.start(effects.job, self._finish_job, resting=engine.node.raft.resting)
+                # Responses that this turn has caused leave in the next turn of the event loop.
+                at_once = not effects.reads and applied == self._machine.applied_index
+                self._pace.start(effects.job, self._finish_job, engine.node.raft.resting, at_once=at_once)
             self._after_advance(engine)
         except Exception as reason:
             self._failed = True
