@@ -14,7 +14,8 @@ takes over the connection:
 
 If the application does not call it, the connection goes on as HTTP.
 
-Every scope also has an `Output` at "hardway.output". It writes common answers without ASGI messages.
+Every scope also has an `Output` at "hardway.output". It reads common bodies and writes common answers without
+ASGI messages.
 """
 
 from __future__ import annotations
@@ -74,6 +75,14 @@ class Output:
     @property
     def _free(self) -> bool:
         return not (self._cycle.flow.write_paused or self._cycle.disconnected)
+
+    def take_body(self, limit: int) -> bytes | None:
+        """The rest of the request's body, if all of it has arrived and it has at most `limit` bytes."""
+        cycle = self._cycle
+        if cycle.more_body or cycle.disconnected or cycle.flow.read_paused or len(cycle.body) > limit:
+            return None
+        body, cycle.body = bytes(cycle.body), bytearray()
+        return body
 
     def answer(self, status: int, headers: Sequence[tuple[bytes, bytes]], body: bytes) -> bool:
         """Write a complete answer, whose headers include its length. Returns False if nothing was written."""

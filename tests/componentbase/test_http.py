@@ -436,6 +436,22 @@ def test_an_output_answers_requests_in_their_order() -> None:
     on_loop(test)
 
 
+@pytest.mark.parametrize(
+    ("sent", "limit", "taken"), [(b"abc", 3, b"abc"), (b"abc", 2, None), (b"ab", 3, None), (b"", 3, None)]
+)
+def test_an_output_takes_only_a_whole_body(sent: bytes, limit: int, taken: bytes | None) -> None:
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        output: server.Output = scope["extensions"]["hardway.output"]
+        await answer(send, 200, repr(output.take_body(limit)).encode())
+
+    async def test() -> None:
+        async with serving(app) as port:
+            head = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nConnection: close\r\n\r\n"
+            assert repr(taken).encode() in await exchange(port, head + sent)
+
+    on_loop(test)
+
+
 def test_an_output_adds_chunks_to_a_stream() -> None:
     async def test() -> None:
         async with serving(outputs) as port:
