@@ -315,7 +315,14 @@ class Server:
             impersonate=Impersonation(self.authorizer),
             elsewhere=self.aggregator.remote_of,
             longest=values.request_timeout or REQUEST_SECONDS,
+            answered=self._answered,
         )
+
+    def _answered(self, alone: bool) -> None:
+        """Show a write to readers and watchers. The events of concurrent requests are delivered together."""
+        self.cacher.apply_own()
+        if alone:
+            self.watches.deliver()
 
     def _token_requests(self, verbs: Verbs) -> TokenRequests:
         values = self.values

@@ -82,8 +82,12 @@ class Chain:
         impersonate: Callable[[Request], Acting | None] | None = None,
         elsewhere: Callable[[RequestInfo], Backend | None] | None = None,
         longest: float = REQUEST_SECONDS,
+        answered: Callable[[bool], None] = lambda alone: None,
     ) -> None:
-        """`elsewhere` returns the other API server that a request is for, None if it is for this one."""
+        """`elsewhere` returns the other API server that a request is for, None if it is for this one.
+
+        `answered` is called after each complete answer, with True if no other request is in progress.
+        """
         self._shell = shell
         self._resources = resources
         self._authenticator = authenticator
@@ -93,6 +97,7 @@ class Chain:
         self._impersonate = impersonate
         self._elsewhere = elsewhere
         self._longest = longest
+        self._answered = answered
         self._limits = Timetable(Limit.expire)
         self._meters = Meters()
 
@@ -112,6 +117,7 @@ class Chain:
             elif wants_pretty(request.info, request.headers.get("user-agent", "")):
                 answer = prettified(answer)
             await _send_whole(send, answer, request)
+            self._answered(not self._limits)
         if request.info.is_resource:  # after the answer: the client need not wait for this
             metrics.later(self._meters.record, request.info, status, seconds)
         if isinstance(answer, Stream):

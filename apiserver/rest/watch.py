@@ -59,10 +59,11 @@ class Watches:
     def changed(self, watcher: Watcher) -> None:
         """Deliver the watcher's new events in the next turn of the loop, when all changes are applied."""
         if not self._due:
-            asyncio.get_running_loop().call_soon(self._deliver)
+            asyncio.get_running_loop().call_soon(self.deliver)
         self._due[watcher] = None
 
-    def _deliver(self) -> None:
+    def deliver(self) -> None:
+        """Deliver the new events now."""
         due, self._due = self._due, {}
         made: Made = {}
         for watcher in due:

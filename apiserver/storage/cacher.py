@@ -49,6 +49,7 @@ class Cacher:
         self._held: dict[int, list[Change]] = {}  # by cache: changes that arrived during its first list
         self._tasks: asyncio.TaskGroup | None = None
         self._feeding: dict[int, asyncio.Task[None]] = {}
+        self._listing = True  # the caches wait for a list of all objects
 
     def add(self, kind: Kind) -> None:
         """Serve a kind. Kinds with the same storage prefix (events) each have a
@@ -192,18 +193,17 @@ class Cacher:
 
     async def _follow(self) -> None:
         pause = RETRY_FIRST
-        relist = True
         while True:
             try:
-                if relist:
+                if self._listing:
                     await self._list()
-                    relist = False
+                    self._listing = False
                 async for batch in self._store.watch(self.revision + 1):
                     self._apply(batch)
                     pause = RETRY_FIRST
             except Compacted:
                 logger.warning("the store compacted what the cache had not seen; listing again")
-                relist = True
+                self._listing = True
             except StorageError as error:
                 logger.warning("lost the watch of the store: %s; trying again in %.2f s", error, pause)
             await self._sleep(pause)
@@ -238,9 +238,20 @@ class Cacher:
         self._advance(revision)
         self.ready.set()
 
+    def apply_own(self) -> None:
+        """Apply this server's last write without its event, if it is the next revision of the store.
+
+        The store may send the event after the response. The client's next request should find the write in
+        the cache nevertheless.
+        """
+        own = self._store.last_write
+        if own is not None and own.revision == self.revision + 1 and not self._listing:
+            self._apply_one(own)
+            self._advance(own.revision)
+
     def _apply(self, batch: Batch) -> None:
         for change in batch.changes:
-            if change.key.startswith(PREFIX):
+            if change.revision > self.revision and change.key.startswith(PREFIX):
                 self._apply_one(change)
         self._advance(batch.revision)
 

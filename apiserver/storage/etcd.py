@@ -62,6 +62,7 @@ class EtcdStore:
         self._transformer_of = transformer_of
         self._clock = clock
         self._leases: dict[int, tuple[int, float]] = {}
+        self.last_write: Change | None = None
 
     async def current_revision(self) -> int:
         answer = await self._read(self._client.range(PREFIX.encode(), count_only=True))
@@ -88,17 +89,13 @@ class EtcdStore:
         return Page(items, revision or int(answer.header.revision), int(answer.count))
 
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
-        sealed = self._transformer_of(key).to_storage(key, value)
-        lease = await self._lease(ttl) if ttl else 0
         try:
-            return Stored(key, value, await self._swap(key, 0, sealed, lease, reads=False))
+            return Stored(key, value, await self._swap(key, 0, value, ttl, reads=False))
         except RevisionMismatch:
             raise KeyExists(key) from None
 
     async def update(self, key: str, value: bytes, expected: int, *, ttl: int = 0) -> Stored:
-        sealed = self._transformer_of(key).to_storage(key, value)
-        lease = await self._lease(ttl) if ttl else 0
-        return Stored(key, value, await self._swap(key, expected, sealed, lease))
+        return Stored(key, value, await self._swap(key, expected, value, ttl))
 
     async def delete(self, key: str, expected: int) -> int:
         return await self._swap(key, expected, None)
@@ -154,16 +151,17 @@ class EtcdStore:
             raise translate(error) from error
 
     async def _swap(
-        self, key: str, expected: int, sealed: bytes | None, lease: int = 0, *, reads: bool = True
+        self, key: str, expected: int, value: bytes | None, ttl: int = 0, *, reads: bool = True
     ) -> int:
         """Make one change if the key is still at `expected`, and return its revision.
 
-        `sealed` is the value to write, None for a deletion. If an answer is lost, the same swap is sent
-        again: at most one of several equal swaps succeeds, and a later one that fails shows the current
-        value. If an answer was lost and the current value is ours, the write has succeeded. Without a lost
-        answer it is a mismatch, because two writers may write equal bytes. With `reads`, the mismatch has the
-        current value.
+        `value` is None for a deletion. If an answer is lost, the same swap is sent again: at most one of
+        several equal swaps succeeds, and a later one that fails shows the current value. If an answer was
+        lost and the current value is ours, the write has succeeded. Without a lost answer it is a mismatch,
+        because two writers may write equal bytes. With `reads`, the mismatch has the current value.
         """
+        sealed = None if value is None else self._transformer_of(key).to_storage(key, value)
+        lease = await self._lease(ttl) if ttl else 0
         deadline, lost = self._clock() + DEADLINE, False
         while True:
             try:
@@ -182,7 +180,8 @@ class EtcdStore:
                     raise WriteOutcomeUnknown(f"the write of {key}: {error}") from None
                 raise translate(error) from error
             if answer.succeeded:
-                return int(answer.header.revision)
+                self.last_write = Change(key, value, answer.header.revision)
+                return self.last_write.revision
             kvs = answer.responses[0].response_range.kvs if answer.responses else ()
             found = kvs[0] if kvs else None
             if lost and _is_outcome(found, sealed, expected):

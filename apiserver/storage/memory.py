@@ -27,6 +27,7 @@ class MemoryStore:
     def __init__(self) -> None:
         self.revision = 1
         self.available = True
+        self.last_write: Change | None = None
         self._compacted = 0
         self._history: list[Change] = []
         self._now: SortedDict = SortedDict()
@@ -64,7 +65,8 @@ class MemoryStore:
         self._expect(key, expected)
         self.revision += 1
         del self._now[key]
-        self._record(Change(key, None, self.revision))
+        self.last_write = Change(key, None, self.revision)
+        self._record(self.last_write)
         return self.revision
 
     async def watch(self, start: int) -> AsyncIterator[Batch]:
@@ -103,7 +105,8 @@ class MemoryStore:
         self.revision += 1
         stored = Stored(key, value, self.revision)
         self._now[key] = stored
-        self._record(Change(key, value, self.revision))
+        self.last_write = Change(key, value, self.revision)
+        self._record(self.last_write)
         return stored
 
     def _record(self, change: Change) -> None:
