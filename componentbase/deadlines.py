@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable
+from functools import cached_property
 from types import TracebackType
 from typing import Any, Final, Generic, TypeVar
 
@@ -19,16 +20,20 @@ class Timetable(Generic[T]):
     def __init__(self, expire: Callable[[T], None]) -> None:
         self._expire = expire
         self._due: dict[T, float] = {}
-        self._loop: asyncio.AbstractEventLoop | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._next = math.inf  # when the timer expires
 
     def __len__(self) -> int:
         return len(self._due)
 
+    @cached_property
+    def loop(self) -> asyncio.AbstractEventLoop:
+        """The event loop. Asking asyncio for it takes a system call each time."""
+        return asyncio.get_running_loop()
+
     def add(self, item: T, seconds: float) -> None:
         """Give an item a deadline. Call `remove` when the wait is over."""
-        loop = self._loop = self._loop or asyncio.get_running_loop()
+        loop = self.loop
         due = self._due[item] = loop.time() + seconds
         if due < self._next:
             self._start(loop, due)
@@ -72,7 +77,7 @@ class Limit:
         self._timetable, self._seconds, self._expired = timetable, seconds, False
 
     def __enter__(self) -> None:
-        task = asyncio.current_task()
+        task = asyncio.current_task(self._timetable.loop)
         assert task is not None
         self._task, self._was_cancelling = task, task.cancelling()
         self._timetable.add(self, self._seconds)

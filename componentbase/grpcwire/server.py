@@ -78,6 +78,8 @@ class Conversation(Caller, Protocol):
 
 Begun = tuple[asyncio.Future[Any], Callable[[], bytes]]
 """A future, and a function that returns the response. It is called once, when the future is done."""
+Reply = Callable[[bytes], None]
+"""Sends the response at once, and not in a later turn of the event loop. The future must be resolved too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +91,7 @@ class Unary:
     """
 
     handler: Callable[[bytes, Caller], Awaitable[bytes]]
-    shortcut: Callable[[bytes], Begun | None] | None = None
+    shortcut: Callable[[bytes, Reply], Begun | None] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,11 +140,16 @@ class Call:
             self.fail(RpcError(Code.INTERNAL, "a unary call without a message"))
         elif not self.stream.local_closed:
             shortcut = self.method.shortcut
-            if shortcut is None or (begun := shortcut(self._message)) is None:
+            if shortcut is None or (begun := shortcut(self._message, self._reply)) is None:
                 self.start(self._run(self._message))
             else:
                 self.task, finish = begun
                 self.task.add_done_callback(partial(self._answer, finish))
+
+    def _reply(self, answer: bytes) -> None:
+        if not self.stream.local_closed:
+            self.connection.core.respond(self.stream, answer)
+            self.connection.flush()
 
     def _answer(self, finish: Callable[[], bytes], future: object) -> None:
         self._done(future)
@@ -153,7 +160,7 @@ class Call:
         except Exception as error:
             self.connection.end(self.stream, *_status_of(error, self.request.path))
             return
-        if not self.stream.local_closed:  # the client may have left since the future got its result
+        if not self.stream.local_closed:  # the client may have left, or have its reply
             self.connection.core.respond(self.stream, answer)
             self.connection.schedule()
 

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 from google.protobuf.message import DecodeError
 
 from componentbase import tlsutil
-from componentbase.grpcwire.server import Begun, Caller, Conversation, Method, Server, Streaming, Unary
+from componentbase.grpcwire.server import Begun, Caller, Conversation, Method, Reply, Server, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
@@ -123,7 +123,7 @@ def _unary(
 
 def _shortcut(
     member: Member, entry_of: Callable[[Any], Any], request_type: Any
-) -> Callable[[bytes], Begun | None]:
+) -> Callable[[bytes, Reply], Begun | None]:
     """Begins the usual write, which the gate lets in at once. Refusals are left to the handler."""
 
     def finish(id: int, outcome: asyncio.Future[Applied]) -> bytes:
@@ -136,13 +136,17 @@ def _shortcut(
             raise _refusal(applied.error)
         return member.header(applied.revision) + applied.body
 
-    def begin(message: bytes) -> Begun | None:
+    def at_once(reply: Reply, applied: Applied) -> None:
+        if applied.error is None:
+            reply(member.header(applied.revision) + applied.body)
+
+    def begin(message: bytes, reply: Reply) -> Begun | None:
         if member.rest.may_lag or member.machine.auth.enabled or member.is_learner:
             return None
         member.rest.called = True
         try:
             entry = entry_of(request_type.FromString(message))
-            waiting = None if entry is None else member.requests.begin(entry)
+            waiting = None if entry is None else member.requests.begin(entry, partial(at_once, reply))
         except (DecodeError, StoreError):
             return None
         return None if waiting is None else (waiting[1], partial(finish, *waiting))

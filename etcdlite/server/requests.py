@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import logging
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
@@ -16,6 +17,8 @@ from etcdlite.consensus.status import ConsensusStatus
 from etcdlite.pb import internal_pb2
 from etcdlite.server import errors
 from etcdlite.server.machine import Applied
+
+log = logging.getLogger(__name__)
 
 MAX_WAITING: Final = 5000  # requests in flight at one member
 _DROPPED_PAUSE: Final = 0.02
@@ -69,6 +72,7 @@ class Requests:
         self._timeout, self._deadlines = timeout, Deadlines(errors.RequestTimeout)
         self._max_request_bytes = max_request_bytes
         self._waiting: dict[int, asyncio.Future[Applied]] = {}
+        self._lone: dict[int, Callable[[Applied], None]] = {}  # at most one: see `begin`
         self._consensus: Consensus | None = None
         self.caller: Callable[[], Caller] = lambda: NOBODY  # user of the current call
         self._ids: RequestIds | None = None
@@ -102,8 +106,14 @@ class Requests:
     def resolve(self, id: int, outcome: Applied) -> None:
         """Set the outcome of a request. The state machine calls this for those of all members."""
         future = self._waiting.pop(id, None)
-        if future is not None and not future.done():
-            future.set_result(outcome)
+        if future is None or future.done():
+            return
+        if not self._waiting and id in self._lone:
+            try:
+                self._lone[id](outcome)
+            except Exception:  # it must not stop the state machine
+                log.exception("a response could not be sent at once")
+        future.set_result(outcome)
 
     async def submit(self, request: internal_pb2.InternalRaftRequest, *, internal: bool = False) -> Applied:
         """Propose a request, and wait until it is applied here.
@@ -127,14 +137,19 @@ class Requests:
             raise outcome.error
         return outcome
 
-    def begin(self, request: internal_pb2.InternalRaftRequest) -> tuple[int, asyncio.Future[Applied]] | None:
+    def begin(
+        self, request: internal_pb2.InternalRaftRequest, at_once: Callable[[Applied], None]
+    ) -> tuple[int, asyncio.Future[Applied]] | None:
         """Propose a request without a user. Returns None, and does nothing, if `submit` must wait for that.
 
         Otherwise returns the id and the future of the outcome, which the caller must `forget` in the end.
-        Raises TooManyRequests, RequestTooLarge.
+        If no other request waits, `at_once` gets the outcome first, while the entry is applied. Raises
+        TooManyRequests, RequestTooLarge.
         """
         id, data, future = self._register(request)
         if self.consensus.propose_at_once(data, future.done):
+            if len(self._waiting) == 1:
+                self._lone = {id: at_once}
             return id, future
         self.forget(id, future)
         return None
@@ -149,7 +164,7 @@ class Requests:
         data = request.SerializeToString()
         if len(data) > self._max_request_bytes:
             raise errors.RequestTooLarge
-        future = self._waiting[id] = asyncio.Future()
+        future = self._waiting[id] = asyncio.Future(loop=self._deadlines.loop)
         self._deadlines.add(future, self._timeout)
         return id, data, future
 
@@ -157,6 +172,7 @@ class Requests:
         """Stop waiting for the outcome of a request."""
         self._deadlines.remove(future)
         self._waiting.pop(id, None)
+        self._lone.pop(id, None)
 
     async def _propose(self, data: bytes, outcome: asyncio.Future[Applied]) -> None:
         while not outcome.done():

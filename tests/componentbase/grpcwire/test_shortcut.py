@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from componentbase.grpcwire.client import Channel
-from componentbase.grpcwire.server import Begun, Caller, Server, Unary
+from componentbase.grpcwire.server import Begun, Caller, Reply, Server, Unary
 from componentbase.grpcwire.status import Code, RpcError
 
 PATH = "/test.Service/Method"
@@ -21,15 +21,17 @@ class Method:
     def __init__(self) -> None:
         self.begun: asyncio.Queue[asyncio.Future[bytes]] = asyncio.Queue()
         self.finished: asyncio.Queue[bytes] = asyncio.Queue()
+        self.replies: list[Reply] = []
 
     async def handler(self, message: bytes, call: Caller) -> bytes:
         return b"by the handler"
 
-    def shortcut(self, message: bytes) -> Begun | None:
+    def shortcut(self, message: bytes, reply: Reply) -> Begun | None:
         if message == b"slow":
             return None
         future: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
         self.begun.put_nowait(future)
+        self.replies.append(reply)
 
         def finish() -> bytes:
             self.finished.put_nowait(message)
@@ -77,5 +79,25 @@ def test_a_call_that_its_client_leaves_is_finished() -> None:
             call.cancel()
             assert await method.finished.get() == b"left"
             assert future.cancelled()
+
+    asyncio.run(test())
+
+
+def test_a_reply_leaves_at_once_and_is_the_only_response(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def test() -> None:
+        async with served() as (method, channel), asyncio.TaskGroup() as group:
+            call = group.create_task(channel.unary(PATH, b"one", timeout=30))
+            future = await method.begun.get()
+            method.replies[0](b"at once")
+            assert await call == b"at once"
+            assert channel._connection is not None
+            heard: list[bytes] = []
+            core, receive = channel._connection.core, channel._connection.core.receive
+            monkeypatch.setattr(core, "receive", lambda data: (heard.append(data), receive(data)))
+            method.replies[0](b"again")
+            future.set_result(b"late")
+            assert await method.finished.get() == b"one"
+            assert await channel.unary(PATH, b"slow", timeout=30) == b"by the handler"
+            assert b"again" not in b"".join(heard) and b"late" not in b"".join(heard)
 
     asyncio.run(test())
