@@ -118,7 +118,10 @@ def _is_only_manager(write: Write, entries: Any) -> bool:
 def _update_alone(write: Write, live: Object, new: Object, entry: Object) -> Object:
     """Like `_updated`, without other managers that could lose fields."""
     before = entry["fieldsV1"]
-    if _replaced_values(live, new, before) > 0:
+    added: FieldSet = {}
+    if _replaced_values(live, new, before, added) > 0:
+        if added:
+            entry = {**entry, "fieldsV1": fieldset.ordered(fieldset.union(before, added))}
         return with_entries(new, [{**entry, "time": write.now}])
     changes = walk.compare(write.kind, live, new)
     taken = fieldset.difference(changes.changed, STRIPPED)
@@ -130,22 +133,29 @@ def _update_alone(write: Write, live: Object, new: Object, entry: Object) -> Obj
     return with_entries(new, [entry] if fields else None)
 
 
-def _replaced_values(old: Object, new: Object, owned: FieldSet) -> float:
+def _replaced_values(old: Object, new: Object, owned: FieldSet, added: FieldSet) -> float:
     """The number of scalars that an update has replaced, if all are in `owned` and nothing else has changed.
 
-    Otherwise the result is negative. Such an update needs no types, and changes no set of fields.
+    Otherwise the result is negative. Such an update needs no types. A new string counts too, if `owned` has
+    other fields of its map: then the map is not atomic. New strings are put into `added`.
     """
-    if old.keys() != new.keys():
+    if not old.keys() <= new.keys():
         return -math.inf
     count = 0.0
     for name, value in new.items():
-        before, kind = old[name], type(value)
+        before, kind = old.get(name, NOTHING), type(value)
         if before is value or (kind is str and before == value):
             continue
-        if kind is not type(before):
+        if before is NOTHING:
+            added["f:" + name] = {}
+            count += 1 if kind is str and value and len(owned) > 1 and name not in _UNOWNED else -math.inf
+        elif kind is not type(before):
             return -math.inf
-        if kind is dict:
-            count += _replaced_values(before, value, owned.get("f:" + name, NOTHING))
+        elif kind is dict:
+            below: FieldSet = {}
+            count += _replaced_values(before, value, owned.get("f:" + name, NOTHING), below)
+            if below:
+                added["f:" + name] = below
         elif kind is list:
             count += 0 if walk.same(before, value) else -math.inf
         elif before != value:

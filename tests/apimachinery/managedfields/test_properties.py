@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from unittest import mock
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -223,7 +224,8 @@ VALUES = st.recursive(
 
 def _with_other_scalars(value: Any, draw: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _with_other_scalars(item, draw) for name, item in value.items()}
+        added = draw(st.dictionaries(st.sampled_from(["A", "b", "uid"]), st.just("") | SCALARS, max_size=1))
+        return {name: _with_other_scalars(item, draw) for name, item in value.items()} | added
     if isinstance(value, list):
         return [_with_other_scalars(item, draw) for item in value]
     return draw(st.just(value) | SCALARS)
@@ -242,6 +244,16 @@ def test_the_shortcut_for_replaced_values_changes_no_result(
     with mock.patch.object(manager, "_is_only_manager", return_value=False):
         general = manager.update(later, live, new)
     assert repr(manager.update(later, live, new)) == repr(general)
+
+
+@pytest.mark.parametrize(("atomic", "owned"), [(False, {".": {}, "f:a": {}, "f:b": {}}), (True, {})])
+def test_the_only_manager_adds_a_string(atomic: bool, owned: fieldset.FieldSet) -> None:
+    spec = {"type": "object", "additionalProperties": {"type": "string"}}
+    spec["x-kubernetes-map-type"] = "atomic" if atomic else "granular"
+    first = replace(write("a"), kind=types.custom({"type": "object", "properties": {"spec": spec}}))
+    live = manager.update(first, None, {"metadata": {"name": "c"}, "spec": {"b": "1"}})
+    after = manager.update(first, live, {**live, "spec": {"b": "1", "a": "2"}})
+    assert repr(after["metadata"]["managedFields"][0]["fieldsV1"]) == repr({"f:spec": owned})
 
 
 def test_the_only_manager_takes_a_value_that_nobody_owned() -> None:
