@@ -28,7 +28,7 @@ from etcdlite.server.authn import Auth
 from etcdlite.server.cluster import Cluster, Maintenance
 from etcdlite.server.context import Credentials, Member, credentials
 from etcdlite.server.coordination import Election, Lock
-from etcdlite.server.kv import KV, Lease
+from etcdlite.server.kv import KV, Lease, Request
 from etcdlite.server.machine import Applied
 from etcdlite.server.watching import WatchService
 
@@ -122,9 +122,12 @@ def _unary(
 
 
 def _shortcut(
-    member: Member, entry_of: Callable[[Any], Any], request_type: Any
+    member: Member, place: str, check: Callable[[Any, int], bool]
 ) -> Callable[[bytes, Reply], Begun | None]:
-    """Begins the usual write, which the gate lets in at once. Refusals are left to the handler."""
+    """Begins the usual write, which the gate lets in at once. Refusals are left to the handler.
+
+    The request is decoded into the field `place` of its entry, which saves a copy.
+    """
 
     def finish(id: int, outcome: asyncio.Future[Applied]) -> bytes:
         member.requests.forget(id, outcome)
@@ -144,9 +147,13 @@ def _shortcut(
         if member.rest.may_lag or member.machine.auth.enabled or member.is_learner:
             return None
         member.rest.called = True
+        entry = Request()
+        request = getattr(entry, place)
         try:
-            entry = entry_of(request_type.FromString(message))
-            waiting = None if entry is None else member.requests.begin(entry, partial(at_once, reply))
+            request.MergeFromString(message)
+            if not check(request, len(message)):
+                return None
+            waiting = member.requests.begin(entry, partial(at_once, reply))
         except (DecodeError, StoreError):
             return None
         return None if waiting is None else (waiting[1], partial(finish, *waiting))
@@ -270,7 +277,10 @@ def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[
     gate = _Gate(member, trust_certificates=tls is not None and tls.names_users)
     unary = _unary_methods(member)
     kv = KV(member)
-    writes: dict[str, Callable[[Any], Any]] = {"KV/Put": kv.entry_of_put, "KV/Txn": kv.entry_of_txn}
+    shortcuts = {
+        "KV/Put": _shortcut(member, "put", kv.check_put),
+        "KV/Txn": _shortcut(member, "txn", kv.check_txn),
+    }
     found: dict[str, Method] = {}
     for module in _MODULES.values():
         for service in module.DESCRIPTOR.services_by_name.values():
@@ -279,8 +289,7 @@ def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[
                 answer = unary.get(name) or _refused(name)
                 path = f"/{service.full_name}/{method.name}"
                 request_type = _message(method.input_type)
-                shortcut = _shortcut(member, writes[name], request_type) if name in writes else None
-                found[path] = Unary(_unary(gate, name, answer, request_type), shortcut)
+                found[path] = Unary(_unary(gate, name, answer, request_type), shortcuts.get(name))
     return found | {
         "/etcdserverpb.Watch/Watch": _watch(gate, watch),
         "/etcdserverpb.Lease/LeaseKeepAlive": _streams(

@@ -36,13 +36,14 @@ class KV:
 
     async def put(self, request: rpc.PutRequest) -> bytes:
         """Set a key."""
-        return await self._write(self.entry_of_put(request))
+        self.check_put(request, request.ByteSize())
+        return await self._write(Request(put=request))
 
-    def entry_of_put(self, request: rpc.PutRequest) -> Request:
-        """Check a put, and return its entry for the log."""
+    def check_put(self, request: rpc.PutRequest, size: int) -> bool:
+        """Check a put of `size` bytes. Returns True, since it belongs in the log."""
         validate.check_put(request)
-        self._member.check_space(request.ByteSize())
-        return Request(put=request)
+        self._member.check_space(size)
+        return True
 
     async def delete_range(self, request: rpc.DeleteRangeRequest) -> bytes:
         """Delete keys."""
@@ -54,8 +55,8 @@ class KV:
 
         A transaction that only reads is not put into the log.
         """
-        if (entry := self.entry_of_txn(request)) is not None:
-            return await self._write(entry)
+        if self.check_txn(request, request.ByteSize()):
+            return await self._write(Request(txn=request))
         if not _all_serializable(request):
             await self._requests.confirm()
         guard.check_txn(self._machine.auth, self._member.caller(), request, self._machine.lessor.keys_of)
@@ -66,14 +67,13 @@ class KV:
             txn.check_branch(write, self._machine.lessor, branch)
             return self._member.header() + txn.apply_branch(write, branch)
 
-    def entry_of_txn(self, request: rpc.TxnRequest) -> Request | None:
-        """Check a transaction, and return its entry for the log. None if it only reads."""
+    def check_txn(self, request: rpc.TxnRequest, size: int) -> bool:
+        """Check a transaction of `size` bytes. True if it belongs in the log, False if it only reads."""
         kinds = validate.check_txn(request, self._member.settings.max_txn_ops)
         if "request_put" in kinds:
-            self._member.check_space(request.ByteSize())
-        elif "request_delete_range" not in kinds:
-            return None
-        return Request(txn=request)
+            self._member.check_space(size)
+            return True
+        return "request_delete_range" in kinds
 
     async def compact(self, request: rpc.CompactionRequest) -> bytes:
         """Compact the history below a revision."""
