@@ -9,7 +9,7 @@ from typing import Any
 
 from componentbase import tlsutil
 from componentbase.http.client import dial, read_refusal
-from componentbase.http.server import serve
+from componentbase.http.server import listen, serve
 from pki.layout import Inventory, generate
 from tests.apiserver.devserver import names
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, harness, pod
@@ -57,8 +57,8 @@ async def with_node(
     kubelet_port, api_port = free_port(), free_port()
     async with harness(*flags) as api, asyncio.TaskGroup() as tasks:
         listeners = [
-            tasks.create_task(serve(kubelet, port=kubelet_port, ssl_context=context)),
-            tasks.create_task(serve(api.server.app, port=api_port)),
+            tasks.create_task(serve(kubelet, sock=listen("127.0.0.1", kubelet_port), ssl_context=context)),
+            tasks.create_task(serve(api.server.app, sock=listen("127.0.0.1", api_port))),
         ]
         await _cluster(api, kubelet_port)
         await test(api, api_port)

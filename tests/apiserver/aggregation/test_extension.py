@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from apimachinery.objects import Object
 from componentbase.http.client import dial
-from componentbase.http.server import serve
+from componentbase.http.server import listen, serve
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
 from tests.apiserver.aggregation.extension import GROUP, ROOT, VERSION, Extension, running
@@ -148,7 +148,7 @@ def test_watches_and_upgrades_pass_through(tmp_path: Path) -> None:
     async def test(api: Harness, app: Extension) -> None:
         port = free_port()
         async with asyncio.TaskGroup() as tasks:
-            listener = tasks.create_task(serve(api.server.app, port=port))
+            listener = tasks.create_task(serve(api.server.app, sock=listen("127.0.0.1", port)))
             base = f"http://127.0.0.1:{port}"
             async with (
                 asyncio.timeout(60),
