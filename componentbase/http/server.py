@@ -65,7 +65,7 @@ _HEAD_TOO_LARGE = (
 
 
 class Output:
-    """Writes to the client at once, without a coroutine. If it cannot, the ASGI messages must do it."""
+    """Reads a body or writes to the client at once, without a coroutine. If it cannot, ASGI messages must."""
 
     __slots__ = ("_cycle",)
 

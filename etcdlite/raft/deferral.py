@@ -7,7 +7,8 @@ each tick's heartbeat, and when a client turns to a resting follower. The driver
 is not committed within some milliseconds. So a follower that has stopped delays one write by that time. After
 that it is behind, and another one is chosen.
 
-Only messages are delayed, which Raft allows. An entry is still committed when a majority has it on disk.
+A resting follower that gets each entry applies them in batches (`collects`). Raft allows both delays. An
+entry is still committed when a majority has it on disk.
 """
 
 from __future__ import annotations
