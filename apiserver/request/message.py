@@ -67,10 +67,6 @@ class Request:
         """The whole body. It may be read several times. Raises 413 above `limit` bytes."""
         if self.content:
             return self.content
-        output = self.extensions.get("hardway.output")
-        if output is not None and (whole := output.take_body(limit)) is not None:
-            self.content = whole
-            return self.content
         length = self.headers.get("content-length", "")
         if length.isdigit() and int(length) > limit:
             raise errors.too_large(f"limit is {limit}")

@@ -250,11 +250,7 @@ def _head(answer: Response | Stream, request: Request | None) -> list[tuple[byte
 
 
 async def _send_whole(send: Send, answer: Response, request: Request | None = None) -> None:
-    head, body = _head(answer, request), answer.body
-    if request is not None and isinstance(body, bytes) and not answer.headers and request.method != "HEAD":
-        output = request.extensions.get("hardway.output")
-        if output is not None and output.answer(answer.status, head, body):
-            return
+    head = _head(answer, request)
     await send({"type": "http.response.start", "status": answer.status, "headers": head})
     if isinstance(answer.body, Joined):
         for piece in answer.body:

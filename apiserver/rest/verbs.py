@@ -77,7 +77,7 @@ class Verbs:
             reader=self.registry.reader,
             cacher=self.registry.cacher,
             watches=self.watches,
-            output=None if upgrade else request.extensions.get("hardway.output"),
+            push=None if upgrade else request.extensions.get("hardway.push"),
         )
         answer = Stream(await watcher.start(), protobuf.WATCH_MEDIA_TYPE if form.protobuf else JSON)
         return await upgrade.watch(answer) if upgrade else answer

@@ -23,7 +23,7 @@ from apiserver.registry.reading import FRESH_TIMEOUT, Reader, selector_filter
 from apiserver.request.options import ListOptions, parse_version
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import Entry, Event, Renderer, ResourceCache, encode_frame
-from componentbase.http.server import Output, chunk_of
+from componentbase.http.server import Push
 
 BOOKMARK_SECONDS = 60.0
 MIN_TIMEOUT = 1800.0  # without a timeout, a watch ends at a random time between this and twice this
@@ -86,11 +86,11 @@ class Watcher:
         reader: Reader,
         cacher: Cacher,
         watches: Watches,
-        output: Output | None = None,
+        push: Push | None = None,
     ) -> None:
-        """`output` writes to the client without the task of the watch. None if that is not possible."""
+        """`push` writes to the client without the task of the watch. None if that is not possible."""
         self._kind = kind
-        self._output = output
+        self._push = push
         self._options = options
         self._renderer = renderer
         self._reader = reader
@@ -164,10 +164,10 @@ class Watcher:
                 self.wake()  # the watch ends
                 return
             data = b"".join(self._frames(events))
-            found = made[key] = (chunk_of(data) if data else b"", self._renderer)
+            found = made[key] = (data, self._renderer)
             self._renderer = renderer
         chunk, after = found
-        if chunk and (self._output is None or not self._output.push(chunk)):
+        if chunk and (self._push is None or not self._push(chunk)):
             self.wake()
             return
         self._position, self._renderer = cache.end, after

@@ -1,4 +1,4 @@
-r"""Serve an ASGI application over HTTP/1.1 and TLS, with two additions to uvicorn.
+r"""Serve an ASGI application over HTTP/1.1 and TLS, with three additions to uvicorn.
 
 Every request's scope has the client's certificate, which is read once per connection:
 
@@ -14,8 +14,9 @@ takes over the connection:
 
 If the application does not call it, the connection goes on as HTTP.
 
-Every scope also has an `Output` at "hardway.output". It reads common bodies and writes common answers without
-ASGI messages.
+Every scope also has a function that adds bytes to a streamed answer without a coroutine (see `Push`):
+
+    written = scope["extensions"]["hardway.push"](data)
 """
 
 from __future__ import annotations
@@ -25,14 +26,14 @@ import logging
 import socket
 import ssl
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from email.utils import formatdate
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 import httptools
 from uvicorn import Config
-from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.server import ServerState
 
 from componentbase import tlsutil
@@ -45,6 +46,10 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 Take = Callable[[bytes], Awaitable[RawStream]]
+Push = Callable[[bytes], bool]
+"""Adds bytes to the body of an answer that has started and has no length. With it, one callback can serve
+many watches. It returns False if the client is slow or gone: then nothing was written, and `send` must wait.
+"""
 
 MAX_HEADER_BYTES = 1 << 20
 """Go's DefaultMaxHeaderBytes. A larger request head is refused, even before it is complete."""
@@ -64,59 +69,13 @@ _HEAD_TOO_LARGE = (
 )
 
 
-class Output:
-    """Reads a body or writes to the client at once, without a coroutine. If it cannot, ASGI messages must."""
-
-    __slots__ = ("_cycle",)
-
-    def __init__(self, cycle: RequestResponseCycle) -> None:
-        self._cycle = cycle
-
-    @property
-    def _free(self) -> bool:
-        return not (self._cycle.flow.write_paused or self._cycle.disconnected)
-
-    def take_body(self, limit: int) -> bytes | None:
-        """The rest of the request's body, if all of it has arrived and it has at most `limit` bytes."""
-        cycle = self._cycle
-        if cycle.more_body or cycle.disconnected or cycle.flow.read_paused or len(cycle.body) > limit:
-            return None
-        body, cycle.body = bytes(cycle.body), bytearray()
-        return body
-
-    def answer(self, status: int, headers: Sequence[tuple[bytes, bytes]], body: bytes) -> bool:
-        """Write a complete answer, whose headers include its length. Returns False if nothing was written."""
-        cycle = self._cycle
-        if not self._free or cycle.response_started:
-            return False
-        fields = [*cycle.default_headers, *headers]
-        if not cycle.keep_alive:
-            fields.append((b"connection", b"close"))
-        head = b"".join([b"%b: %b\r\n" % field for field in fields])
-        if head.count(b"\n") != len(fields) or head.count(b"\r") != len(fields):
-            return False  # a header contains a line end
-        cycle.response_started = cycle.response_complete = True
-        cycle.waiting_for_100_continue = False
-        cycle.transport.write(b"%b%b\r\n%b" % (STATUS_LINE[status], head, body))
-        cycle.message_event.set()
-        if not cycle.keep_alive:
-            cycle.transport.close()
-        cycle.on_response()
-        return True
-
-    def push(self, chunk: bytes) -> bool:
-        """Write a chunk of a started stream, as `chunk_of` frames it. Returns False if the client is slow
-        or gone: then nothing was written.
-        """
-        if not self._free:
-            return False
-        self._cycle.transport.write(chunk)
-        return True
-
-
-def chunk_of(data: bytes) -> bytes:
-    """Frame data as a chunk of an HTTP/1.1 body. The data must not be empty, since that ends the body."""
-    return b"%x\r\n%b\r\n" % (len(data), data)
+def _push(cycle: RequestResponseCycle, data: bytes) -> bool:
+    """The `Push` of HTTP/1.1."""
+    if cycle.flow.write_paused or cycle.disconnected or cycle.response_complete or not cycle.chunked_encoding:
+        return False
+    if data:  # an empty chunk would end the body
+        cycle.transport.write(b"%x\r\n%b\r\n" % (len(data), data))
+    return True
 
 
 class Protocol(HttpToolsProtocol):
@@ -225,7 +184,7 @@ class Protocol(HttpToolsProtocol):
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: ASGI3Application) -> None:
         extensions: Any = cycle.scope["extensions"]
-        extensions["hardway.output"] = Output(cycle)
+        extensions["hardway.push"] = partial(_push, cycle)
 
         async def quiet_when_cancelled(
             scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable

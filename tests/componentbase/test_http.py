@@ -395,23 +395,6 @@ def test_line_breaks_cannot_be_smuggled_into_a_request() -> None:
     on_loop(test)
 
 
-async def outputs(scope: Any, receive: Any, send: Any) -> None:
-    """Answers with the headers in the query, and without ASGI messages if that is possible.
-    `/stream` sends three chunks.
-    """
-    output: server.Output = scope["extensions"]["hardway.output"]
-    if scope["path"] == "/stream":
-        await send({"type": "http.response.start", "status": 200, "headers": []})
-        await send({"type": "http.response.body", "body": b"one", "more_body": True})
-        assert output.push(server.chunk_of(b"two"))
-        await send({"type": "http.response.body", "body": b"three", "more_body": False})
-        return
-    body = await read_body(receive)
-    headers = [(b"content-length", str(len(body)).encode()), (b"x-more", scope["query_string"])]
-    assert output.answer(200, headers, body)
-    assert not output.answer(200, headers, body)
-
-
 async def exchange(port: int, data: bytes) -> bytes:
     """Send bytes, and read until the server closes the connection."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
@@ -422,54 +405,22 @@ async def exchange(port: int, data: bytes) -> bytes:
     return answer
 
 
-def test_an_output_answers_requests_in_their_order() -> None:
-    async def test() -> None:
-        async with serving(outputs) as port:
-            first = b"POST /?a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc"
-            second = b"POST /?b HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\nConnection: close\r\n\r\nde"
-            answer = await exchange(port, first + second)
-        head, _, rest = answer.partition(b"\r\n\r\nabc")
-        assert head.startswith(b"HTTP/1.1 200 OK\r\n") and b"x-more: a" in head and b"close" not in head
-        assert rest.startswith(b"HTTP/1.1 200 OK\r\n") and rest.endswith(b"\r\n\r\nde")
-        assert b"x-more: b" in rest and b"connection: close" in rest
+def test_push_adds_bytes_only_to_a_running_stream() -> None:
+    written: list[bool] = []
 
-    on_loop(test)
-
-
-@pytest.mark.parametrize(
-    ("sent", "limit", "taken"), [(b"abc", 3, b"abc"), (b"abc", 2, None), (b"ab", 3, None), (b"", 3, None)]
-)
-def test_an_output_takes_only_a_whole_body(sent: bytes, limit: int, taken: bytes | None) -> None:
     async def app(scope: Any, receive: Any, send: Any) -> None:
-        output: server.Output = scope["extensions"]["hardway.output"]
-        await answer(send, 200, repr(output.take_body(limit)).encode())
+        push: server.Push = scope["extensions"]["hardway.push"]
+        written.append(push(b"early"))
+        await send({"type": "http.response.start", "status": 200, "headers": []})
+        await send({"type": "http.response.body", "body": b"one", "more_body": True})
+        written.extend([push(b"two"), push(b"")])
+        await send({"type": "http.response.body", "body": b"three", "more_body": False})
+        written.append(push(b"late"))
 
     async def test() -> None:
         async with serving(app) as port:
-            head = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nConnection: close\r\n\r\n"
-            assert repr(taken).encode() in await exchange(port, head + sent)
-
-    on_loop(test)
-
-
-def test_an_output_adds_chunks_to_a_stream() -> None:
-    async def test() -> None:
-        async with serving(outputs) as port:
-            answer = await exchange(port, b"GET /stream HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+            answer = await exchange(port, b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         assert answer.endswith(b"\r\n\r\n3\r\none\r\n3\r\ntwo\r\n5\r\nthree\r\n0\r\n\r\n")
-
-    on_loop(test)
-
-
-def test_an_output_refuses_line_ends_in_headers() -> None:
-    async def app(scope: Any, receive: Any, send: Any) -> None:
-        output: server.Output = scope["extensions"]["hardway.output"]
-        assert not output.answer(200, [(b"content-length", b"0"), (b"x", b"a\r\nset-cookie: b")], b"")
-        await answer(send, 200, b"")
-
-    async def test() -> None:
-        async with serving(app) as port:
-            found = await exchange(port, b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-        assert found.startswith(b"HTTP/1.1 200") and b"cookie" not in found
+        assert written == [False, True, True, False]
 
     on_loop(test)
