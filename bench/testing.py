@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from bench.load import Row, heading, percentile, show
 from bench.processes import cpu_seconds, descendants, pss
 from hardway.testing import Cluster, start
-from hardway.testing.files import Place
+from hardway.testing.plane.files import Place
 from tests.ports import free_port
 
 ROUNDS = 3

@@ -16,22 +16,22 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from hardway.testing.access import NotAvailable as NotAvailable
-    from hardway.testing.access import start as start
     from hardway.testing.cluster import Cluster as Cluster
     from hardway.testing.cluster import Namespace as Namespace
     from hardway.testing.cluster import eventually as eventually
     from hardway.testing.http import ApiError as ApiError
-    from hardway.testing.leftovers import LeftOver as LeftOver
+    from hardway.testing.plane.access import NotAvailable as NotAvailable
+    from hardway.testing.plane.access import start as start
+    from hardway.testing.reports.leftovers import LeftOver as LeftOver
 
 _PLACES = {
-    "NotAvailable": "access",
+    "NotAvailable": "plane.access",
     "Cluster": "cluster",
     "Namespace": "cluster",
     "eventually": "cluster",
-    "start": "access",
+    "start": "plane.access",
     "ApiError": "http",
-    "LeftOver": "leftovers",
+    "LeftOver": "reports.leftovers",
 }
 
 

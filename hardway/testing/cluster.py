@@ -15,12 +15,12 @@ from typing import Any, TypeVar
 
 from apimachinery.objects import Object
 from hardway.testing import manifests
-from hardway.testing.access import Access
-from hardway.testing.existing import Existing
-from hardway.testing.files import EXISTING, Place
 from hardway.testing.http import Api, ApiError
-from hardway.testing.leftovers import LeftOver, release
-from hardway.testing.trace import Trace
+from hardway.testing.plane.access import Access
+from hardway.testing.plane.existing import Existing
+from hardway.testing.plane.files import EXISTING, Place
+from hardway.testing.reports.leftovers import LeftOver, release
+from hardway.testing.reports.trace import Trace
 
 GONE_SECONDS = 30.0
 LONG_GONE_SECONDS = 120.0  # in a full cluster, where containers have 30 s to end

@@ -12,9 +12,9 @@ from pathlib import Path
 from types import FrameType
 
 from hardway.testing import envtest
-from hardway.testing.access import NotAvailable, start
 from hardway.testing.http import ApiError
-from hardway.testing.plane import LEVELS
+from hardway.testing.plane.access import NotAvailable, start
+from hardway.testing.plane.daemons import LEVELS
 
 HELP = {
     "api": "run a Kubernetes API for tests, without a cluster and without root",

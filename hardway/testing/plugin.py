@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from hardway.testing.access import Access
     from hardway.testing.cluster import Cluster, Namespace
-    from hardway.testing.existing import Existing
+    from hardway.testing.plane.access import Access
+    from hardway.testing.plane.existing import Existing
 
 NAMESPACE: pytest.StashKey[Namespace] = pytest.StashKey()
 LEVELS = ("api", "controllers", "nodes")
@@ -43,10 +43,10 @@ def _level(config: pytest.Config) -> str:
 
 def _access(config: pytest.Config) -> Access | Existing:
     """Access to the API for this run. Raises NotAvailable."""
-    from hardway.testing import access
+    from hardway.testing.plane import access
 
     if kubeconfig := config.getoption("--hardway-kubeconfig"):
-        from hardway.testing.existing import Existing
+        from hardway.testing.plane.existing import Existing
 
         return Existing(Path(kubeconfig))
     run = os.environ.get("PYTEST_XDIST_TESTRUNUID", "")
@@ -56,8 +56,8 @@ def _access(config: pytest.Config) -> Access | Existing:
 @pytest.fixture(scope="session")
 def hardway_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """The running API that all tests of this run share, including those of other pytest-xdist workers."""
-    from hardway.testing.access import NotAvailable
     from hardway.testing.cluster import Cluster
+    from hardway.testing.plane.access import NotAvailable
 
     cluster, reason = None, ""
     try:
@@ -80,7 +80,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     made = yield
     namespace = item.stash.get(NAMESPACE, None)
     if made.failed and namespace is not None:
-        from hardway.testing import report
+        from hardway.testing.reports import report
 
         made.sections.append((f"Hardway, namespace {namespace.name}", report.text(namespace)))
     return made

@@ -13,9 +13,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from hardway.testing import ApiError, Cluster, commands, keeper, start
+from hardway.testing import ApiError, Cluster, commands, start
 from hardway.testing.cluster import eventually
-from hardway.testing.files import Place
+from hardway.testing.plane import keeper
+from hardway.testing.plane.files import Place
 
 pytestmark = pytest.mark.timeout(300)
 CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": "v"}}

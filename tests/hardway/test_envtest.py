@@ -13,8 +13,9 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from hardway.testing import certificates, eventually
+from hardway.testing import eventually
 from hardway.testing.http import Api, ApiError
+from hardway.testing.plane import certificates
 from pki.ca import Authority, key_pem
 from tests.ports import free_port
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hardway.testing import NotAvailable
-from hardway.testing.existing import Existing
+from hardway.testing.plane.existing import Existing
 from tests.ports import free_port
 
 TEXT = """\
@@ -37,7 +37,7 @@ def test_a_kubeconfig_that_cannot_be_used(tmp_path: Path, text: str, said: str) 
 
 
 def test_a_server_that_does_not_answer(tmp_path: Path) -> None:
-    from hardway.testing import certificates
+    from hardway.testing.plane import certificates
 
     address = f"https://127.0.0.1:{free_port()}"
     certificates.make(tmp_path / "pki", address)

@@ -12,7 +12,7 @@ from kubernetes.stream import stream
 
 from apimachinery.objects import Object
 from hardway.testing import Cluster, Namespace, clients, eventually, start
-from hardway.testing.existing import Existing
+from hardway.testing.plane.existing import Existing
 
 pytestmark = pytest.mark.timeout(300)
 

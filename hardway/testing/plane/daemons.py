@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from hardway.testing import daemon
-from hardway.testing.files import AHEAD, API, STORE, Place
+from hardway.testing.plane import daemon
+from hardway.testing.plane.files import AHEAD, API, STORE, Place
 
 LEVELS = ("api", "controllers", "nodes")
 """The daemons that run: store and API server; also all controllers; also scheduler and simulated nodes."""
@@ -72,7 +72,7 @@ class Plane:
         store, peer = free_port(), free_port()
         # The API server takes longest to import its package, so on two cores it has one for itself.
         self._prepare("apiserver", self._apiserver_flags(store))
-        from hardway.testing import certificates  # takes long, too
+        from hardway.testing.plane import certificates  # takes long, too
 
         certificates.make(self.pki, self.server)
         self._prepare("etcdlite", self._store_flags(store, peer))

@@ -1,4 +1,4 @@
-"""The keeper of a test's control plane: `python -m hardway.testing.keeper FOLDER LEVEL [PORT]`.
+"""The keeper of a test's control plane: `python -m hardway.testing.plane.keeper FOLDER LEVEL [PORT]`.
 
 It starts the daemons. It ends them when no process uses them any more, even if the last one was killed.
 """
@@ -15,8 +15,8 @@ from pathlib import Path
 from types import FrameType
 from typing import IO
 
-from hardway.testing.files import MOVED, READY, Place, Running, lock
-from hardway.testing.plane import NotStarted, Plane, free_port
+from hardway.testing.plane.daemons import NotStarted, Plane, free_port
+from hardway.testing.plane.files import MOVED, READY, Place, Running, lock
 
 AGAIN = 0.05
 LEAST_SPACE = 1 << 20

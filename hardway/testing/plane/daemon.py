@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from componentbase import forks, linux
-from hardway.testing import steered
-from hardway.testing.files import API
+from hardway.testing.plane import steered
+from hardway.testing.plane.files import API
 
 SHARED = (
     "componentbase.http.server",

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
 from hardway import rooms
-from hardway.testing.files import READY, Place, Running, lock
+from hardway.testing.plane.files import READY, Place, Running, lock
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Cluster
@@ -97,7 +97,7 @@ def _start(place: Place, level: str, port: int) -> subprocess.Popen[str]:
     arguments = [str(place.folder), level, *([str(port)] if port else [])]
     with place.log.open("ab") as log:
         keeper = subprocess.Popen(
-            rooms.command("hardway.testing.keeper", *arguments),
+            rooms.command("hardway.testing.plane.keeper", *arguments),
             env=rooms.environment(),
             cwd="/",
             stdin=subprocess.DEVNULL,

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from hardway.testing.files import STORE
+from hardway.testing.plane.files import STORE
 from pki import kubeconfig
 from pki.ca import Authority, Key, certificate_pem, ensure_public_key, key_pem
 from pki.files import PRIVATE

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from hardway.testing.http import ApiError
-from hardway.testing.leftovers import Found, objects
+from hardway.testing.reports.leftovers import Found, objects
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Namespace

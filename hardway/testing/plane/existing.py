@@ -5,9 +5,9 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from hardway.testing.access import PREFIX, NotAvailable
-from hardway.testing.files import EXISTING, Running
 from hardway.testing.http import Api, ApiError
+from hardway.testing.plane.access import PREFIX, NotAvailable
+from hardway.testing.plane.files import EXISTING, Running
 
 
 class Existing:

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from componentbase import clock
-from hardway.testing.files import AHEAD, MOVED
+from hardway.testing.plane.files import AHEAD, MOVED
 
 _shared: mmap.mmap | None = None
 _steers_timers = False

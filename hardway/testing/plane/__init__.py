@@ -1,0 +1,1 @@
+"""Starts, shares and ends the daemons of a test API."""
