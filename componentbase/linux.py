@@ -1,8 +1,8 @@
-"""System calls that Python 3.11 lacks: namespaces, mounts, prctl.
+"""System calls that Python 3.11 lacks (namespaces, mounts, prctl), or that some builds lack (memfd, pidfd).
 
 All of them raise OSError with the target's name. This module uses only the standard library, because the
 embedded runtime starts small programs with it for each container. The numbers are those of <linux/sched.h>,
-<sys/mount.h> and <sys/prctl.h>.
+<sys/mount.h>, <sys/prctl.h>, <linux/memfd.h> and <linux/fcntl.h>.
 """
 
 from __future__ import annotations
@@ -36,16 +36,27 @@ PR_SET_NAME = 15
 PR_CAPBSET_DROP = 24
 PR_SET_NO_NEW_PRIVS = 38
 
+MFD_CLOEXEC = 1
+MFD_ALLOW_SEALING = 2
+MFD_EXEC = 16  # kernels before 6.3 reject it
+_F_ADD_SEALS = 1033
+_ALL_SEALS = 15  # no more seals, no shrinking, no growing, no writing
+
+# These have the same number on all architectures, and no wrapper before glibc 2.36.
+_PIDFD_SEND_SIGNAL = 424
+_PIDFD_OPEN = 434
+
 # pivot_root has no wrapper in libc (pivot_root(2)).
 _PIVOT_ROOT = {"x86_64": 155, "aarch64": 41, "armv7l": 218, "ppc64le": 203, "s390x": 217, "riscv64": 41}
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def _check(result: int, what: str) -> None:
-    if result != 0:
+def _check(result: int, what: str) -> int:
+    if result < 0:
         code = ctypes.get_errno()
         raise OSError(code, f"{what}: {os.strerror(code)}")
+    return result
 
 
 def _bytes(value: str | os.PathLike[str]) -> bytes | None:
@@ -117,6 +128,26 @@ def join(path: str | os.PathLike[str], kind: int = 0) -> None:
 def control(option: int, value: int) -> None:
     """prctl(2) with one number."""
     _check(_libc.prctl(option, ctypes.c_ulong(value), 0, 0, 0), f"prctl {option}")
+
+
+def memory_file(name: str, flags: int = 0) -> int:
+    """memfd_create(2): the descriptor of a new file in memory. Programs that we start do not inherit it."""
+    return _check(_libc.memfd_create(name.encode(), MFD_CLOEXEC | flags), f"memfd_create {name}")
+
+
+def seal(descriptor: int) -> None:
+    """Forbid every further change of a file in memory. It must have been made with MFD_ALLOW_SEALING."""
+    _check(_libc.fcntl(descriptor, _F_ADD_SEALS, _ALL_SEALS), "seal")
+
+
+def open_process(pid: int) -> int:
+    """pidfd_open(2): a descriptor that never names another process, and is readable once this one ends."""
+    return _check(_libc.syscall(_PIDFD_OPEN, pid, 0), f"pidfd_open {pid}")
+
+
+def signal_process(descriptor: int, number: int) -> None:
+    """pidfd_send_signal(2). Raises ProcessLookupError if the process is gone."""
+    _check(_libc.syscall(_PIDFD_SEND_SIGNAL, descriptor, number, None, 0), "pidfd_send_signal")
 
 
 def release_free_memory() -> None:

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from componentbase import linux
 from componentbase.peerverify import LenientContext, lenient, send_chain_as_given
 
 PemSource = str | Path | bytes
@@ -155,7 +156,7 @@ def _as_file(pem: PemSource | None) -> Iterator[str | None]:
     if not isinstance(pem, bytes):
         yield None if pem is None else str(pem)
         return
-    handle = os.memfd_create("pem", os.MFD_CLOEXEC)
+    handle = linux.memory_file("pem")
     try:
         os.write(handle, pem)
         yield f"/proc/self/fd/{handle}"
