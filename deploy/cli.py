@@ -12,6 +12,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from deploy import (
+    ROOT,
     backup,
     clusters,
     doctor,
@@ -52,7 +53,7 @@ from deploy.rootless import RootlessError
 from deploy.state import Busy, State
 from deploy.status import Looker
 from deploy.topology import TopologyError
-from deploy.up import DEFAULT_TIMEOUT, ROOT, Raise, UpError, default_timeout
+from deploy.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.workers import DrainError
 from pki import layout
 from pki.ca import PKIError, utc_now

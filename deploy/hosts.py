@@ -32,7 +32,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from componentbase import linux
-from deploy import cgroups, namespaces, network, systemd
+from deploy import ROOT, cgroups, namespaces, network, systemd
 from deploy.control import INIT_SOCKET, Control, HostDown
 from deploy.state import State
 from deploy.supervisor import Supervisor, say
@@ -81,7 +81,7 @@ def interpreter_paths() -> list[Path]:
     """The paths that Python needs to import anything that this process can import."""
     candidates = [Path(sys.prefix), Path(sys.base_prefix), Path(sys.executable)]
     candidates += [Path(entry) for entry in sys.path if entry]
-    candidates.append(Path(__file__).resolve().parent.parent)
+    candidates.append(ROOT)
     return _outermost(path.resolve() for path in candidates if path.exists())
 
 

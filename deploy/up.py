@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from deploy import (
+    ROOT,
     addons,
     cgroups,
     configs,
@@ -63,7 +64,6 @@ from deploy.units import (
 from pki import kubeconfig, layout
 from pki.layout import Inventory
 
-ROOT = Path(__file__).resolve().parent.parent
 DEFAULT_TIMEOUT = 90.0
 STATIC_PODS_TIMEOUT = 300.0
 RENEWAL_TIMEOUT = 30.0

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from deploy import configs, doctor, systemd
+from deploy import ROOT, configs, doctor, systemd
 from deploy.api import Api, APIError, Unreachable, collection_path
 from deploy.background import Background
 from deploy.control import HostDown
@@ -25,7 +25,6 @@ from deploy.labs.prepare import Prepare
 from deploy.steps import WORKERS, Step
 from deploy.topology import Host
 from deploy.units import Unit
-from deploy.up import ROOT
 from pki import encryption, kubeconfig, layout
 from pki.ca import utc_now
 from pki.layout import Inventory, Part

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from deploy import ROOT
 from deploy.labs.pattern import compare
 from deploy.labs.session import Outcome, Session, SessionLost
 from deploy.labs.text import GROUPS, WORKSTATION, Command, Lab
 from deploy.state import State
 from deploy.topology import Topology, TopologyError
-from deploy.up import ROOT
 
 TIMEOUT = 180.0
 POLL = 0.5

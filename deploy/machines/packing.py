@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
+from deploy import ROOT
 from deploy import up as lab
 from deploy.goals import Reporter
 from deploy.images import standard
@@ -30,7 +31,7 @@ class Packing:
     def lab(self) -> lab.Raise:
         """The bring-up of a lab, whose plan the machines share."""
         planned = lab.Raise(self.topology, self.state, self.report)
-        planned.dns_image = standard.dns(self.state.images, lab.ROOT).references[0]
+        planned.dns_image = standard.dns(self.state.images, ROOT).references[0]
         return planned
 
     @cached_property
@@ -42,7 +43,7 @@ class Packing:
     @cached_property
     def python(self) -> Path:
         """The archive of the Python environment."""
-        archive = environment.build(self.state.root / "environment", lab.ROOT)
+        archive = environment.build(self.state.root / "environment", ROOT)
         self.report.step(f"Python packed: {archive.stat().st_size >> 20} MB")
         return archive
 
@@ -50,9 +51,9 @@ class Packing:
     def images(self) -> dict[Path, tuple[str, ...]]:
         """The archives of images, and the images in them."""
         basic: Archive = standard.basic(self.state.images)
-        dns: Archive = standard.dns(self.state.images, lab.ROOT)
+        dns: Archive = standard.dns(self.state.images, ROOT)
         standard.build_basic(self.state.images)
-        standard.build_dns(dns, lab.ROOT)
+        standard.build_dns(dns, ROOT)
         self.report.step("images packed")
         return {archive.path: archive.references for archive in (basic, dns)}
 

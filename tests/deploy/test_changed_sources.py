@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from deploy.up import ROOT
+from deploy import ROOT
 
 # Prints the modules of the project that loaded code would import only later.
 LATE = """

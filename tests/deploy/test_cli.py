@@ -8,14 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from deploy import packages
+from deploy import ROOT, packages
 from deploy.api import APIError, Unreachable
 from deploy.cli import main, state_for
 from deploy.hostcommands import signal_number
 from deploy.packages import Package, install_command
 from deploy.state import State
 from deploy.trace import TraceError
-from deploy.up import ROOT
 
 
 @pytest.mark.parametrize(

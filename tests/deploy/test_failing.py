@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from deploy import doctor, failing
+from deploy import ROOT, doctor, failing
 from deploy.failing import CannotStart, Watch
 from deploy.goals import Goal, pursue
 from deploy.imagegoals import start_building
@@ -19,7 +19,6 @@ from deploy.images import standard
 from deploy.restarts import Life, Phase
 from deploy.state import State
 from deploy.topology import ROUTER, TOPOLOGIES, load
-from deploy.up import ROOT
 from tests.deploy.test_goals import Time
 
 

@@ -19,13 +19,12 @@ from typing import Any
 import pytest
 
 from componentbase import linux
-from deploy import cgroups, doctor, down, hosts, namespaces, network, packages
+from deploy import ROOT, cgroups, doctor, down, hosts, namespaces, network, packages
 from deploy.control import Control, HostDown
 from deploy.hosts import HostPlan
 from deploy.state import State
 from deploy.topology import TOPOLOGIES, Topology, load
 from deploy.units import Unit
-from deploy.up import ROOT
 
 pytestmark = [
     pytest.mark.root,
