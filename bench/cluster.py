@@ -24,10 +24,10 @@ from bench.processes import cpu_seconds, descendants, pss
 from componentbase import tlsutil
 from deploy import namespaces
 from deploy.control import Control
+from deploy.plan.state import State
+from deploy.plan.units import TABLE
 from deploy.restarts import STABLE
-from deploy.state import State
 from deploy.topology import TOPOLOGIES, Host, Topology, parse
-from deploy.units import TABLE
 
 OUTSIDE = "127.0.0.1:26443"
 SETTLE, IDLE = 20.0, 30.0

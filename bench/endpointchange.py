@@ -19,7 +19,7 @@ from pathlib import Path
 from apimachinery.objects import Object
 from deploy import namespaces
 from deploy.control import Control
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Topology
 from kubeclient.resources import ENDPOINTSLICES, SERVICES
 from kubeclient.rest import RestClient

@@ -25,9 +25,9 @@ from deploy import namespaces
 from deploy.context import Context
 from deploy.control import Control, HostDown
 from deploy.machines.members import ETCDCTL
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import Unit, units_for
 from deploy.topology import Host, Topology
-from deploy.units import Unit, units_for
 
 FORMAT = 1
 ABOUT, SNAPSHOT = "about.json", "snapshot.db"

@@ -22,7 +22,6 @@ from deploy import (
     packages,
     rootless,
     runtimes,
-    sizes,
     topology,
     updates,
     userconfig,
@@ -48,9 +47,10 @@ from deploy.machines.ssh import HostTrouble
 from deploy.network import NetworkError
 from deploy.outside import reach, router
 from deploy.outside.reach import NotReachable
+from deploy.plan import sizes
+from deploy.plan.state import Busy, State
 from deploy.readiness import not_isolated
 from deploy.rootless import RootlessError
-from deploy.state import Busy, State
 from deploy.status import Looker
 from deploy.topology import TopologyError
 from deploy.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout

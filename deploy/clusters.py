@@ -11,8 +11,9 @@ from pathlib import Path
 
 import yaml
 
-from deploy import rootless, sizes, topology
-from deploy.state import State
+from deploy import rootless, topology
+from deploy.plan import sizes
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, TopologyError
 
 DEFAULT = TOPOLOGIES / "lab.yaml"

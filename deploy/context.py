@@ -9,8 +9,8 @@ from pathlib import Path
 
 from deploy.control import Control
 from deploy.outside.plan import router_host
+from deploy.plan.state import State
 from deploy.runtimes import Choice
-from deploy.state import State
 from deploy.topology import ROUTER, Host, Topology
 
 

@@ -21,8 +21,8 @@ from typing import Any
 
 from componentbase import linux
 from deploy import cgroups, interpreters, namespaces, packages, rootless
-from deploy.configs import Machine
 from deploy.outside import claim
+from deploy.plan.configs import Machine
 from deploy.topology import Topology
 
 CAP_SYS_RESOURCE = 24

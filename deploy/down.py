@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from deploy import cgroups, configs, hosts, network, staticpods
+from deploy import cgroups, hosts, network, staticpods
 from deploy.control import Control, HostDown, Refused
-from deploy.state import State
+from deploy.plan import configs
+from deploy.plan.state import State
+from deploy.plan.units import static_units
 from deploy.topology import Host, Topology
-from deploy.units import static_units
 
 ELECTED = ("controllers", "scheduler", "cloudcontroller")
 RELEASE_TIMEOUT = 3.0

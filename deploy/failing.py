@@ -14,7 +14,7 @@ from typing import Any
 
 from deploy.control import Control, HostDown, Refused
 from deploy.goals import last_lines
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import ROUTER
 
 INTERVAL = 1.0  # each look wakes all supervisors

@@ -15,7 +15,7 @@ from typing import Any
 
 from deploy.control import Control, HostDown, Refused
 from deploy.goals import Goal
-from deploy.units import Unit
+from deploy.plan.units import Unit
 
 
 @dataclass(frozen=True)

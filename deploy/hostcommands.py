@@ -12,8 +12,8 @@ from componentbase import linux
 from deploy import namespaces, staticpods
 from deploy.context import Command, Context
 from deploy.goals import tail
+from deploy.plan.units import unit_names
 from deploy.topology import ROUTER
-from deploy.units import unit_names
 
 
 def _enter(context: Context, command: Sequence[str]) -> int:

@@ -34,10 +34,10 @@ from typing import NoReturn
 from componentbase import linux
 from deploy import ROOT, cgroups, namespaces, network, systemd
 from deploy.control import INIT_SOCKET, Control, HostDown
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import ROUTER_NETNS, Unit
 from deploy.supervisor import Supervisor, say
 from deploy.topology import Host, Topology
-from deploy.units import ROUTER_NETNS, Unit
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc")
 IMAGES = "/run/hardway/images"

@@ -10,7 +10,7 @@ import json
 from collections.abc import Container
 from pathlib import Path
 
-from deploy import configs
+from deploy.plan import configs
 from deploy.topology import Network
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from deploy import hosts, staticpods
 from deploy.control import Control
-from deploy.units import Unit
+from deploy.plan.units import Unit
 
 
 def outdated(root: Path, files: Mapping[str, Path]) -> dict[str, tuple[bytes, int]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from deploy import packages, rootless
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
 
 # The annotation in which a kubelet reports what its runtime does not isolate (kubelet.embedded).

@@ -16,11 +16,12 @@ from typing import Any
 
 import yaml
 
-from deploy import configs, hosts
+from deploy import hosts
 from deploy.images.python import HOME
-from deploy.state import State
+from deploy.plan import configs
+from deploy.plan.state import State
+from deploy.plan.units import ETC, METRICS_PORT, ROUTER_NETNS, Unit, static_units
 from deploy.topology import API_PORT, Host, Topology, TopologyError
-from deploy.units import ETC, METRICS_PORT, ROUTER_NETNS, Unit, static_units
 
 MANIFESTS = f"{ETC}/manifests"
 PRIORITY_CLASS, PRIORITY = "system-node-critical", 2_000_001_000

@@ -14,7 +14,7 @@ from deploy.api import Api, APIError, Unreachable, tls_context
 from deploy.control import Control, HostDown
 from deploy.outside import reach
 from deploy.outside.plan import router_host
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig
 

@@ -30,10 +30,10 @@ from typing import Any, NoReturn
 
 from componentbase import forks, linux
 from deploy import systemd
+from deploy.plan.units import Unit
 from deploy.restarts import Life, Phase
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
-from deploy.units import Unit
 
 LOG_LIMIT = 16 << 20
 LOG_CHECK = 30.0

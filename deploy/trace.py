@@ -23,7 +23,7 @@ from apimachinery.objects import Object
 from clusterdns.records import Records, Status
 from deploy.api import Api, APIError
 from deploy.outside.plan import INTERFACE, LINK_LOCAL
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Topology
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules

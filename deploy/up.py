@@ -21,7 +21,6 @@ from deploy import (
     ROOT,
     addons,
     cgroups,
-    configs,
     doctor,
     held,
     hosts,
@@ -31,7 +30,6 @@ from deploy import (
     renewal,
     runtimes,
     staticpods,
-    steps,
     systemd,
     updates,
     warm,
@@ -48,11 +46,10 @@ from deploy.images import kept, nodes
 from deploy.launch import Launch
 from deploy.outside import claim, router
 from deploy.outside import plan as beside
-from deploy.readiness import deployment_lacking, node_lacking, refused
-from deploy.state import State
-from deploy.steps import CLUSTER_DNS, CONTROL_PLANE, STEPS, STORE, WORKERS, Step
-from deploy.topology import API_PORT, Host, Topology
-from deploy.units import (
+from deploy.plan import configs, steps
+from deploy.plan.state import State
+from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, STEPS, STORE, WORKERS, Step
+from deploy.plan.units import (
     METRICS_PORT,
     OUTSIDE_FD_VARIABLE,
     Unit,
@@ -61,6 +58,8 @@ from deploy.units import (
     unit_names,
     units_for,
 )
+from deploy.readiness import deployment_lacking, node_lacking, refused
+from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig, layout
 from pki.layout import Inventory
 
@@ -87,7 +86,7 @@ class UpError(Exception):
 
 @dataclass
 class Raise:
-    """One run of `up`, with all steps of `deploy.steps` or some of them."""
+    """One run of `up`, with all steps of `deploy.plan.steps` or some of them."""
 
     topology: Topology
     state: State

@@ -6,11 +6,12 @@ import contextlib
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
-from deploy import configs, doctor, hosts, registries
+from deploy import doctor, hosts, registries
 from deploy.control import Control, HostDown
-from deploy.state import State
+from deploy.plan import configs
+from deploy.plan.state import State
+from deploy.plan.units import CLOUD_CONFIG
 from deploy.topology import Host, Topology
-from deploy.units import CLOUD_CONFIG
 
 
 def root(state: State, host: Host) -> Path:

@@ -62,7 +62,8 @@ def _prepare_libraries() -> None:
 
 
 if __name__ == "__main__":
-    from deploy import topology, units
+    from deploy import topology
+    from deploy.plan import units
 
     importlib.import_module("deploy.cli")
     lab = topology.load(topology.TOPOLOGIES / "lab.yaml")

@@ -10,7 +10,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy import cgroups, hosts
 from deploy.api import Api, APIError
-from deploy.state import State
+from deploy.plan.state import State
 
 POLL = 0.25
 MIRROR = "kubernetes.io/config.mirror"

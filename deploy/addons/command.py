@@ -15,7 +15,7 @@ from deploy import addons
 from deploy.addons.folders import REMOVED, Folders
 from deploy.addons.presence import Presence
 from deploy.api import Api
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.status import table
 from deploy.topology import Topology
 

@@ -11,9 +11,9 @@ from pathlib import Path
 from controllers.addons import folder as files
 from deploy.control import Control, HostDown
 from deploy.hosts import write_files
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import ADDONS
 from deploy.topology import Topology
-from deploy.units import ADDONS
 
 PRIVATE = 0o600  # a manifest may hold Secrets
 REMOVED = b"""\

@@ -14,7 +14,7 @@ from componentbase.flags import parse_duration
 from deploy.chaos import active, catalogue, schema, targets
 from deploy.chaos.catalogue import FAULTS, Entry
 from deploy.chaos.lab import Lab
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.status import table
 from deploy.topology import Topology
 

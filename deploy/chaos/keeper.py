@@ -8,7 +8,7 @@ from pathlib import Path
 from deploy import topology
 from deploy.chaos.active import keep
 from deploy.chaos.lab import Lab
-from deploy.state import State
+from deploy.plan.state import State
 
 
 def main(argv: list[str]) -> int:

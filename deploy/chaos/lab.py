@@ -10,9 +10,9 @@ from deploy import probes
 from deploy.api import Api, APIError, Unreachable
 from deploy.chaos.targets import View
 from deploy.control import Control, HostDown
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import unit_names
 from deploy.topology import Topology
-from deploy.units import unit_names
 
 METRICS_PORT = 2381
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"

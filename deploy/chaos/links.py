@@ -6,13 +6,13 @@ import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal, cast
 
-from deploy import configs
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
 from deploy.control import HostDown
 from deploy.faults import network
 from deploy.faults.delay import delayed as delayed_link
 from deploy.faults.fault import Fault, FaultError
+from deploy.plan import configs
 
 PEER_PORT = 2380
 NOWHERE = "/nonexistent"  # stands for the namespace of a host that is down: there is nothing to undo

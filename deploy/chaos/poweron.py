@@ -11,7 +11,7 @@ from pathlib import Path
 
 from deploy import topology
 from deploy.goals import Reporter
-from deploy.state import Busy, State
+from deploy.plan.state import Busy, State
 from deploy.up import Raise
 
 LOCK_TIMEOUT = 60.0

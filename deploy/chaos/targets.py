@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
-from deploy.units import TABLE
+from deploy.plan.units import TABLE
 
 
 class TargetError(ValueError):

@@ -12,7 +12,7 @@ import orjson
 
 from deploy.console.watcher import Reading, Show
 from deploy.control import Control, HostDown, Refused
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Topology
 
 OBSERVER_LINE = 1 << 16

@@ -20,7 +20,7 @@ from deploy.images.layout import Found, LoadError, check_name, full_name, read_i
 from deploy.images.nodes import Import, Silent
 from deploy.images.oci import ARCHITECTURES
 from deploy.place import Place
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Topology
 
 POLL = 0.1

@@ -14,7 +14,7 @@ from deploy.control import HostDown
 from deploy.images import kept
 from deploy.images.kept import Kept
 from deploy.place import Place
-from deploy.units import CONTAINERD_SOCKET
+from deploy.plan.units import CONTAINERD_SOCKET
 
 LIST_TIMEOUT = 10.0
 

@@ -12,9 +12,9 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy.configs import PAUSE_IMAGE
 from deploy.images import python, shared
 from deploy.images.oci import Entry, Image, write_archive
+from deploy.plan.configs import PAUSE_IMAGE
 
 BUSYBOX = Path("/bin/busybox")
 WGET = Path(__file__).parent / "wget.sh"

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from deploy import ROOT, configs, doctor, systemd
+from deploy import ROOT, doctor, systemd
 from deploy.api import Api, APIError, Unreachable, collection_path
 from deploy.background import Background
 from deploy.control import HostDown
@@ -22,9 +22,10 @@ from deploy.imagegoals import Building, ImageImport, Images
 from deploy.images import standard
 from deploy.labs import commandlines
 from deploy.labs.prepare import Prepare
-from deploy.steps import WORKERS, Step
+from deploy.plan import configs
+from deploy.plan.steps import WORKERS, Step
+from deploy.plan.units import Unit
 from deploy.topology import Host
-from deploy.units import Unit
 from pki import encryption, kubeconfig, layout
 from pki.ca import utc_now
 from pki.layout import Inventory, Part

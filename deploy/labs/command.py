@@ -6,13 +6,14 @@ import argparse
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from deploy import doctor, steps
+from deploy import doctor
 from deploy.goals import Reporter
 from deploy.labs import executor, text
 from deploy.labs.check import Check
 from deploy.labs.prepare import Prepare
 from deploy.labs.text import Lab
-from deploy.state import State
+from deploy.plan import steps
+from deploy.plan.state import State
 from deploy.topology import Topology
 from deploy.up import UpError
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from deploy.plan.units import Unit
 from deploy.systemd import unitfile
-from deploy.units import Unit
 
 
 def running(root: Path, pid: int) -> tuple[str, ...]:

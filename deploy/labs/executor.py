@@ -14,7 +14,7 @@ from deploy import ROOT
 from deploy.labs.pattern import compare
 from deploy.labs.session import Outcome, Session, SessionLost
 from deploy.labs.text import GROUPS, WORKSTATION, Command, Lab
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
 
 TIMEOUT = 180.0

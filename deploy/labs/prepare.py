@@ -11,16 +11,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from deploy import configs, doctor, hosts, systemd
+from deploy import doctor, hosts, systemd
 from deploy.control import Refused
 from deploy.goals import Goal, Missed, pursue
 from deploy.hosts import HostPlan
 from deploy.imagegoals import Images
 from deploy.labs import commandlines
-from deploy.steps import CLUSTER_DNS, HOSTS, WORKERS
+from deploy.plan import configs
+from deploy.plan.steps import CLUSTER_DNS, HOSTS, WORKERS
+from deploy.plan.units import Unit
 from deploy.systemd import systemctl
 from deploy.topology import Host
-from deploy.units import Unit
 from deploy.up import Raise, UpError
 from pki.layout import Inventory
 

@@ -20,9 +20,9 @@ from typing import IO
 from deploy.addons.folders import PRIVATE, Folders
 from deploy.hosts import write_files
 from deploy.machines.ssh import HostTrouble, Remote
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import ADDONS
 from deploy.topology import Topology
-from deploy.units import ADDONS
 
 
 def kept(state: State) -> Path:

@@ -11,7 +11,7 @@ from typing import IO
 from deploy import backup
 from deploy.machines.ssh import Remote, command_line
 from deploy.machines.up import Up
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
 DATA = "/var/lib/etcd"

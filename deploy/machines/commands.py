@@ -30,7 +30,7 @@ from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import HostTrouble, Remote, command_line
 from deploy.machines.up import Up, ask, send_installer
 from deploy.outside import reach
-from deploy.state import Busy, State
+from deploy.plan.state import Busy, State
 from deploy.status import Looker, table
 from deploy.topology import MACHINE, Host, Topology
 from deploy.up import DEFAULT_TIMEOUT, default_timeout

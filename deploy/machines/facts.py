@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from deploy.machines import plan
+from deploy.plan.units import Unit
 from deploy.topology import Host
-from deploy.units import Unit
 
 # Certificates and leases need clocks that agree.
 CLOCK_DIFFERENCE = 5.0

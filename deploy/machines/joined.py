@@ -14,8 +14,8 @@ from typing import Any
 import yaml
 
 from deploy.machines import plan
+from deploy.plan.units import ETC, PKI, Unit
 from deploy.topology import Host, Topology, UnitOverride
-from deploy.units import ETC, PKI, Unit
 
 NAME, ADDRESS, TOKEN = "@NAME@", "@ADDRESS@", "@TOKEN@"
 BOOTSTRAP = f"{ETC}/bootstrap.kubeconfig"

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import IO, Any
 
 from deploy.machines import plan
+from deploy.plan.units import Unit
 from deploy.topology import Host
-from deploy.units import Unit
 
 INSTALLER = Path(__file__).with_name("install.py")
 

@@ -14,7 +14,7 @@ from deploy.images import standard
 from deploy.images.standard import Archive
 from deploy.machines import addonfolders, environment, joined, plan
 from deploy.machines.package import Package
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Host, Topology
 from pki.layout import Inventory
 

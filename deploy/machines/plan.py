@@ -11,10 +11,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import addons, configs, systemd
+from deploy import addons, systemd
+from deploy.plan import configs
+from deploy.plan.units import ADDONS, CLOUD_CONFIG, ETC, PKI, Unit, overlay, units_for
 from deploy.systemd.unitfile import command_line
 from deploy.topology import API_PORT, Host, Topology
-from deploy.units import ADDONS, CLOUD_CONFIG, ETC, PKI, Unit, overlay, units_for
 from kubeproxy.overlay.plan import DEVICE
 from pki.layout import Inventory
 

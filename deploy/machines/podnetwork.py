@@ -21,8 +21,9 @@ from pathlib import Path
 
 from apimachinery.objects import Object
 from componentbase import log
-from deploy import configs, hosts, network
+from deploy import hosts, network
 from deploy.api import Api, APIError, Unreachable
+from deploy.plan import configs
 
 logger = logging.getLogger(__name__)
 INTERVAL = 2.0

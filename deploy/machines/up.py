@@ -26,8 +26,8 @@ from deploy.machines import facts, members, plan
 from deploy.machines.package import INSTALLER, Package
 from deploy.machines.packing import Packing
 from deploy.machines.ssh import HostTrouble, Remote
+from deploy.plan.state import State
 from deploy.readiness import deployment_lacking, node_lacking
-from deploy.state import State
 from deploy.topology import Host, Topology
 
 INCOMING = "/var/lib/hardway/incoming"

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit, urlunsplit
 
+from deploy.plan.units import ROUTER_NETNS, Unit, overlay
 from deploy.topology import ROUTER, Host, Network, Registry, Topology
-from deploy.units import ROUTER_NETNS, Unit, overlay
 
 INTERFACE = "outside0"
 # The link between router and stack. It is link-local, so it cannot collide with an address that anyone uses

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from deploy.outside.plan import REGISTRY_REPORT, REPORT
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import ROUTER
 
 PATIENCE = 15.0  # seconds to wait for a new Service

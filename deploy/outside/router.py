@@ -17,7 +17,7 @@ from deploy.control import Control
 from deploy.hosts import HostPlan
 from deploy.outside import accounts, plan
 from deploy.packages import OUTSIDE
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import ROUTER, Topology
 
 RESOLV_CONF = Path("/etc/resolv.conf")

@@ -11,7 +11,7 @@ import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping
 
-from deploy.units import Unit
+from deploy.plan.units import Unit
 
 ENV = "/usr/bin/env"
 PYTHON = (ENV, "python", "-m")

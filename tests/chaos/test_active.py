@@ -18,7 +18,7 @@ from deploy.chaos.catalogue import CatalogueError, Entry, Values
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
 from deploy.faults.fault import Fault, FaultError
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES
 
 FILE = TOPOLOGIES / "lab.yaml"

@@ -14,7 +14,7 @@ from deploy.chaos.record import Run
 from deploy.chaos.runner import Say
 from deploy.chaos.schema import Scenario
 from deploy.judge.history import from_json
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES
 from tests.chaos import runs
 

@@ -15,7 +15,7 @@ from deploy.chaos.catalogue import ENTRIES, FAULTS
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
 from deploy.faults.fault import FaultError
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, TopologyError
 from pki import layout
 from pki.certs import chain_flaw, time_flaw

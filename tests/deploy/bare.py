@@ -9,11 +9,12 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from deploy import configs, down, hosts, rootless, topology
+from deploy import down, hosts, rootless, topology
 from deploy.goals import Reporter
 from deploy.outside import router
-from deploy.state import State
-from deploy.steps import HOSTS
+from deploy.plan import configs
+from deploy.plan.state import State
+from deploy.plan.steps import HOSTS
 from deploy.up import Raise
 from pki.layout import Inventory
 

@@ -12,9 +12,9 @@ from deploy.addons import command
 from deploy.addons.folders import Folders
 from deploy.addons.presence import Presence
 from deploy.api import Api, APIError, Unreachable
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import ADDONS
 from deploy.topology import TOPOLOGIES, load
-from deploy.units import ADDONS
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 CONTROLLERS = [host.name for host in LAB.by_role("controller")]

@@ -16,7 +16,7 @@ from deploy import backup, topology
 from deploy.backup import BackupError
 from deploy.cli import main
 from deploy.clusters import DEFAULT
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import Host
 from etcdlite.tools.dump import dump_database
 from pki import layout

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from componentbase.tasks import run
-from deploy import configs
+from deploy.plan import configs
 from deploy.topology import TOPOLOGIES, load
 from pki import layout
 from tests.ports import free_port

@@ -9,11 +9,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deploy import configs, hosts
-from deploy.configs import Machine
+from deploy import hosts
 from deploy.goals import Reporter
 from deploy.hosts import HostPlan
-from deploy.state import State
+from deploy.plan import configs
+from deploy.plan.configs import Machine
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Host, load
 from deploy.up import ROOT, Raise
 from etcdlite.wal.disk import PosixDisk

@@ -15,7 +15,7 @@ import ast, os, sys
 from pathlib import Path
 from deploy import hosts
 from deploy.goals import Reporter
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from deploy.up import Raise
 

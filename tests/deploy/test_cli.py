@@ -13,7 +13,7 @@ from deploy.api import APIError, Unreachable
 from deploy.cli import main, state_for
 from deploy.hostcommands import signal_number
 from deploy.packages import Package, install_command
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.trace import TraceError
 
 

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deploy import configs
-from deploy.configs import Machine, files_for
+from deploy.plan import configs
+from deploy.plan.configs import Machine, files_for
+from deploy.plan.units import ADDONS, units_for
 from deploy.topology import TOPOLOGIES, UnitOverride, load
-from deploy.units import ADDONS, units_for
 from pki import layout
 
 LAB = load(TOPOLOGIES / "lab.yaml")

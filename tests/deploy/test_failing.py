@@ -16,8 +16,8 @@ from deploy.failing import CannotStart, Watch
 from deploy.goals import Goal, pursue
 from deploy.imagegoals import start_building
 from deploy.images import standard
+from deploy.plan.state import State
 from deploy.restarts import Life, Phase
-from deploy.state import State
 from deploy.topology import ROUTER, TOPOLOGIES, load
 from tests.deploy.test_goals import Time
 

@@ -22,9 +22,9 @@ from componentbase import linux
 from deploy import ROOT, cgroups, doctor, down, hosts, namespaces, network, packages
 from deploy.control import Control, HostDown
 from deploy.hosts import HostPlan
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import Unit
 from deploy.topology import TOPOLOGIES, Topology, load
-from deploy.units import Unit
 
 pytestmark = [
     pytest.mark.root,

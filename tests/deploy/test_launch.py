@@ -16,9 +16,9 @@ from deploy.hosts import HostError
 from deploy.imagegoals import ImageArchive
 from deploy.images import stock
 from deploy.launch import Launch
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import Unit
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.units import Unit
 from deploy.up import Raise, UpError
 
 LAB = load(TOPOLOGIES / "lab.yaml")

@@ -29,7 +29,7 @@ from deploy.console.watcher import Reading
 from deploy.machines import addonfolders, firewalls, opening, plan
 from deploy.machines.console import MachineFaults, MachineHosts
 from deploy.machines.up import Up
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.trace import PATHS
 from pki import layout
 from tests.deploy import archives

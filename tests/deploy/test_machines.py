@@ -23,14 +23,15 @@ from urllib.error import HTTPError
 import pytest
 import yaml
 
-from deploy import configs, topology
+from deploy import topology
 from deploy.goals import Reporter
 from deploy.machines import commands, facts, install, joined, members, plan, podnetwork, ssh, up
 from deploy.machines.package import Package
 from deploy.machines.ssh import HostTrouble, Remote
-from deploy.state import State
+from deploy.plan import configs
+from deploy.plan.state import State
+from deploy.plan.units import Unit, units_for
 from deploy.topology import Host, TopologyError
-from deploy.units import Unit, units_for
 from pki import layout
 from tests import netns
 

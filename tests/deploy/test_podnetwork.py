@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from deploy import configs, podnetwork
+from deploy import podnetwork
 from deploy.outside import plan
+from deploy.plan import configs
+from deploy.plan.units import units_for
 from deploy.topology import TOPOLOGIES, Topology, load
-from deploy.units import units_for
 
 ROUTES = load(TOPOLOGIES / "lab.yaml")
 OVERLAY = replace(ROUTES, network=replace(ROUTES.network, pod_network="overlay"))

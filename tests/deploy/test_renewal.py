@@ -12,7 +12,7 @@ import pytest
 from deploy import doctor, hosts, renewal
 from deploy.control import Control
 from deploy.goals import Reporter
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from deploy.up import Raise
 from pki import layout

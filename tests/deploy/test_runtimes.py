@@ -10,12 +10,13 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import configs, doctor, packages, rootless, runtimes
-from deploy.configs import Machine
+from deploy import doctor, packages, rootless, runtimes
+from deploy.plan import configs
+from deploy.plan.configs import Machine
+from deploy.plan.state import State
+from deploy.plan.units import units_for
 from deploy.runtimes import Choice, choose
-from deploy.state import State
 from deploy.topology import TOPOLOGIES, TopologyError, load, parse
-from deploy.units import units_for
 from tests import elsewhere
 
 LAB = load(TOPOLOGIES / "lab.yaml")
@@ -79,7 +80,7 @@ def test_a_proxy_in_user_space_asks_for_no_packet_filter() -> None:
 
 
 def test_a_cluster_that_is_up_keeps_its_runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("deploy.state.RUN", tmp_path)
+    monkeypatch.setattr("deploy.plan.state.RUN", tmp_path)
     monkeypatch.setattr(runtimes, "absent_for_containerd", lambda: ("runc",))
     state = State("s", tmp_path / "state")
     assert runtimes.settled(LAB, state)[0].runtime == "embedded"

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import clusters, doctor, sizes, userconfig
+from deploy import clusters, doctor, userconfig
 from deploy.cli import main
 from deploy.outside import claim
-from deploy.state import Busy, State
+from deploy.plan import sizes
+from deploy.plan.state import Busy, State
 from deploy.topology import TOPOLOGIES, TopologyError, parse
 from tests.ports import free_port
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy import state as state_module
-from deploy.state import Busy, State
+from deploy.plan import state as state_module
+from deploy.plan.state import Busy, State
 
 
 @pytest.fixture(autouse=True)

@@ -13,13 +13,14 @@ from typing import Any, cast
 import pytest
 import yaml
 
-from deploy import configs, hosts, renewal, staticpods
-from deploy.configs import Machine
+from deploy import hosts, renewal, staticpods
 from deploy.control import Control
 from deploy.goals import Goal, Reporter
-from deploy.state import State
+from deploy.plan import configs
+from deploy.plan.configs import Machine
+from deploy.plan.state import State
+from deploy.plan.units import TABLE, Unit, static_units, unit_names, units_for
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
-from deploy.units import TABLE, Unit, static_units, unit_names, units_for
 from deploy.up import Raise, UpError
 from kubelet.pods.static import static_pod
 from pki import layout

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from deploy import held, supervisor
+from deploy.plan.units import Unit
 from deploy.restarts import FIRST_DELAY, HOLD, Phase
 from deploy.supervisor import Supervisor, rotate, say
-from deploy.units import Unit
 
 
 def no_space(*_: Any, **__: Any) -> Any:

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
+from deploy.plan.units import Unit, packages_of, units_for
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
-from deploy.units import Unit, packages_of, units_for
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 

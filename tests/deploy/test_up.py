@@ -12,9 +12,9 @@ import pytest
 
 from deploy import held
 from deploy.goals import Reporter, pursue
-from deploy.state import State
+from deploy.plan.state import State
+from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.units import TABLE
 from deploy.up import DNS_APPLIED, Raise, UpError
 
 LAB = load(TOPOLOGIES / "lab.yaml")

@@ -14,7 +14,7 @@ from pathlib import Path
 from apimachinery.objects import Object
 from deploy import namespaces
 from deploy.control import Control, HostDown
-from deploy.state import State
+from deploy.plan.state import State
 from tests.ports import free_port
 
 # Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.

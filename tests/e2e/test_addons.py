@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from deploy.control import Control
-from deploy.state import State
+from deploy.plan.state import State
 from tests.e2e.lab import Lab, eventually
 
 REPAIRED = 30.0  # seconds

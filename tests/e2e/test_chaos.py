@@ -16,7 +16,7 @@ from deploy import topology
 from deploy.chaos import disks
 from deploy.chaos.lab import Lab as ChaosLab
 from deploy.control import Control
-from deploy.state import State
+from deploy.plan.state import State
 from tests.e2e.lab import Lab, eventually, run
 
 CONTROLLERS = [f"controller-{number}" for number in range(3)]

@@ -27,7 +27,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from deploy.control import Control, Refused
-from deploy.state import State
+from deploy.plan.state import State
 from tests.e2e import hollow
 from tests.e2e.lab import Lab, eventually
 from tests.e2e.manifests import manifest

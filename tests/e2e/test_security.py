@@ -14,8 +14,9 @@ from typing import Any
 
 import yaml
 
-from deploy import state, topology
+from deploy import topology
 from deploy.control import Control
+from deploy.plan import state
 from tests import elsewhere
 from tests.deploy import benchmark
 from tests.e2e.lab import Lab

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, closed_by, parse
 from deploy.trace import PROXY_CONFIG, Snapshot, TraceError, follow, parse_end, proxy_modes
 

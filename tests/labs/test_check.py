@@ -12,15 +12,16 @@ from typing import Any
 
 import pytest
 
-from deploy import doctor, steps, systemd
+from deploy import doctor, systemd
 from deploy.goals import Reporter
 from deploy.hosts import write_files
 from deploy.labs import commandlines
 from deploy.labs.check import Check, lacks, text_difference
 from deploy.labs.commandlines import difference
 from deploy.labs.prepare import Prepare
-from deploy.state import State
-from deploy.steps import CERTIFICATES, CONTROL_PLANE, ENCRYPTION, HOSTS, KUBECONFIGS, STEPS, STORE, Step
+from deploy.plan import steps
+from deploy.plan.state import State
+from deploy.plan.steps import CERTIFICATES, CONTROL_PLANE, ENCRYPTION, HOSTS, KUBECONFIGS, STEPS, STORE, Step
 from deploy.topology import TOPOLOGIES, Host, load
 from pki import layout
 from pki.ca import ensure_authority, ensure_leaf, utc_now

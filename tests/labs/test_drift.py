@@ -17,9 +17,9 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from deploy import configs
-from deploy.configs import Machine
 from deploy.labs import text
+from deploy.plan import configs
+from deploy.plan.configs import Machine
 from deploy.topology import TOPOLOGIES, load
 from pki import encryption, layout
 from pki.ca import load_certificate

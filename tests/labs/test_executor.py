@@ -11,7 +11,7 @@ import pytest
 from deploy.labs import text
 from deploy.labs.executor import Record, Terminal, execute, faults, summary
 from deploy.labs.session import Session, SessionLost
-from deploy.state import State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 
 LAB = load(TOPOLOGIES / "lab.yaml")

@@ -6,14 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from deploy import addons, configs, steps
-from deploy.configs import CNI_CONF, Machine
+from deploy import addons
 from deploy.goals import Reporter
 from deploy.labs import text
-from deploy.state import State
-from deploy.steps import STEPS, StepError
+from deploy.plan import configs, steps
+from deploy.plan.configs import CNI_CONF, Machine
+from deploy.plan.state import State
+from deploy.plan.steps import STEPS, StepError
+from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.units import TABLE
 from deploy.up import Raise
 from pki.layout import Part, generate
 

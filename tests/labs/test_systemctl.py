@@ -11,10 +11,10 @@ import pytest
 
 from deploy import systemd
 from deploy.control import Control, HostDown, Refused
+from deploy.plan.units import Unit
 from deploy.supervisor import Supervisor
 from deploy.systemd import systemctl
 from deploy.systemd.systemctl import UsageError
-from deploy.units import Unit
 
 SERVICE = "[Service]\nEnvironmentFile={env}\nExecStart=/bin/thing --name=${{HOST}}\nRestart=always\n"
 

@@ -10,13 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from deploy import configs, steps, systemd
-from deploy.configs import Machine
+from deploy import systemd
 from deploy.labs import text
+from deploy.plan import configs, steps
+from deploy.plan.configs import Machine
+from deploy.plan.units import OUTSIDE_FD_VARIABLE, TABLE, units_for
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.units import OUTSIDE_FD_VARIABLE, TABLE, units_for
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 MACHINE = Machine(restrict_oom=False)

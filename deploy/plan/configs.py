@@ -10,8 +10,7 @@ from typing import Any
 import yaml
 
 from componentbase.flags import parse_duration
-from deploy.topology import API_PORT, Host, Topology
-from deploy.units import (
+from deploy.plan.units import (
     AUDIT_POLICY,
     CLOUD_CONFIG,
     CONTAINERD_SOCKET,
@@ -22,6 +21,7 @@ from deploy.units import (
     TLS_SUITES,
     store_servers,
 )
+from deploy.topology import API_PORT, Host, Topology
 
 PAUSE_IMAGE = "registry.k8s.io/pause:3.9"
 CNI_BIN = "/usr/lib/cni"
