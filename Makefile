@@ -105,7 +105,7 @@ environment:
 	@$(BIN)/python -m deploy.warm & $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .; code=$$?; wait; exit $$code
 	@touch $(READY)
 
-$(SYSTEM): $(READY) deploy/packages.py deploy/debs.py
+$(SYSTEM): $(READY) deploy/system/packages.py deploy/system/debs.py
 	@# The second core packs the image of cluster DNS meanwhile.
 	@$(BIN)/python -m deploy.images.standard & $(BIN)/hardway install-packages; code=$$?; wait; exit $$code
 	@$(BIN)/python -m deploy.images.stock
@@ -117,7 +117,7 @@ $(CHECKS): $(READY) requirements-test.lock
 	@$(BIN)/python -m compileall -qq -j 0 $(VENV)/lib || true
 	@touch $@
 
-$(TESTS): $(CHECKS) deploy/packages.py deploy/debs.py
+$(TESTS): $(CHECKS) deploy/system/packages.py deploy/system/debs.py
 	@$(BIN)/hardway install-packages --tests
 	@$(BIN)/python -m deploy.images.stock
 	@touch $@

@@ -22,11 +22,11 @@ import yaml
 
 from bench.processes import cpu_seconds, descendants, pss
 from componentbase import tlsutil
-from deploy import namespaces
 from deploy.control import Control
 from deploy.plan.state import State
 from deploy.plan.units import TABLE
 from deploy.restarts import STABLE
+from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES, Host, Topology, parse
 
 OUTSIDE = "127.0.0.1:26443"

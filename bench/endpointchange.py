@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apimachinery.objects import Object
-from deploy import namespaces
 from deploy.control import Control
 from deploy.plan.state import State
+from deploy.system import namespaces
 from deploy.topology import Topology
 from kubeclient.resources import ENDPOINTSLICES, SERVICES
 from kubeclient.rest import RestClient

@@ -21,12 +21,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from deploy import namespaces
 from deploy.context import Context
 from deploy.control import Control, HostDown
 from deploy.machines.members import ETCDCTL
 from deploy.plan.state import State
 from deploy.plan.units import Unit, units_for
+from deploy.system import namespaces
 from deploy.topology import Host, Topology
 
 FORMAT = 1

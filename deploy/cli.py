@@ -19,8 +19,6 @@ from deploy import (
     down,
     etcdtools,
     hostcommands,
-    packages,
-    rootless,
     runtimes,
     topology,
     updates,
@@ -50,8 +48,9 @@ from deploy.outside.reach import NotReachable
 from deploy.plan import sizes
 from deploy.plan.state import Busy, State
 from deploy.readiness import not_isolated
-from deploy.rootless import RootlessError
 from deploy.status import Looker
+from deploy.system import packages, rootless
+from deploy.system.rootless import RootlessError
 from deploy.topology import TopologyError
 from deploy.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.workers import DrainError

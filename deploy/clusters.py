@@ -11,9 +11,10 @@ from pathlib import Path
 
 import yaml
 
-from deploy import rootless, topology
+from deploy import topology
 from deploy.plan import sizes
 from deploy.plan.state import State
+from deploy.system import rootless
 from deploy.topology import TOPOLOGIES, TopologyError
 
 DEFAULT = TOPOLOGIES / "lab.yaml"

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from deploy import namespaces
+from deploy.system import namespaces
 
 # On a host: its end of the supervisor's socket.
 INIT_SOCKET = "/run/hardway/init.sock"

@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import linux
-from deploy import cgroups, interpreters, namespaces, packages, rootless
 from deploy.outside import claim
 from deploy.plan.configs import Machine
+from deploy.system import cgroups, interpreters, namespaces, packages, rootless
 from deploy.topology import Topology
 
 CAP_SYS_RESOURCE = 24

@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from deploy import cgroups, hosts, network, staticpods
+from deploy import hosts, network, staticpods
 from deploy.control import Control, HostDown, Refused
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import static_units
+from deploy.system import cgroups
 from deploy.topology import Host, Topology
 
 ELECTED = ("controllers", "scheduler", "cloudcontroller")

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from deploy import hosts
-from deploy.background import Background
 from deploy.control import HostDown
 from deploy.images import nodes, standard
 from deploy.images.standard import Archive
+from deploy.system.background import Background
 from deploy.topology import Host
 
 if TYPE_CHECKING:

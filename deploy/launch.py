@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from deploy.background import Background
 from deploy.hosts import HostError
 from deploy.imagegoals import ImageArchive, Images
 from deploy.images import stock
 from deploy.outside import plan as beside
 from deploy.outside import router
+from deploy.system.background import Background
 from deploy.topology import Host
 from pki.layout import Inventory
 

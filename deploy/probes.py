@@ -10,7 +10,7 @@ import ssl
 import struct
 from pathlib import Path
 
-from deploy import namespaces
+from deploy.system import namespaces
 
 TIMEOUT = 1.0
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from deploy import packages, rootless
 from deploy.plan.state import State
+from deploy.system import packages, rootless
 from deploy.topology import Topology, TopologyError
 
 # The annotation in which a kubelet reports what its runtime does not isolate (kubelet.embedded).

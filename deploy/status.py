@@ -9,12 +9,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from deploy import namespaces, probes
+from deploy import probes
 from deploy.api import Api, APIError, Unreachable, tls_context
 from deploy.control import Control, HostDown
 from deploy.outside import reach
 from deploy.outside.plan import router_host
 from deploy.plan.state import State
+from deploy.system import namespaces
 from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig
 

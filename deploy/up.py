@@ -20,7 +20,6 @@ from typing import Any
 from deploy import (
     ROOT,
     addons,
-    cgroups,
     doctor,
     held,
     hosts,
@@ -59,6 +58,7 @@ from deploy.plan.units import (
     units_for,
 )
 from deploy.readiness import deployment_lacking, node_lacking, refused
+from deploy.system import cgroups
 from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig, layout
 from pki.layout import Inventory

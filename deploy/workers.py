@@ -8,9 +8,10 @@ from collections.abc import Callable
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from deploy import cgroups, hosts
+from deploy import hosts
 from deploy.api import Api, APIError
 from deploy.plan.state import State
+from deploy.system import cgroups
 
 POLL = 0.25
 MIRROR = "kubernetes.io/config.mirror"

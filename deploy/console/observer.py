@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import tasks
-from deploy import namespaces
+from deploy.system import namespaces
 from etcdlite.client import EtcdClient, EtcdError
 
 INTERVAL = 0.5

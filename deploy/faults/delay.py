@@ -27,9 +27,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from componentbase import linux
-from deploy import namespaces
 from deploy.faults.fault import Fault, FaultError
 from deploy.faults.network import run_inside
+from deploy.system import namespaces
 
 QUEUE = 4711
 QUEUE_LENGTH = 1 << 16

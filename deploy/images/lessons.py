@@ -16,10 +16,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from deploy import debs
 from deploy.images import python, standard
 from deploy.images.oci import Entry, Image, write_archive
 from deploy.images.standard import ImageError
+from deploy.system import debs
 
 NGINX = Path(__file__).parent / "nginx"
 AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")

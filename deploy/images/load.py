@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import rootless
 from deploy.control import Control, HostDown
 from deploy.goals import Reporter
 from deploy.images import folder, kept, nodes, sources
@@ -21,6 +20,7 @@ from deploy.images.nodes import Import, Silent
 from deploy.images.oci import ARCHITECTURES
 from deploy.place import Place
 from deploy.plan.state import State
+from deploy.system import rootless
 from deploy.topology import Topology
 
 POLL = 0.1

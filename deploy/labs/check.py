@@ -15,7 +15,6 @@ from typing import Any
 
 from deploy import ROOT, doctor, systemd
 from deploy.api import Api, APIError, Unreachable, collection_path
-from deploy.background import Background
 from deploy.control import HostDown
 from deploy.goals import pursue
 from deploy.imagegoals import Building, ImageImport, Images
@@ -25,6 +24,7 @@ from deploy.labs.prepare import Prepare
 from deploy.plan import configs
 from deploy.plan.steps import WORKERS, Step
 from deploy.plan.units import Unit
+from deploy.system.background import Background
 from deploy.topology import Host
 from pki import encryption, kubeconfig, layout
 from pki.ca import utc_now

@@ -14,7 +14,7 @@ from pathlib import Path
 from componentbase import flags, log, tasks, version
 from componentbase.backoff import Backoff
 from deploy.hosts import IMAGES
-from deploy.outside import accounts, online, plainhttp, plan, prepare, proxy, resolver, standins
+from deploy.outside import online, plainhttp, plan, prepare, proxy, resolver, standins
 from deploy.outside.distribution import Distribution
 from deploy.outside.doors import Doors
 from deploy.outside.hosting import Hosting
@@ -22,6 +22,7 @@ from deploy.outside.localregistry import LocalRegistry
 from deploy.outside.notices import Notices
 from deploy.outside.services import Door, Front, doors
 from deploy.outside.sides import Lab
+from deploy.system import accounts
 from kubeclient.events import EventRecorder
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, SERVICES

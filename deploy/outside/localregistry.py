@@ -17,10 +17,10 @@ from pathlib import Path
 
 from componentbase.backoff import Backoff
 from deploy.outside import plainhttp, relay
-from deploy.outside.accounts import Accounts
 from deploy.outside.distribution import Distribution, Streams
 from deploy.outside.plainhttp import Refusal, Request
 from deploy.outside.prepare import NotPrepared
+from deploy.system.accounts import Accounts
 
 log = logging.getLogger(__name__)
 

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from componentbase import programs, tasks
-from deploy import debs
 from deploy.images import lessons
 from deploy.images.standard import ImageError
+from deploy.system import debs
 
 TIMEOUT = 600.0
 SPARE = Path("/var/lib/debs")  # for a user without a home

@@ -12,12 +12,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import debs, hosts, network, rootless
+from deploy import hosts, network
 from deploy.control import Control
 from deploy.hosts import HostPlan
-from deploy.outside import accounts, plan
-from deploy.packages import OUTSIDE
+from deploy.outside import plan
 from deploy.plan.state import State
+from deploy.system import accounts, debs, rootless
+from deploy.system.packages import OUTSIDE
 from deploy.topology import ROUTER, Topology
 
 RESOLV_CONF = Path("/etc/resolv.conf")

@@ -10,7 +10,7 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 from types import TracebackType
 
-from deploy import namespaces
+from deploy.system import namespaces
 
 TIMEOUT = 5.0
 

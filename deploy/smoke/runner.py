@@ -13,11 +13,11 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from deploy import namespaces
 from deploy.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.smoke.checks import CHECKS, Context
 from deploy.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, run
+from deploy.system import namespaces
 from deploy.topology import Topology
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem, load_certificate, load_key

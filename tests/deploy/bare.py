@@ -9,12 +9,13 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from deploy import down, hosts, rootless, topology
+from deploy import down, hosts, topology
 from deploy.goals import Reporter
 from deploy.outside import router
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.steps import HOSTS
+from deploy.system import rootless
 from deploy.up import Raise
 from pki.layout import Inventory
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.cgroups import Hierarchies, find, kill, parse_mounts, remove
+from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, remove
 
 V1 = """\
 tmpfs /sys/fs/cgroup tmpfs rw,relatime,mode=755 0 0

@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from deploy import ROOT, packages
+from deploy import ROOT
 from deploy.api import APIError, Unreachable
 from deploy.cli import main, state_for
 from deploy.hostcommands import signal_number
-from deploy.packages import Package, install_command
 from deploy.plan.state import State
+from deploy.system import packages
+from deploy.system.packages import Package, install_command
 from deploy.trace import TraceError
 
 
@@ -125,8 +126,8 @@ def test_packages_are_installed_without_starting_services(monkeypatch: pytest.Mo
         calls.append((command, env["RUNLEVEL"]))
         return Done()
 
-    monkeypatch.setattr("deploy.packages.subprocess.run", fake_run)
-    monkeypatch.setattr("deploy.debs.download_wanted", lambda: "no network")  # which is not fatal
+    monkeypatch.setattr("deploy.system.packages.subprocess.run", fake_run)
+    monkeypatch.setattr("deploy.system.debs.download_wanted", lambda: "no network")  # which is not fatal
     package = Package("haproxy", "/absent", "balances")
     assert not package.present()
     assert packages.install([package]) == 0
@@ -154,7 +155,7 @@ def test_who_may_not_install_is_only_stopped_by_what_a_lab_needs(
     useless = Package("containerd", "/absent", "runs containers", "containerd")
     monkeypatch.setattr(packages, "PACKAGES", (absent, useless))
     monkeypatch.setattr("deploy.cli.os.geteuid", lambda: 12345)
-    monkeypatch.setattr("deploy.debs.download_wanted", lambda: "")
+    monkeypatch.setattr("deploy.system.debs.download_wanted", lambda: "")
     assert run(tmp_path, "install-packages") == (0 if optional else 1)
     said = capsys.readouterr().err
     assert "not root; run: apt-get install" in said and "containerd" not in said

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy import debs
-from deploy.debs import DebError
+from deploy.system import debs
+from deploy.system.debs import DebError
 
 pytestmark = pytest.mark.skipif(shutil.which("apt-get") is None, reason="needs apt-get")
 

@@ -19,11 +19,12 @@ from typing import Any
 import pytest
 
 from componentbase import linux
-from deploy import ROOT, cgroups, doctor, down, hosts, namespaces, network, packages
+from deploy import ROOT, doctor, down, hosts, network
 from deploy.control import Control, HostDown
 from deploy.hosts import HostPlan
 from deploy.plan.state import State
 from deploy.plan.units import Unit
+from deploy.system import cgroups, namespaces, packages
 from deploy.topology import TOPOLOGIES, Topology, load
 
 pytestmark = [

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from deploy.background import Background
 from deploy.imagegoals import Building, ImageImport
 from deploy.images import nodes
 from deploy.images.standard import Archive
+from deploy.system.background import Background
 from deploy.topology import TOPOLOGIES, load
 
 WORKER = load(TOPOLOGIES / "lab.yaml").by_role("worker")[0]

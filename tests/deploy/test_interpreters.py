@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy import doctor, interpreters
+from deploy import doctor
+from deploy.system import interpreters
 
 
 def interpreter(path: Path, prints: str) -> Path:

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from deploy import debs
 from deploy.images import lessons, python
 from deploy.images.layout import Tar, read_images
 from deploy.images.load import architecture
 from deploy.images.standard import ImageError
+from deploy.system import debs
 from kubelet.embedded import layers
 
 

@@ -19,10 +19,11 @@ import pytest
 import yaml
 
 from componentbase import programs
-from deploy.outside import accounts, plainhttp, plan, prepare
+from deploy.outside import plainhttp, plan, prepare
 from deploy.outside.distribution import Distribution
 from deploy.outside.localregistry import LocalRegistry, listen
 from deploy.plan import sizes
+from deploy.system import accounts
 from deploy.topology import TOPOLOGIES, TopologyError, parse
 from tests.deploy.archives import digest, oci
 from tests.ports import free_port

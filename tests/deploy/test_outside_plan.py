@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import doctor, packages
+from deploy import doctor
 from deploy.outside import plan
+from deploy.system import packages
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, closed_by, parse
 
 DOCUMENT = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())

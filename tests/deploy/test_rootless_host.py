@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy import packages
+from deploy.system import packages
 from deploy.topology import TOPOLOGIES
 from tests import elsewhere
 

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apimachinery.objects import Object
-from deploy import namespaces
 from deploy.control import Control, HostDown
 from deploy.plan.state import State
+from deploy.system import namespaces
 from tests.ports import free_port
 
 # Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.

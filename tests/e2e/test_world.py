@@ -19,10 +19,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deploy import debs
 from deploy.images import oci, standard
 from deploy.outside import router
 from deploy.plan import sizes
+from deploy.system import debs
 from deploy.topology import TOPOLOGIES
 from tests import elsewhere
 from tests.e2e import applications

@@ -23,7 +23,7 @@ from functools import partial
 from pathlib import Path
 
 from componentbase import linux
-from deploy import cgroups
+from deploy.system import cgroups
 from tests.machines import tree
 
 PREFIX = 24

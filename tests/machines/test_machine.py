@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from deploy import cgroups
+from deploy.system import cgroups
 from tests.machines import keeper, tree, world
 from tests.machines.world import machines
 

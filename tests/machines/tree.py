@@ -9,7 +9,7 @@ import uuid
 from pathlib import Path
 
 from componentbase import linux
-from deploy import cgroups
+from deploy.system import cgroups
 
 SYSTEMD = "/usr/lib/systemd/systemd"
 SSHD = "/usr/sbin/sshd"

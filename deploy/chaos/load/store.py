@@ -21,9 +21,9 @@ from typing import Any
 
 from componentbase.backoff import Backoff
 from componentbase.grpcwire.status import Code
-from deploy import namespaces
 from deploy.judge.history import Batch, Call, Event, History, Watch, to_json
 from deploy.judge.model import Compare, Get, KeyValue, Put, Request, Response
+from deploy.system import namespaces
 from etcdlite.client import (
     EtcdClient,
     EtcdError,

@@ -31,7 +31,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
-from deploy.outside import accounts
+from deploy.system import accounts
 
 LOCK = "rootless.lock"
 WHO = "HARDWAY_ROOTLESS"  # set inside the lab: the user's id outside
@@ -361,7 +361,7 @@ def _wait(pid: int) -> int:
 
 
 def accounts_outside() -> socket.socket | None:
-    """A socket for `deploy.outside.accounts` with the machine's user ids, or None outside a lab."""
+    """A socket for `deploy.system.accounts` with the machine's user ids, or None outside a lab."""
     return _made_outside[0].dup() if _made_outside else None
 
 

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy import debs
+from deploy.system import debs
 
 ADMINISTRATION = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 

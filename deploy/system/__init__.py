@@ -1,0 +1,1 @@
+"""The machine below the lab: namespaces, cgroups, packages and accounts."""
