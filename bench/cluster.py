@@ -22,7 +22,7 @@ import yaml
 
 from bench.processes import cpu_seconds, descendants, pss
 from componentbase import tlsutil
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan.state import State
 from deploy.plan.units import TABLE
 from deploy.restarts import STABLE

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apimachinery.objects import Object
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import Topology

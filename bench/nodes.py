@@ -14,7 +14,7 @@ from pathlib import Path
 
 from bench import cluster, dns, endpointchange, podstart, proxy
 from bench.processes import cpu_seconds, descendants, pss
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan.state import State
 from deploy.topology import Topology
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from apimachinery.objects import Object
 from bench.processes import cpu_seconds, descendants
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan.state import State
 from deploy.topology import Topology
 from kubeclient.resources import NAMESPACES, PODS, SERVICEACCOUNTS

@@ -21,8 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from deploy.access.control import Control, HostDown
 from deploy.context import Context
-from deploy.control import Control, HostDown
 from deploy.machines.members import ETCDCTL
 from deploy.plan.state import State
 from deploy.plan.units import Unit, units_for

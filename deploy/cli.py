@@ -19,21 +19,22 @@ from deploy import (
     down,
     etcdtools,
     hostcommands,
-    runtimes,
     topology,
     updates,
     userconfig,
     why,
     workers,
 )
+from deploy.access import runtimes
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.control import Control, HostDown, Refused
+from deploy.access.goals import Reporter
+from deploy.access.readiness import not_isolated
 from deploy.addons import command as addons
-from deploy.api import Api, APIError, Unreachable
 from deploy.chaos import commands as chaos
 from deploy.context import Command, Context
-from deploy.control import Control, HostDown, Refused
 from deploy.failing import CannotStart
 from deploy.faults.fault import FaultError
-from deploy.goals import Reporter
 from deploy.hosts import HostError
 from deploy.images import load
 from deploy.images.layout import LoadError
@@ -47,7 +48,6 @@ from deploy.outside import reach, router
 from deploy.outside.reach import NotReachable
 from deploy.plan import sizes
 from deploy.plan.state import Busy, State
-from deploy.readiness import not_isolated
 from deploy.status import Looker
 from deploy.system import packages, rootless
 from deploy.system.rootless import RootlessError

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy.control import Control
+from deploy.access.control import Control
+from deploy.access.runtimes import Choice
 from deploy.outside.plan import router_host
 from deploy.plan.state import State
-from deploy.runtimes import Choice
 from deploy.topology import ROUTER, Host, Topology
 
 

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from deploy import hosts, network, staticpods
-from deploy.control import Control, HostDown, Refused
+from deploy.access.control import Control, HostDown, Refused
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import static_units

@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from deploy.control import Control, HostDown, Refused
-from deploy.goals import last_lines
+from deploy.access.control import Control, HostDown, Refused
+from deploy.access.goals import last_lines
 from deploy.plan.state import State
 from deploy.topology import ROUTER
 

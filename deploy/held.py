@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from deploy.control import Control, HostDown, Refused
-from deploy.goals import Goal
+from deploy.access.control import Control, HostDown, Refused
+from deploy.access.goals import Goal
 from deploy.plan.units import Unit
 
 

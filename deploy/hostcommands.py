@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from componentbase import linux
 from deploy import staticpods
+from deploy.access.goals import tail
 from deploy.context import Command, Context
-from deploy.goals import tail
 from deploy.plan.units import unit_names
 from deploy.system import namespaces
 from deploy.topology import ROUTER

@@ -33,7 +33,7 @@ from typing import NoReturn
 
 from componentbase import linux
 from deploy import ROOT, network, systemd
-from deploy.control import INIT_SOCKET, Control, HostDown
+from deploy.access.control import INIT_SOCKET, Control, HostDown
 from deploy.plan.state import State
 from deploy.plan.units import ROUTER_NETNS, Unit
 from deploy.supervisor import Supervisor, say

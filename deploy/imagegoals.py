@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from deploy import hosts
-from deploy.control import HostDown
+from deploy.access.control import HostDown
 from deploy.images import nodes, standard
 from deploy.images.standard import Archive
 from deploy.system.background import Background

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from deploy import hosts, staticpods
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan.units import Unit
 
 

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from deploy import probes
-from deploy.api import Api, APIError, Unreachable, tls_context
-from deploy.control import Control, HostDown
+from deploy.access import probes
+from deploy.access.api import Api, APIError, Unreachable, tls_context
+from deploy.access.control import Control, HostDown
 from deploy.outside import reach
 from deploy.outside.plan import router_host
 from deploy.plan.state import State

@@ -143,7 +143,9 @@ class Topology:
     outside: tuple[str, int]
     units: Mapping[str, UnitOverride]
     kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
-    runtime: str = "auto"  # the container runtime; `deploy.runtimes` decides what `auto` means on a machine
+    runtime: str = (
+        "auto"  # the container runtime; `deploy.access.runtimes` decides what `auto` means on a machine
+    )
     registries: Mapping[str, Registry] = field(default_factory=dict)
     local_registry: int | None = None  # its port at localhost
     control_plane: str = (

@@ -21,7 +21,7 @@ import yaml
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from clusterdns.records import Records, Status
-from deploy.api import Api, APIError
+from deploy.access.api import Api, APIError
 from deploy.outside.plan import INTERFACE, LINK_LOCAL
 from deploy.plan.state import State
 from deploy.topology import Topology

@@ -25,20 +25,20 @@ from deploy import (
     hosts,
     network,
     podnetwork,
-    probes,
     renewal,
-    runtimes,
     staticpods,
     systemd,
     updates,
     warm,
 )
+from deploy.access import probes, runtimes
+from deploy.access.api import Api, APIError, Unreachable, tls_context
+from deploy.access.control import Control, HostDown, Refused
+from deploy.access.goals import Goal, Missed, Reporter, pursue
+from deploy.access.readiness import deployment_lacking, node_lacking, refused
 from deploy.addons import applying
 from deploy.addons.folders import Folders
-from deploy.api import Api, APIError, Unreachable, tls_context
-from deploy.control import Control, HostDown, Refused
 from deploy.failing import Watch
-from deploy.goals import Goal, Missed, Reporter, pursue
 from deploy.hosts import HostPlan
 from deploy.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
 from deploy.images import kept, nodes
@@ -57,7 +57,6 @@ from deploy.plan.units import (
     unit_names,
     units_for,
 )
-from deploy.readiness import deployment_lacking, node_lacking, refused
 from deploy.system import cgroups
 from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig, layout

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from deploy import doctor, hosts, registries
-from deploy.control import Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import CLOUD_CONFIG

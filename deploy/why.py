@@ -12,10 +12,10 @@ import urllib.parse
 from collections.abc import Iterable
 from pathlib import Path
 
-from deploy import probes
-from deploy.api import tls_context
-from deploy.control import HostDown
-from deploy.place import Place
+from deploy.access import probes
+from deploy.access.api import tls_context
+from deploy.access.control import HostDown
+from deploy.access.place import Place
 from pki.kubeconfig import load
 
 PORT = 10259

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy import hosts
-from deploy.api import Api, APIError
+from deploy.access.api import Api, APIError
 from deploy.plan.state import State
 from deploy.system import cgroups
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 
 from apimachinery.objects import Object
 from controllers.addons.plan import ENSURE_EXISTS, FIELD_MANAGER, MODE_LABEL
-from deploy.api import Api, APIError, collection_path
+from deploy.access.api import Api, APIError, collection_path
 
 CONFLICT = 409
 AS_MANAGER = f"fieldManager={FIELD_MANAGER}"

@@ -12,9 +12,9 @@ from controllers.addons import folder as files
 from controllers.addons.folder import BadManifest, described, identity
 from controllers.addons.plan import MODE_LABEL, MODES, RECONCILE
 from deploy import addons
+from deploy.access.api import Api
 from deploy.addons.folders import REMOVED, Folders
 from deploy.addons.presence import Presence
-from deploy.api import Api
 from deploy.plan.state import State
 from deploy.status import table
 from deploy.topology import Topology

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from controllers.addons import folder as files
-from deploy.control import Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.hosts import write_files
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from apimachinery.objects import Object
 from controllers.addons.folder import described
 from controllers.addons.plan import DEFAULT_NAMESPACE
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.addons.applying import APPLY, AS_MANAGER
-from deploy.api import Api, APIError, Unreachable
 
 NOT_FOUND = 404
 

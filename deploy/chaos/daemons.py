@@ -8,9 +8,9 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from deploy.access.control import HostDown, Refused
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
-from deploy.control import HostDown, Refused
 from deploy.faults.fault import Fault, FaultError
 
 STOP_TIMEOUT = 30.0

@@ -6,10 +6,10 @@ import http.client
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy import probes
-from deploy.api import Api, APIError, Unreachable
+from deploy.access import probes
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.control import Control, HostDown
 from deploy.chaos.targets import View
-from deploy.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
 from deploy.topology import Topology

@@ -6,9 +6,9 @@ import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal, cast
 
+from deploy.access.control import HostDown
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
-from deploy.control import HostDown
 from deploy.faults import network
 from deploy.faults.delay import delayed as delayed_link
 from deploy.faults.fault import Fault, FaultError

@@ -10,10 +10,10 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from deploy.access.control import HostDown
 from deploy.chaos import daemons
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
-from deploy.control import HostDown
 from deploy.faults import process
 from deploy.faults.fault import Fault, FaultError
 

@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from deploy import topology
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.plan.state import Busy, State
 from deploy.up import Raise
 

@@ -18,13 +18,13 @@ from typing import Any
 
 from apimachinery import errors
 from componentbase.backoff import Backoff
-from deploy import probes
+from deploy.access import probes
+from deploy.access.control import HostDown, Refused
 from deploy.chaos import active, targets
 from deploy.chaos.lab import Lab
 from deploy.chaos.load import api, service, setup
 from deploy.chaos.record import Run, Sample, Strike
 from deploy.chaos.schema import Scenario, Step
-from deploy.control import HostDown, Refused
 from deploy.faults.fault import FaultError
 from deploy.judge.history import from_json
 from kubeclient.resources import NAMESPACES

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from deploy.access.control import HostDown
+from deploy.access.control import Refused as SupervisorRefused
 from deploy.chaos import active
 from deploy.chaos.catalogue import ANY, FAULTS, UNIT, Entry
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
 from deploy.console.faults import Data, Refused
-from deploy.control import HostDown
-from deploy.control import Refused as SupervisorRefused
 from deploy.faults.fault import FaultError
 
 # CatalogueError, TargetError and TopologyError are ValueErrors.

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 import orjson
 
+from deploy.access.control import Control, HostDown, Refused
 from deploy.console.watcher import Reading, Show
-from deploy.control import Control, HostDown, Refused
 from deploy.plan.state import State
 from deploy.topology import Topology
 

@@ -11,14 +11,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from deploy.control import Control, HostDown
-from deploy.goals import Reporter
+from deploy.access.control import Control, HostDown
+from deploy.access.goals import Reporter
+from deploy.access.place import Place
 from deploy.images import folder, kept, nodes, sources
 from deploy.images.kept import Kept
 from deploy.images.layout import Found, LoadError, check_name, full_name, read_images
 from deploy.images.nodes import Import, Silent
 from deploy.images.oci import ARCHITECTURES
-from deploy.place import Place
 from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import Topology

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from deploy.control import HostDown
+from deploy.access.control import HostDown
+from deploy.access.place import Place
 from deploy.images import kept
 from deploy.images.kept import Kept
-from deploy.place import Place
 from deploy.plan.units import CONTAINERD_SOCKET
 
 LIST_TIMEOUT = 10.0

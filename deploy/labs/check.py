@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from deploy import ROOT, doctor, systemd
-from deploy.api import Api, APIError, Unreachable, collection_path
-from deploy.control import HostDown
-from deploy.goals import pursue
+from deploy.access.api import Api, APIError, Unreachable, collection_path
+from deploy.access.control import HostDown
+from deploy.access.goals import pursue
 from deploy.imagegoals import Building, ImageImport, Images
 from deploy.images import standard
 from deploy.labs import commandlines

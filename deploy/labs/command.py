@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from deploy import doctor
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.labs import executor, text
 from deploy.labs.check import Check
 from deploy.labs.prepare import Prepare

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from deploy import doctor, hosts, systemd
-from deploy.control import Refused
-from deploy.goals import Goal, Missed, pursue
+from deploy.access.control import Refused
+from deploy.access.goals import Goal, Missed, pursue
 from deploy.hosts import HostPlan
 from deploy.imagegoals import Images
 from deploy.labs import commandlines

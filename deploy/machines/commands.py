@@ -16,10 +16,10 @@ from pathlib import Path
 
 from componentbase.flags import parse_duration
 from deploy import why, workers
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.goals import Goal, Reporter, pursue
 from deploy.addons import command as addons
-from deploy.api import Api, APIError, Unreachable
 from deploy.backup import RESTORED, SAVED
-from deploy.goals import Goal, Reporter, pursue
 from deploy.images import kept
 from deploy.images.load import Loader
 from deploy.images.nodes import Catch

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import IO, Any, cast
 
 from componentbase import log
-from deploy.api import Api, APIError, Unreachable
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.machines import approval, facts, install, joined
 from deploy.machines.package import INSTALLER, Package
 from deploy.topology import HOST_NAME, Host

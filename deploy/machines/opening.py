@@ -8,7 +8,7 @@ import urllib.parse
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from deploy.api import Api
+from deploy.access.api import Api
 from deploy.machines import approval
 from deploy.outside.reach import PATIENCE, POLL, NotReachable
 from deploy.outside.services import SERVICE_LABEL, Front, url

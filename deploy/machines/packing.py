@@ -9,7 +9,7 @@ from pathlib import Path
 
 from deploy import ROOT
 from deploy import up as lab
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.images import standard
 from deploy.images.standard import Archive
 from deploy.machines import addonfolders, environment, joined, plan

@@ -22,7 +22,7 @@ from pathlib import Path
 from apimachinery.objects import Object
 from componentbase import log
 from deploy import hosts, network
-from deploy.api import Api, APIError, Unreachable
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.plan import configs
 
 logger = logging.getLogger(__name__)

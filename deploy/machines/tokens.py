@@ -14,7 +14,7 @@ import string
 import time
 from collections.abc import Sequence
 
-from deploy.api import Api, APIError
+from deploy.access.api import Api, APIError
 from deploy.machines import plan
 from deploy.machines.joining import GROUP
 from deploy.topology import Host, Topology

@@ -20,14 +20,14 @@ from functools import partial
 from typing import IO, Any, TypeVar
 
 from deploy import up as lab
-from deploy.api import Api, APIError, Unreachable
-from deploy.goals import Goal, Missed, Reporter, pursue
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.goals import Goal, Missed, Reporter, pursue
+from deploy.access.readiness import deployment_lacking, node_lacking
 from deploy.machines import facts, members, plan
 from deploy.machines.package import INSTALLER, Package
 from deploy.machines.packing import Packing
 from deploy.machines.ssh import HostTrouble, Remote
 from deploy.plan.state import State
-from deploy.readiness import deployment_lacking, node_lacking
 from deploy.topology import Host, Topology
 
 INCOMING = "/var/lib/hardway/incoming"

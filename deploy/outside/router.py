@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy import hosts, network
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.hosts import HostPlan
 from deploy.outside import plan
 from deploy.plan.state import State

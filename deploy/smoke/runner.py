@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from deploy.control import Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.smoke.checks import CHECKS, Context
 from deploy.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, run

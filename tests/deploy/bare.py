@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from deploy import down, hosts, topology
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.outside import router
 from deploy.plan import configs
 from deploy.plan.state import State

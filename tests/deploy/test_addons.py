@@ -9,7 +9,7 @@ import pytest
 
 from clusterdns.app import ReadyPage
 from deploy import addons
-from deploy.api import collection_path
+from deploy.access.api import collection_path
 from deploy.images import python, standard
 
 VALUES = {

@@ -11,8 +11,8 @@ import pytest
 from apimachinery.objects import Object
 from controllers.addons.plan import FIELD_MANAGER, MODE_LABEL
 from deploy import addons
+from deploy.access.api import Api, collection_path
 from deploy.addons import applying
-from deploy.api import Api, collection_path
 from tests.apiserver import devserver
 from tests.deploy.test_addons import VALUES
 

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from deploy import hosts
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.hosts import HostPlan
 from deploy.plan import configs
 from deploy.plan.configs import Machine

@@ -14,7 +14,7 @@ LATE = """
 import ast, os, sys
 from pathlib import Path
 from deploy import hosts
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from deploy.up import Raise

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from deploy import ROOT
-from deploy.api import APIError, Unreachable
+from deploy.access.api import APIError, Unreachable
 from deploy.cli import main, state_for
 from deploy.hostcommands import signal_number
 from deploy.plan.state import State

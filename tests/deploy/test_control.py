@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy import control
-from deploy.control import Control, HostDown
+from deploy.access import control
+from deploy.access.control import Control, HostDown
 
 
 def test_a_full_queue_is_waited_for(tmp_path: Path) -> None:

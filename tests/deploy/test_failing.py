@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from deploy import ROOT, doctor, failing
+from deploy.access.goals import Goal, pursue
 from deploy.failing import CannotStart, Watch
-from deploy.goals import Goal, pursue
 from deploy.imagegoals import start_building
 from deploy.images import standard
 from deploy.plan.state import State

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.goals import INTERVAL, PATIENCE, Goal, Missed, Reporter, pursue, tail
+from deploy.access.goals import INTERVAL, PATIENCE, Goal, Missed, Reporter, pursue, tail
 
 
 class Time:

@@ -20,7 +20,7 @@ import pytest
 
 from componentbase import linux
 from deploy import ROOT, doctor, down, hosts, network
-from deploy.control import Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.hosts import HostPlan
 from deploy.plan.state import State
 from deploy.plan.units import Unit

@@ -28,7 +28,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from deploy.api import APIError
+from deploy.access.api import APIError
 from deploy.machines import approval, commands, install, joined, joining, tokens
 from deploy.machines.joining import Door, Refused
 from kubelet import config as kubelet_config

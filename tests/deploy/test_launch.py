@@ -11,7 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.hosts import HostError
 from deploy.imagegoals import ImageArchive
 from deploy.images import stock

@@ -24,7 +24,7 @@ import pytest
 import yaml
 
 from deploy import topology
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.machines import commands, facts, install, joined, members, plan, podnetwork, ssh, up
 from deploy.machines.package import Package
 from deploy.machines.ssh import HostTrouble, Remote

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.control import Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.images import folder, kept, nodes
 from deploy.images.load import Loader
 from tests.deploy import archives

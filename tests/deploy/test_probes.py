@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import pytest
 
-from deploy import probes
+from deploy.access import probes
 
 pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="setns needs root")]
 HERE = "/proc/self/ns/net"

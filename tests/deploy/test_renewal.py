@@ -10,8 +10,8 @@ from typing import cast
 import pytest
 
 from deploy import doctor, hosts, renewal
-from deploy.control import Control
-from deploy.goals import Reporter
+from deploy.access.control import Control
+from deploy.access.goals import Reporter
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from deploy.up import Raise

@@ -10,12 +10,13 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import doctor, runtimes
+from deploy import doctor
+from deploy.access import runtimes
+from deploy.access.runtimes import Choice, choose
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.plan.units import units_for
-from deploy.runtimes import Choice, choose
 from deploy.system import packages, rootless
 from deploy.topology import TOPOLOGIES, TopologyError, load, parse
 from tests import elsewhere

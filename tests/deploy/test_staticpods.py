@@ -14,8 +14,8 @@ import pytest
 import yaml
 
 from deploy import hosts, renewal, staticpods
-from deploy.control import Control
-from deploy.goals import Goal, Reporter
+from deploy.access.control import Control
+from deploy.access.goals import Goal, Reporter
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from deploy import held
-from deploy.goals import Reporter, pursue
+from deploy.access.goals import Reporter, pursue
 from deploy.plan.state import State
 from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load

@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 
 from deploy import workers
-from deploy.api import Api, APIError
+from deploy.access.api import Api, APIError
 from deploy.workers import Drain, DrainError
 
 RS = {"kind": "ReplicaSet", "name": "web", "uid": "rs"}

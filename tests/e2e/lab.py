@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apimachinery.objects import Object
-from deploy.control import Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.system import namespaces
 from tests.ports import free_port

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan.state import State
 from tests.e2e.lab import Lab, eventually
 

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from deploy import topology
+from deploy.access.control import Control
 from deploy.chaos import disks
 from deploy.chaos.lab import Lab as ChaosLab
-from deploy.control import Control
 from deploy.plan.state import State
 from tests.e2e.lab import Lab, eventually, run
 

@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from deploy.control import Control, Refused
+from deploy.access.control import Control, Refused
 from deploy.plan.state import State
 from tests.e2e import hollow
 from tests.e2e.lab import Lab, eventually

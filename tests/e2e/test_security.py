@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from deploy import topology
-from deploy.control import Control
+from deploy.access.control import Control
 from deploy.plan import state
 from tests import elsewhere
 from tests.deploy import benchmark

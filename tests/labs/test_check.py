@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from deploy import doctor, systemd
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.hosts import write_files
 from deploy.labs import commandlines
 from deploy.labs.check import Check, lacks, text_difference

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from deploy import addons
-from deploy.goals import Reporter
+from deploy.access.goals import Reporter
 from deploy.labs import text
 from deploy.plan import configs, steps
 from deploy.plan.configs import CNI_CONF, Machine

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from deploy import systemd
-from deploy.control import Control, HostDown, Refused
+from deploy.access.control import Control, HostDown, Refused
 from deploy.plan.units import Unit
 from deploy.supervisor import Supervisor
 from deploy.systemd import systemctl

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import errors
-from deploy import probes
+from deploy.access import probes
+from deploy.access.control import HostDown
 from deploy.chaos.lab import Lab
 from deploy.chaos.load.setup import create
-from deploy.control import HostDown
 from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
 from kubeclient.rest import ConnectionFailed, RestClient
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 
-from deploy.api import Api, APIError, Unreachable
-from deploy.runtimes import NOT_ISOLATED
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.runtimes import NOT_ISOLATED
 
 
 def refused(action: Callable[[], object]) -> str | None:
