@@ -23,9 +23,9 @@ import yaml
 from bench.processes import cpu_seconds, descendants, pss
 from componentbase import tlsutil
 from deploy.access.control import Control
+from deploy.hosts.restarts import STABLE
 from deploy.plan.state import State
 from deploy.plan.units import TABLE
-from deploy.restarts import STABLE
 from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES, Host, Topology, parse
 

@@ -35,7 +35,8 @@ from deploy.chaos import commands as chaos
 from deploy.context import Command, Context
 from deploy.failing import CannotStart
 from deploy.faults.fault import FaultError
-from deploy.hosts import HostError
+from deploy.hosts.network import NetworkError
+from deploy.hosts.start import HostError
 from deploy.images import load
 from deploy.images.layout import LoadError
 from deploy.images.standard import ImageError
@@ -43,7 +44,6 @@ from deploy.labs import command as labs
 from deploy.machines import commands as machines
 from deploy.machines import options
 from deploy.machines.ssh import HostTrouble
-from deploy.network import NetworkError
 from deploy.outside import reach, router
 from deploy.outside.reach import NotReachable
 from deploy.plan import sizes

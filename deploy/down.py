@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from deploy import hosts, network, staticpods
 from deploy.access.control import Control, HostDown, Refused
+from deploy.hosts import network, staticpods
+from deploy.hosts import start as hosts
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import static_units

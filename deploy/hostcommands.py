@@ -9,9 +9,9 @@ import sys
 from collections.abc import Sequence
 
 from componentbase import linux
-from deploy import staticpods
 from deploy.access.goals import tail
 from deploy.context import Command, Context
+from deploy.hosts import staticpods
 from deploy.plan.units import unit_names
 from deploy.system import namespaces
 from deploy.topology import ROUTER

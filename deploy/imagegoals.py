@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from deploy import hosts
 from deploy.access.control import HostDown
+from deploy.hosts import start as hosts
 from deploy.images import nodes, standard
 from deploy.images.standard import Archive
 from deploy.system.background import Background

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from deploy.hosts import HostError
+from deploy.hosts.start import HostError
 from deploy.imagegoals import ImageArchive, Images
 from deploy.images import stock
 from deploy.outside import plan as beside

@@ -11,7 +11,7 @@ import shutil
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from deploy.hosts import write_files
+from deploy.hosts.start import write_files
 from deploy.outside import plan
 from deploy.topology import Registry, Topology, TopologyError
 

@@ -10,8 +10,9 @@ import hashlib
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
-from deploy import hosts, staticpods
 from deploy.access.control import Control
+from deploy.hosts import start as hosts
+from deploy.hosts import staticpods
 from deploy.plan.units import Unit
 
 

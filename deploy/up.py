@@ -17,20 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from deploy import (
-    ROOT,
-    addons,
-    doctor,
-    held,
-    hosts,
-    network,
-    podnetwork,
-    renewal,
-    staticpods,
-    systemd,
-    updates,
-    warm,
-)
+from deploy import ROOT, addons, doctor, held, podnetwork, renewal, systemd, updates, warm
 from deploy.access import probes, runtimes
 from deploy.access.api import Api, APIError, Unreachable, tls_context
 from deploy.access.control import Control, HostDown, Refused
@@ -39,7 +26,9 @@ from deploy.access.readiness import deployment_lacking, node_lacking, refused
 from deploy.addons import applying
 from deploy.addons.folders import Folders
 from deploy.failing import Watch
-from deploy.hosts import HostPlan
+from deploy.hosts import network, staticpods
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
 from deploy.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
 from deploy.images import kept, nodes
 from deploy.launch import Launch

@@ -6,8 +6,9 @@ import contextlib
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
-from deploy import doctor, hosts, registries
+from deploy import doctor, registries
 from deploy.access.control import Control, HostDown
+from deploy.hosts import start as hosts
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import CLOUD_CONFIG

@@ -8,8 +8,8 @@ from collections.abc import Callable
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from deploy import hosts
 from deploy.access.api import Api, APIError
+from deploy.hosts import start as hosts
 from deploy.plan.state import State
 from deploy.system import cgroups
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from controllers.addons import folder as files
 from deploy.access.control import Control, HostDown
-from deploy.hosts import write_files
+from deploy.hosts.start import write_files
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.topology import Topology

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from deploy import hosts
 from deploy.chaos import daemons
 from deploy.chaos.lab import Lab
 from deploy.chaos.targets import Target
 from deploy.faults.fault import Fault, FaultError
+from deploy.hosts import start as hosts
 from pki import layout
 from pki.ca import Authority, certificate_pem, load_certificate, load_key, utc_now
 

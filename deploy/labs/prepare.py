@@ -11,10 +11,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from deploy import doctor, hosts, systemd
+from deploy import doctor, systemd
 from deploy.access.control import Refused
 from deploy.access.goals import Goal, Missed, pursue
-from deploy.hosts import HostPlan
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
 from deploy.imagegoals import Images
 from deploy.labs import commandlines
 from deploy.plan import configs

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import IO
 
 from deploy.addons.folders import PRIVATE, Folders
-from deploy.hosts import write_files
+from deploy.hosts.start import write_files
 from deploy.machines.ssh import HostTrouble, Remote
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS

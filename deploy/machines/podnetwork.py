@@ -21,8 +21,9 @@ from pathlib import Path
 
 from apimachinery.objects import Object
 from componentbase import log
-from deploy import hosts, network
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.hosts import network
+from deploy.hosts import start as hosts
 from deploy.plan import configs
 
 logger = logging.getLogger(__name__)

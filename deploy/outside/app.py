@@ -13,7 +13,7 @@ from pathlib import Path
 
 from componentbase import flags, log, tasks, version
 from componentbase.backoff import Backoff
-from deploy.hosts import IMAGES
+from deploy.hosts.start import IMAGES
 from deploy.outside import online, plainhttp, plan, prepare, proxy, resolver, standins
 from deploy.outside.distribution import Distribution
 from deploy.outside.doors import Doors

@@ -12,9 +12,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import hosts, network
 from deploy.access.control import Control
-from deploy.hosts import HostPlan
+from deploy.hosts import network
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
 from deploy.outside import plan
 from deploy.plan.state import State
 from deploy.system import accounts, debs, rootless

@@ -9,8 +9,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from deploy import down, hosts, topology
+from deploy import down, topology
 from deploy.access.goals import Reporter
+from deploy.hosts import start as hosts
 from deploy.outside import router
 from deploy.plan import configs
 from deploy.plan.state import State

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deploy import hosts
 from deploy.access.goals import Reporter
-from deploy.hosts import HostPlan
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from deploy.hosts.supervisor import Supervisor, changed_unit
 from deploy.plan.units import Unit
-from deploy.supervisor import Supervisor, changed_unit
 
 UNIT = Unit(name="store", package="etcdlite", flags={"name": "a", "initial-cluster-state": "new"})
 

@@ -14,10 +14,10 @@ import pytest
 from deploy import ROOT, doctor, failing
 from deploy.access.goals import Goal, pursue
 from deploy.failing import CannotStart, Watch
+from deploy.hosts.restarts import Life, Phase
 from deploy.imagegoals import start_building
 from deploy.images import standard
 from deploy.plan.state import State
-from deploy.restarts import Life, Phase
 from deploy.topology import ROUTER, TOPOLOGIES, load
 from tests.deploy.test_goals import Time
 

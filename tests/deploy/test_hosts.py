@@ -19,9 +19,11 @@ from typing import Any
 import pytest
 
 from componentbase import linux
-from deploy import ROOT, doctor, down, hosts, network
+from deploy import ROOT, doctor, down
 from deploy.access.control import Control, HostDown
-from deploy.hosts import HostPlan
+from deploy.hosts import network
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
 from deploy.plan.state import State
 from deploy.plan.units import Unit
 from deploy.system import cgroups, namespaces, packages

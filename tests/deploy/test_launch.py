@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from deploy.access.goals import Reporter
-from deploy.hosts import HostError
+from deploy.hosts.start import HostError
 from deploy.imagegoals import ImageArchive
 from deploy.images import stock
 from deploy.launch import Launch

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from deploy import network
+from deploy.hosts import network
 from deploy.topology import TOPOLOGIES, load
 
 LAB = load(TOPOLOGIES / "lab.yaml")

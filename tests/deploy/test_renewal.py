@@ -9,9 +9,10 @@ from typing import cast
 
 import pytest
 
-from deploy import doctor, hosts, renewal
+from deploy import doctor, renewal
 from deploy.access.control import Control
 from deploy.access.goals import Reporter
+from deploy.hosts import start as hosts
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from deploy.up import Raise

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from deploy.restarts import LONGEST_DELAY, STABLE, Life, Phase, describe_exit
+from deploy.hosts.restarts import LONGEST_DELAY, STABLE, Life, Phase, describe_exit
 
 
 def running(at: float = 0.0) -> Life:

@@ -13,9 +13,11 @@ from typing import Any, cast
 import pytest
 import yaml
 
-from deploy import hosts, renewal, staticpods
+from deploy import renewal
 from deploy.access.control import Control
 from deploy.access.goals import Goal, Reporter
+from deploy.hosts import start as hosts
+from deploy.hosts import staticpods
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State

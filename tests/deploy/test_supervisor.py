@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 
-from deploy import held, supervisor
+from deploy import held
+from deploy.hosts import supervisor
+from deploy.hosts.restarts import FIRST_DELAY, HOLD, Phase
+from deploy.hosts.supervisor import Supervisor, rotate, say
 from deploy.plan.units import Unit
-from deploy.restarts import FIRST_DELAY, HOLD, Phase
-from deploy.supervisor import Supervisor, rotate, say
 
 
 def no_space(*_: Any, **__: Any) -> Any:

@@ -14,7 +14,7 @@ import pytest
 
 from deploy import doctor, systemd
 from deploy.access.goals import Reporter
-from deploy.hosts import write_files
+from deploy.hosts.start import write_files
 from deploy.labs import commandlines
 from deploy.labs.check import Check, lacks, text_difference
 from deploy.labs.commandlines import difference

@@ -11,8 +11,8 @@ import pytest
 
 from deploy import systemd
 from deploy.access.control import Control, HostDown, Refused
+from deploy.hosts.supervisor import Supervisor
 from deploy.plan.units import Unit
-from deploy.supervisor import Supervisor
 from deploy.systemd import systemctl
 from deploy.systemd.systemctl import UsageError
 

@@ -32,11 +32,12 @@ from pathlib import Path
 from typing import NoReturn
 
 from componentbase import linux
-from deploy import ROOT, network, systemd
+from deploy import ROOT, systemd
 from deploy.access.control import INIT_SOCKET, Control, HostDown
+from deploy.hosts import network
+from deploy.hosts.supervisor import Supervisor, say
 from deploy.plan.state import State
 from deploy.plan.units import ROUTER_NETNS, Unit
-from deploy.supervisor import Supervisor, say
 from deploy.system import cgroups, namespaces
 from deploy.topology import Host, Topology
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import yaml
 
-from deploy import hosts
+from deploy.hosts import start as hosts
 from deploy.images.python import HOME
 from deploy.plan import configs
 from deploy.plan.state import State

@@ -1,7 +1,7 @@
 """pid 1 of a simulated host: starts the units, restarts them when they die, and serves the control socket.
 
 It has one thread and no event loop, because it forks the daemons. They share the packages that `up` imported,
-so a daemon runs some milliseconds after the fork. `deploy.restarts` decides when a unit is restarted. A unit
+so a daemon runs some milliseconds after the fork. `deploy.hosts.restarts` decides when a unit is restarted. A unit
 writes to its log file directly (O_APPEND), so no reader of the log can stall or die; the supervisor only
 rotates the file.
 
@@ -30,8 +30,8 @@ from typing import Any, NoReturn
 
 from componentbase import forks, linux
 from deploy import systemd
+from deploy.hosts.restarts import Life, Phase
 from deploy.plan.units import Unit
-from deploy.restarts import Life, Phase
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
 

@@ -1,0 +1,1 @@
+"""A simulated host: its start, its file tree, its network and its pid 1."""
