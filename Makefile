@@ -102,7 +102,7 @@ environment:
 	@$(BIN)/python -m compileall -qq $(PACKAGES) & $(BIN)/python environment.py install requirements.lock; code=$$?; wait; exit $$code
 	@$(BIN)/python hatch_build.py > /dev/null
 	@# And it compiles what a cluster imports of other packages.
-	@$(BIN)/python -m deploy.warm & $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .; code=$$?; wait; exit $$code
+	@$(BIN)/python -m deploy.bringup.warm & $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .; code=$$?; wait; exit $$code
 	@touch $(READY)
 
 $(SYSTEM): $(READY) deploy/system/packages.py deploy/system/debs.py

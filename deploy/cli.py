@@ -11,29 +11,18 @@ from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
 
-from deploy import (
-    ROOT,
-    backup,
-    clusters,
-    doctor,
-    down,
-    etcdtools,
-    hostcommands,
-    topology,
-    updates,
-    userconfig,
-    why,
-    workers,
-)
+from deploy import ROOT, backup, etcdtools, hostcommands, topology, userconfig, why, workers
 from deploy.access import runtimes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import Reporter
 from deploy.access.readiness import not_isolated
 from deploy.addons import command as addons
+from deploy.bringup import clusters, doctor, down, updates
+from deploy.bringup.crashloop import CannotStart
+from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.chaos import commands as chaos
 from deploy.context import Command, Context
-from deploy.failing import CannotStart
 from deploy.faults.fault import FaultError
 from deploy.hosts.network import NetworkError
 from deploy.hosts.start import HostError
@@ -52,7 +41,6 @@ from deploy.status import Looker
 from deploy.system import packages, rootless
 from deploy.system.rootless import RootlessError
 from deploy.topology import TopologyError
-from deploy.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.workers import DrainError
 from pki import layout
 from pki.ca import PKIError, utc_now

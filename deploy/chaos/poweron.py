@@ -11,8 +11,8 @@ from pathlib import Path
 
 from deploy import topology
 from deploy.access.goals import Reporter
+from deploy.bringup.up import Raise
 from deploy.plan.state import Busy, State
-from deploy.up import Raise
 
 LOCK_TIMEOUT = 60.0
 

@@ -13,11 +13,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from deploy import ROOT, doctor, systemd
+from deploy import ROOT, systemd
 from deploy.access.api import Api, APIError, Unreachable, collection_path
 from deploy.access.control import HostDown
 from deploy.access.goals import pursue
-from deploy.imagegoals import Building, ImageImport, Images
+from deploy.bringup import doctor
+from deploy.bringup.imagegoals import Building, ImageImport, Images
 from deploy.images import standard
 from deploy.labs import commandlines
 from deploy.labs.prepare import Prepare

@@ -6,8 +6,9 @@ import argparse
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from deploy import doctor
 from deploy.access.goals import Reporter
+from deploy.bringup import doctor
+from deploy.bringup.up import UpError
 from deploy.labs import executor, text
 from deploy.labs.check import Check
 from deploy.labs.prepare import Prepare
@@ -15,7 +16,6 @@ from deploy.labs.text import Lab
 from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.topology import Topology
-from deploy.up import UpError
 
 PREPARE_TIMEOUT = 180.0
 

@@ -11,19 +11,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from deploy import doctor, systemd
+from deploy import systemd
 from deploy.access.control import Refused
 from deploy.access.goals import Goal, Missed, pursue
+from deploy.bringup import doctor
+from deploy.bringup.imagegoals import Images
+from deploy.bringup.up import Raise, UpError
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
-from deploy.imagegoals import Images
 from deploy.labs import commandlines
 from deploy.plan import configs
 from deploy.plan.steps import CLUSTER_DNS, HOSTS, WORKERS
 from deploy.plan.units import Unit
 from deploy.systemd import systemctl
 from deploy.topology import Host
-from deploy.up import Raise, UpError
 from pki.layout import Inventory
 
 # Files that every new machine has. The reader makes the others.

@@ -20,6 +20,7 @@ from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.addons import command as addons
 from deploy.backup import RESTORED, SAVED
+from deploy.bringup.up import DEFAULT_TIMEOUT, default_timeout
 from deploy.images import kept
 from deploy.images.load import Loader
 from deploy.images.nodes import Catch
@@ -33,7 +34,6 @@ from deploy.outside import reach
 from deploy.plan.state import Busy, State
 from deploy.status import Looker, table
 from deploy.topology import MACHINE, Host, Topology
-from deploy.up import DEFAULT_TIMEOUT, default_timeout
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from deploy.up import DEFAULT_TIMEOUT
+from deploy.bringup.up import DEFAULT_TIMEOUT
 
 
 def add_commands(

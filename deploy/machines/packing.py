@@ -8,8 +8,8 @@ from functools import cached_property
 from pathlib import Path
 
 from deploy import ROOT
-from deploy import up as lab
 from deploy.access.goals import Reporter
+from deploy.bringup import up as lab
 from deploy.images import standard
 from deploy.images.standard import Archive
 from deploy.machines import addonfolders, environment, joined, plan

@@ -19,10 +19,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import IO, Any, TypeVar
 
-from deploy import up as lab
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import deployment_lacking, node_lacking
+from deploy.bringup import up as lab
 from deploy.machines import facts, members, plan
 from deploy.machines.package import INSTALLER, Package
 from deploy.machines.packing import Packing

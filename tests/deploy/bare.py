@@ -9,15 +9,16 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from deploy import down, topology
+from deploy import topology
 from deploy.access.goals import Reporter
+from deploy.bringup import down
+from deploy.bringup.up import Raise
 from deploy.hosts import start as hosts
 from deploy.outside import router
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.steps import HOSTS
 from deploy.system import rootless
-from deploy.up import Raise
 from pki.layout import Inventory
 
 

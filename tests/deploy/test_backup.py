@@ -14,8 +14,8 @@ import pytest
 
 from deploy import backup, topology
 from deploy.backup import BackupError
+from deploy.bringup.clusters import DEFAULT
 from deploy.cli import main
-from deploy.clusters import DEFAULT
 from deploy.plan.state import State
 from deploy.topology import Host
 from etcdlite.tools.dump import dump_database

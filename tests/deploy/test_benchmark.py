@@ -10,13 +10,13 @@ import pytest
 import yaml
 
 from deploy.access.goals import Reporter
+from deploy.bringup.up import ROOT, Raise
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.up import ROOT, Raise
 from etcdlite.wal.disk import PosixDisk
 from pki import layout
 from tests.deploy import benchmark

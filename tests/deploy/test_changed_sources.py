@@ -17,7 +17,7 @@ from deploy import hosts
 from deploy.access.goals import Reporter
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
-from deploy.up import Raise
+from deploy.bringup.up import Raise
 
 run = Raise(load(TOPOLOGIES / "lab.yaml"), State("x", Path("/x")), Reporter())
 run.warm([unit for host in run.topology.hosts if host.role in sys.argv for unit in run.units(host)])

@@ -11,11 +11,13 @@ from typing import Any
 
 import pytest
 
-from deploy import ROOT, doctor, failing
+from deploy import ROOT
 from deploy.access.goals import Goal, pursue
-from deploy.failing import CannotStart, Watch
+from deploy.bringup import crashloop as failing
+from deploy.bringup import doctor
+from deploy.bringup.crashloop import CannotStart, Watch
+from deploy.bringup.imagegoals import start_building
 from deploy.hosts.restarts import Life, Phase
-from deploy.imagegoals import start_building
 from deploy.images import standard
 from deploy.plan.state import State
 from deploy.topology import ROUTER, TOPOLOGIES, load

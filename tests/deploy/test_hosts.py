@@ -19,8 +19,9 @@ from typing import Any
 import pytest
 
 from componentbase import linux
-from deploy import ROOT, doctor, down
+from deploy import ROOT
 from deploy.access.control import Control, HostDown
+from deploy.bringup import doctor, down
 from deploy.hosts import network
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan

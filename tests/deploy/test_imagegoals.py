@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from deploy.imagegoals import Building, ImageImport
+from deploy.bringup.imagegoals import Building, ImageImport
 from deploy.images import nodes
 from deploy.images.standard import Archive
 from deploy.system.background import Background

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy import doctor
+from deploy.bringup import doctor
 from deploy.system import interpreters
 
 

@@ -12,14 +12,14 @@ from unittest.mock import Mock
 import pytest
 
 from deploy.access.goals import Reporter
+from deploy.bringup.imagegoals import ImageArchive
+from deploy.bringup.launch import Launch
+from deploy.bringup.up import Raise, UpError
 from deploy.hosts.start import HostError
-from deploy.imagegoals import ImageArchive
 from deploy.images import stock
-from deploy.launch import Launch
 from deploy.plan.state import State
 from deploy.plan.units import Unit
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.up import Raise, UpError
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 Make = Callable[..., "Noting"]

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import doctor
+from deploy.bringup import doctor
 from deploy.outside import plan
 from deploy.system import packages
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, closed_by, parse

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy import podnetwork
+from deploy.bringup import podnetwork
 from deploy.outside import plan
 from deploy.plan import configs
 from deploy.plan.units import units_for

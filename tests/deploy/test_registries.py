@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import registries
+from deploy.bringup import registries
 from deploy.topology import TOPOLOGIES, Registry, TopologyError, parse
 
 LAB: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())

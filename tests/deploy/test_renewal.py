@@ -9,13 +9,13 @@ from typing import cast
 
 import pytest
 
-from deploy import doctor, renewal
 from deploy.access.control import Control
 from deploy.access.goals import Reporter
+from deploy.bringup import doctor, renewal
+from deploy.bringup.up import Raise
 from deploy.hosts import start as hosts
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
-from deploy.up import Raise
 from pki import layout
 from pki.ca import load_certificate, utc_now
 

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import doctor
 from deploy.access import runtimes
 from deploy.access.runtimes import Choice, choose
+from deploy.bringup import doctor
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import clusters, doctor, userconfig
+from deploy import userconfig
+from deploy.bringup import clusters, doctor
 from deploy.cli import main
 from deploy.outside import claim
 from deploy.plan import sizes

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from componentbase.tasks import Background
-from deploy import registries
+from deploy.bringup import registries
 from deploy.outside import online, plainhttp, prepare
 from deploy.outside.standins import Sources, StandIns
 from deploy.topology import Registry

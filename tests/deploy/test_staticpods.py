@@ -13,9 +13,10 @@ from typing import Any, cast
 import pytest
 import yaml
 
-from deploy import renewal
 from deploy.access.control import Control
 from deploy.access.goals import Goal, Reporter
+from deploy.bringup import renewal
+from deploy.bringup.up import Raise, UpError
 from deploy.hosts import start as hosts
 from deploy.hosts import staticpods
 from deploy.plan import configs
@@ -23,7 +24,6 @@ from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.plan.units import TABLE, Unit, static_units, unit_names, units_for
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
-from deploy.up import Raise, UpError
 from kubelet.pods.static import static_pod
 from pki import layout
 from pki.ca import utc_now

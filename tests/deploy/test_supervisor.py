@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from deploy import held
+from deploy.bringup import held
 from deploy.hosts import supervisor
 from deploy.hosts.restarts import FIRST_DELAY, HOLD, Phase
 from deploy.hosts.supervisor import Supervisor, rotate, say

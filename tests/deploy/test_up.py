@@ -10,12 +10,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from deploy import held
 from deploy.access.goals import Reporter, pursue
+from deploy.bringup import held
+from deploy.bringup.up import DNS_APPLIED, Raise, UpError
 from deploy.plan.state import State
 from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.up import DNS_APPLIED, Raise, UpError
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 CONTROLLER = LAB.by_role("controller")[0]

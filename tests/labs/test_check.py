@@ -12,8 +12,9 @@ from typing import Any
 
 import pytest
 
-from deploy import doctor, systemd
+from deploy import systemd
 from deploy.access.goals import Reporter
+from deploy.bringup import doctor
 from deploy.hosts.start import write_files
 from deploy.labs import commandlines
 from deploy.labs.check import Check, lacks, text_difference

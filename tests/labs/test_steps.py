@@ -8,6 +8,7 @@ import pytest
 
 from deploy import addons
 from deploy.access.goals import Reporter
+from deploy.bringup.up import Raise
 from deploy.labs import text
 from deploy.plan import configs, steps
 from deploy.plan.configs import CNI_CONF, Machine
@@ -15,7 +16,6 @@ from deploy.plan.state import State
 from deploy.plan.steps import STEPS, StepError
 from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.up import Raise
 from pki.layout import Part, generate
 
 LAB = load(TOPOLOGIES / "lab.yaml")

@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
-from deploy import doctor, registries
 from deploy.access.control import Control, HostDown
+from deploy.bringup import doctor, registries
 from deploy.hosts import start as hosts
 from deploy.plan import configs
 from deploy.plan.state import State

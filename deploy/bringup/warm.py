@@ -1,6 +1,6 @@
 """Imports daemons, so that all processes forked from here share their memory.
 
-`python -m deploy.warm` imports those of a lab, so that Python compiles them. `make` runs it.
+`python -m deploy.bringup.warm` imports those of a lab, so that Python compiles them. `make` runs it.
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from deploy.bringup.imagegoals import ImageArchive, Images
 from deploy.hosts.start import HostError
-from deploy.imagegoals import ImageArchive, Images
 from deploy.images import stock
 from deploy.outside import plan as beside
 from deploy.outside import router
@@ -18,7 +18,7 @@ from deploy.topology import Host
 from pki.layout import Inventory
 
 if TYPE_CHECKING:
-    from deploy.up import Raise
+    from deploy.bringup.up import Raise
 
 CONTAINERD = "var-lib/containerd"  # its images, below a host's state
 CHILD_TIMEOUT = 300.0  # seconds; each step of the child has a shorter deadline, and a better message

@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from deploy import ROOT, addons, doctor, held, podnetwork, renewal, systemd, updates, warm
+from deploy import ROOT, addons, systemd
 from deploy.access import probes, runtimes
 from deploy.access.api import Api, APIError, Unreachable, tls_context
 from deploy.access.control import Control, HostDown, Refused
@@ -25,13 +25,14 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import deployment_lacking, node_lacking, refused
 from deploy.addons import applying
 from deploy.addons.folders import Folders
-from deploy.failing import Watch
+from deploy.bringup import doctor, held, podnetwork, renewal, updates, warm
+from deploy.bringup.crashloop import Watch
+from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
+from deploy.bringup.launch import Launch
 from deploy.hosts import network, staticpods
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
-from deploy.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
 from deploy.images import kept, nodes
-from deploy.launch import Launch
 from deploy.outside import claim, router
 from deploy.outside import plan as beside
 from deploy.plan import configs, steps

@@ -17,7 +17,7 @@ from deploy.system.background import Background
 from deploy.topology import Host
 
 if TYPE_CHECKING:
-    from deploy.up import Raise
+    from deploy.bringup.up import Raise
 
 START_TIMEOUT = 30  # seconds for the start of containerd
 

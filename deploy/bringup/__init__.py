@@ -1,0 +1,1 @@
+"""Starts a cluster, changes it while it runs, and ends it."""
