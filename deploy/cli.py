@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
 
-from deploy import ROOT, backup, etcdtools, hostcommands, topology, userconfig, why, workers
+from deploy import ROOT, etcdtools, hostcommands, topology
 from deploy.access import runtimes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown, Refused
@@ -33,15 +33,16 @@ from deploy.labs import command as labs
 from deploy.machines import commands as machines
 from deploy.machines import options
 from deploy.machines.ssh import HostTrouble
+from deploy.operate import backup, userconfig, why, workers
+from deploy.operate.status import Looker
+from deploy.operate.workers import DrainError
 from deploy.outside import reach, router
 from deploy.outside.reach import NotReachable
 from deploy.plan import sizes
 from deploy.plan.state import Busy, State
-from deploy.status import Looker
 from deploy.system import packages, rootless
 from deploy.system.rootless import RootlessError
 from deploy.topology import TopologyError
-from deploy.workers import DrainError
 from pki import layout
 from pki.ca import PKIError, utc_now
 from pki.layout import Inventory
@@ -254,7 +255,7 @@ def _only_machines(context: Context) -> int:
 
 
 def _smoke(context: Context) -> int:
-    from deploy.smoke.runner import smoke
+    from deploy.operate.smoke.runner import smoke
 
     return smoke(context.state, context.topology, context.admin_kubeconfig, context.arguments)
 
@@ -280,7 +281,7 @@ def _console(context: Context) -> int:
 
 
 def _trace(context: Context) -> int:
-    from deploy.trace import TraceError, proxy_modes, trace
+    from deploy.operate.trace import TraceError, proxy_modes, trace
 
     modes = proxy_modes(context.state, context.topology)
     try:

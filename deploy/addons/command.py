@@ -15,8 +15,8 @@ from deploy import addons
 from deploy.access.api import Api
 from deploy.addons.folders import REMOVED, Folders
 from deploy.addons.presence import Presence
+from deploy.operate.status import table
 from deploy.plan.state import State
-from deploy.status import table
 from deploy.topology import Topology
 
 OPTIONAL = ("30-local-path", "30-metrics-server")  # a cluster also comes up without these

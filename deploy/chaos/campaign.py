@@ -15,7 +15,7 @@ from deploy.chaos.runner import run_scenario
 from deploy.chaos.schema import Scenario
 from deploy.chaos.verdict import Finding, Verdict, decide
 from deploy.judge.history import to_json
-from deploy.status import table
+from deploy.operate.status import table
 
 SHOWN = 8
 

@@ -14,8 +14,8 @@ from componentbase.flags import parse_duration
 from deploy.chaos import active, catalogue, schema, targets
 from deploy.chaos.catalogue import FAULTS, Entry
 from deploy.chaos.lab import Lab
+from deploy.operate.status import table
 from deploy.plan.state import State
-from deploy.status import table
 from deploy.topology import Topology
 
 Commands = argparse._SubParsersAction

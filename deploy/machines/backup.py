@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import IO
 
-from deploy import backup
 from deploy.machines.ssh import Remote, command_line
 from deploy.machines.up import Up
+from deploy.operate import backup
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 

@@ -18,7 +18,7 @@ from deploy.chaos import commands
 from deploy.chaos.catalogue import FAULTS, Entry
 from deploy.machines import plan
 from deploy.machines.ssh import HostTrouble, command_line, explain, user_of
-from deploy.status import table
+from deploy.operate.status import table
 from deploy.topology import MACHINE, Host, Topology
 
 LONGEST = 3600.0  # seconds; a machine that nobody reaches any more must not stay broken for ever

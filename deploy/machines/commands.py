@@ -15,11 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase.flags import parse_duration
-from deploy import why, workers
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.addons import command as addons
-from deploy.backup import RESTORED, SAVED
 from deploy.bringup.up import DEFAULT_TIMEOUT, default_timeout
 from deploy.images import kept
 from deploy.images.load import Loader
@@ -30,9 +28,11 @@ from deploy.machines.place import Machine
 from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import HostTrouble, Remote, command_line
 from deploy.machines.up import Up, ask, send_installer
+from deploy.operate import why, workers
+from deploy.operate.backup import RESTORED, SAVED
+from deploy.operate.status import Looker, table
 from deploy.outside import reach
 from deploy.plan.state import Busy, State
-from deploy.status import Looker, table
 from deploy.topology import MACHINE, Host, Topology
 
 
@@ -314,7 +314,7 @@ def _trouble(host: Host) -> str:
 
 def _trace(context: Context) -> int:
     """Show the path of a packet."""
-    from deploy import trace
+    from deploy.operate import trace
 
     def configuration(host: Host) -> str:
         try:
@@ -392,7 +392,7 @@ def _restore(context: Context) -> int:
 
 
 def _smoke(context: Context) -> int:
-    from deploy.smoke.runner import smoke
+    from deploy.operate.smoke.runner import smoke
 
     return smoke(context.state, context.topology, context.admin, context.arguments)
 

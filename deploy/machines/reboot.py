@@ -11,12 +11,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from deploy import workers
 from deploy.access.api import Api
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import node_lacking
 from deploy.machines.ssh import HostTrouble, Remote
 from deploy.machines.up import ask
+from deploy.operate import workers
 from deploy.topology import Host
 
 # A container that acts as a machine keeps the kernel's boot ID. Its process 1 has another start.

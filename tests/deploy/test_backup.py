@@ -12,10 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from deploy import backup, topology
-from deploy.backup import BackupError
+from deploy import topology
 from deploy.bringup.clusters import DEFAULT
 from deploy.cli import main
+from deploy.operate import backup
+from deploy.operate.backup import BackupError
 from deploy.plan.state import State
 from deploy.topology import Host
 from etcdlite.tools.dump import dump_database

@@ -12,10 +12,10 @@ from deploy import ROOT
 from deploy.access.api import APIError, Unreachable
 from deploy.cli import main, state_for
 from deploy.hostcommands import signal_number
+from deploy.operate.trace import TraceError
 from deploy.plan.state import State
 from deploy.system import packages
 from deploy.system.packages import Package, install_command
-from deploy.trace import TraceError
 
 
 @pytest.mark.parametrize(
@@ -175,6 +175,6 @@ def test_what_cannot_be_traced_is_said_in_one_line(
     def refuse(*_: object) -> int:
         raise refusal
 
-    monkeypatch.setattr("deploy.trace.trace", refuse)
+    monkeypatch.setattr("deploy.operate.trace.trace", refuse)
     assert run(tmp_path, "trace", "a/b", "svc/c") == 1
     assert capsys.readouterr().err == f"hardway: trace: {refusal}\n"

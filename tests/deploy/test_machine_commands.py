@@ -29,8 +29,8 @@ from deploy.console.watcher import Reading
 from deploy.machines import addonfolders, firewalls, opening, plan
 from deploy.machines.console import MachineFaults, MachineHosts
 from deploy.machines.up import Up
+from deploy.operate.trace import PATHS
 from deploy.plan.state import State
-from deploy.trace import PATHS
 from pki import layout
 from tests.deploy import archives
 from tests.deploy.machines import DOCUMENT, HOSTS, Machines

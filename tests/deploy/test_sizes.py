@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import userconfig
 from deploy.bringup import clusters, doctor
 from deploy.cli import main
+from deploy.operate import userconfig
 from deploy.outside import claim
 from deploy.plan import sizes
 from deploy.plan.state import Busy, State

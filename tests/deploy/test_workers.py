@@ -6,9 +6,9 @@ from typing import Any, cast
 
 import pytest
 
-from deploy import workers
 from deploy.access.api import Api, APIError
-from deploy.workers import Drain, DrainError
+from deploy.operate import workers
+from deploy.operate.workers import Drain, DrainError
 
 RS = {"kind": "ReplicaSet", "name": "web", "uid": "rs"}
 

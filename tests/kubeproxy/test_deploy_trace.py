@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
+from deploy.operate.trace import PROXY_CONFIG, Snapshot, TraceError, follow, parse_end, proxy_modes
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, closed_by, parse
-from deploy.trace import PROXY_CONFIG, Snapshot, TraceError, follow, parse_end, proxy_modes
 
 OPEN = parse(yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text()))
 TOPOLOGY = closed_by(OPEN, "none")

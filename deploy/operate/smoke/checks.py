@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from apimachinery.objects import Object
-from deploy.smoke import manifests
-from deploy.smoke.clients import Client, Curl, Failed
+from deploy.operate.smoke import manifests
+from deploy.operate.smoke.clients import Client, Curl, Failed
 
 READY_TIMEOUT = 60.0
 PLAINTEXT = "a value nobody else may read"

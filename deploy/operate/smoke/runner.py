@@ -14,9 +14,9 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from deploy.access.control import Control, HostDown
+from deploy.operate.smoke.checks import CHECKS, Context
+from deploy.operate.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, run
 from deploy.plan.state import State
-from deploy.smoke.checks import CHECKS, Context
-from deploy.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, run
 from deploy.system import namespaces
 from deploy.topology import Topology
 from pki import kubeconfig
