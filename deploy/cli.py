@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
 
-from deploy import ROOT, etcdtools, hostcommands, topology
+from deploy import ROOT, etcdtools, topology
 from deploy.access import runtimes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown, Refused
@@ -22,7 +22,8 @@ from deploy.bringup import clusters, doctor, down, updates
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.chaos import commands as chaos
-from deploy.context import Command, Context
+from deploy.commands import hostcommands
+from deploy.commands.context import Command, Context
 from deploy.faults.fault import FaultError
 from deploy.hosts.network import NetworkError
 from deploy.hosts.start import HostError

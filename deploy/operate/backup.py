@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from deploy.access.control import Control, HostDown
-from deploy.context import Context
+from deploy.commands.context import Context
 from deploy.machines.members import ETCDCTL
 from deploy.plan.state import State
 from deploy.plan.units import Unit, units_for

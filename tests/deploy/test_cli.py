@@ -11,7 +11,7 @@ import pytest
 from deploy import ROOT
 from deploy.access.api import APIError, Unreachable
 from deploy.cli import main, state_for
-from deploy.hostcommands import signal_number
+from deploy.commands.hostcommands import signal_number
 from deploy.operate.trace import TraceError
 from deploy.plan.state import State
 from deploy.system import packages

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from componentbase import linux
 from deploy.access.goals import tail
-from deploy.context import Command, Context
+from deploy.commands.context import Command, Context
 from deploy.hosts import staticpods
 from deploy.plan.units import unit_names
 from deploy.system import namespaces
