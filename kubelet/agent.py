@@ -21,6 +21,7 @@ from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
 from kubelet import cgroups, logs, selinux
+from kubelet.base.restarting import kept, reason
 from kubelet.cache import RuntimeCache
 from kubelet.config import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
@@ -28,7 +29,6 @@ from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
 from kubelet.csi.service import CsiService
 from kubelet.executor import Executor, Place
 from kubelet.images import ImagePuller
-from kubelet.kept import kept, reason
 from kubelet.manifests import CHECK, Manifests
 from kubelet.node.agent import NodeAgent
 from kubelet.node.eviction import admits

@@ -19,6 +19,7 @@ from componentbase.tasks import Background, run
 from kubeclient.rest import RestClient
 from kubelet import podresources
 from kubelet.agent import Kubelet, Settings
+from kubelet.base.restarting import kept
 from kubelet.certificates import CertificateStore
 from kubelet.config import ConfigurationError, KubeletConfig, load
 from kubelet.credentials import Credentials
@@ -28,7 +29,6 @@ from kubelet.embedded.endpoint import NAME as EMBEDDED
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.hollow import Herd, run_herd
-from kubelet.kept import kept
 from kubelet.node import prepare
 from kubelet.podresources import PodResources
 

@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from componentbase.clock import Clock
+from kubelet.base.restarting import reason
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, Runtime, RuntimeFailure, Unavailable
-from kubelet.kept import reason
 from kubelet.pods import observed
 from kubelet.pods.behaviour import OOM_KILLED
 from kubelet.pods.observed import ContainerView, PodView, SandboxView

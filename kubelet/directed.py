@@ -21,13 +21,13 @@ from componentbase.tasks import Background
 from kubeclient.informer import Informer
 from kubeclient.resources import NAMESPACES
 from kubeclient.rest import RestClient
+from kubelet.base.restarting import kept
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import ExecResult, RuntimeFailure
 from kubelet.embedded.crilog import Lines
 from kubelet.embedded.streaming import StreamServer, exit_status
 from kubelet.executor import Executor
 from kubelet.hollow import BETWEEN_STARTS, Herd, HollowExecutor, HollowKubelet, HollowRuntime, Shared
-from kubelet.kept import kept
 from kubelet.pods import observed
 from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, directions, faults
 from kubelet.pods.plan import restartable

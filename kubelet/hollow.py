@@ -22,13 +22,13 @@ from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
 from kubelet.agent import Kubelet, Settings, Source
+from kubelet.base.restarting import kept
 from kubelet.config import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime
 from kubelet.executor import Executor
 from kubelet.hooks import Outcome
-from kubelet.kept import kept
 from kubelet.node.machine import Machine
 from kubelet.pods.observed import PodView
 from kubelet.probes import Probes

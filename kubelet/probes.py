@@ -14,9 +14,9 @@ from typing import Any
 
 from componentbase.clock import Clock
 from componentbase.tasks import Background
+from kubelet.base.restarting import reason
 from kubelet.cri.port import Runtime
 from kubelet.hooks import Outcome, act
-from kubelet.kept import reason
 from kubelet.pods.observed import RUNNING, ContainerView, PodView
 from kubelet.pods.plan import Probed, restartable
 

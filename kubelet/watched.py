@@ -17,7 +17,7 @@ from componentbase.tasks import Background
 from kubeclient.informer import Informer
 from kubeclient.resources import CONFIGMAPS, GVR, SECRETS
 from kubeclient.rest import RestClient
-from kubelet.kept import kept
+from kubelet.base.restarting import kept
 from kubelet.pods.environment import ConfigError, references
 from kubelet.volumes.payload import CONTENT_KINDS, needs
 

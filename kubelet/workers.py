@@ -20,10 +20,10 @@ from componentbase.backoff import Backoff as Delay
 from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from componentbase.tasks import Background
+from kubelet.base.restarting import kept
 from kubelet.cache import RuntimeCache
 from kubelet.cri.port import RuntimeFailure
 from kubelet.executor import Executor, Recorder, StartFailure
-from kubelet.kept import kept
 from kubelet.pods.config import grace_period
 from kubelet.pods.observed import EXITED, PodView, fingerprint
 from kubelet.pods.plan import Backoff, KillContainer, PodActions, StartContainer, compute_pod_actions

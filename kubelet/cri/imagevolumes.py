@@ -18,7 +18,7 @@ from typing import Any
 
 from componentbase import linux
 from componentbase.mounted import mounted_below, unmount
-from kubelet import beneath
+from kubelet.base import beneath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.pb import snapshots_pb2 as snapshots
 from kubelet.cri.port import NotFound, RuntimeFailure

@@ -25,10 +25,10 @@ from componentbase.csi.pb import registration_pb2_grpc as stubs
 from componentbase.tasks import forever
 from kubeclient.resources import CSINODES, NODES
 from kubeclient.rest import RestClient
+from kubelet.base.folders import holds_nothing
+from kubelet.base.restarting import reason
 from kubelet.csi.csinode import drivers_of, listed, new_csi_node, node_patch, renamed
 from kubelet.csi.driver import QUICK, Driver
-from kubelet.folders import holds_nothing
-from kubelet.kept import reason
 from kubelet.volumes.payload import VolumeError
 
 log = logging.getLogger(__name__)

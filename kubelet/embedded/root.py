@@ -13,7 +13,7 @@ import shutil
 from typing import Any
 
 from componentbase import linux
-from kubelet import beneath
+from kubelet.base import beneath
 from kubelet.embedded import users
 
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import linux
-from kubelet import beneath
+from kubelet.base import beneath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure
 

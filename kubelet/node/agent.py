@@ -16,9 +16,9 @@ from componentbase.clock import Clock
 from componentbase.tasks import forever
 from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import STRATEGIC, RestClient
+from kubelet.base.restarting import reason
 from kubelet.cache import RuntimeCache
 from kubelet.cri.port import Abilities, Runtime, RuntimeFailure
-from kubelet.kept import reason
 from kubelet.node.machine import Machine
 from kubelet.node.status import (
     NOT_ISOLATED,

@@ -26,11 +26,11 @@ from componentbase.tasks import Background
 from componentbase.zpages import FLAGZ, STATUSZ, Pages, WithPages
 from kubeclient.reload import INTERVAL
 from kubelet.agent import Kubelet
+from kubelet.base.restarting import kept
 from kubelet.certificates import CertificateStore, renew, serving
 from kubelet.config import KubeletConfig
 from kubelet.configfields import CIPHER_SUITES
 from kubelet.cri.port import RuntimeFailure
-from kubelet.kept import kept
 from kubelet.logs import LogError, LogOptions, parse_time, read_log
 from kubelet.pods.observed import CREATED, ContainerView
 from kubelet.pods.spec import known_containers

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from kubelet import beneath
+from kubelet.base import beneath
 from kubelet.logs import BLOCK, parse_time, tail_offset
 
 ROOT = Path("/var/log")

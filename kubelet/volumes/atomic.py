@@ -5,7 +5,7 @@ to it, and every visible name is a link through `..data`. So one rename of `..da
 After a crash the directory has either the old or the new content, and the next write removes leftovers.
 
 Containers may have been able to write here, so the existing content is not trusted. Everything is opened by
-descriptor (`kubelet.beneath`), and `..data` is followed only if its target is a plain name.
+descriptor (`kubelet.base.beneath`), and `..data` is followed only if its target is a plain name.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from kubelet.beneath import opened
+from kubelet.base.beneath import opened
 
 DATA = "..data"
 SWAP = "..data_tmp"

@@ -12,7 +12,7 @@ from typing import Any
 
 from componentbase import linux
 from componentbase.mounted import mounted_below, unmount
-from kubelet.beneath import by_descriptor, opened
+from kubelet.base.beneath import by_descriptor, opened
 from kubelet.pods.resources import whole
 from kubelet.volumes.payload import VolumeError
 

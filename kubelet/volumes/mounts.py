@@ -16,7 +16,7 @@ from typing import Any
 
 from componentbase import linux
 from componentbase.mounted import unmount
-from kubelet import beneath
+from kubelet.base import beneath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.environment import ConfigError
 from kubelet.pods.expand import expand

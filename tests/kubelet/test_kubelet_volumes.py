@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from componentbase import linux
-from kubelet import beneath
+from kubelet.base import beneath
 from kubelet.node.machine import inspect
 from kubelet.pods.environment import ConfigError, Sources
 from kubelet.volumes import atomic, host, mounts
