@@ -20,7 +20,7 @@ from kubeclient.events import EventRecorder
 from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
-from kubelet import cgroups, logs, selinux
+from kubelet import logs, selinux
 from kubelet.base.restarting import kept, reason
 from kubelet.cache import RuntimeCache
 from kubelet.config import KubeletConfig
@@ -29,6 +29,8 @@ from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
 from kubelet.csi.service import CsiService
 from kubelet.executor import Executor, Place
 from kubelet.images import ImagePuller
+from kubelet.linux import cgroups
+from kubelet.linux.userns import UserRanges
 from kubelet.manifests import CHECK, Manifests
 from kubelet.node.agent import NodeAgent
 from kubelet.node.eviction import admits
@@ -53,7 +55,6 @@ from kubelet.shutdown import ShutdownManager
 from kubelet.statuses import StatusManager
 from kubelet.turns import Turns, starts_at_once
 from kubelet.upkeep import PERIOD, Upkeep
-from kubelet.userns import UserRanges
 from kubelet.volumes.manager import VolumeManager
 from kubelet.watched import Watched
 from kubelet.workers import PodWorkers

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubelet import cgroups
+from kubelet.linux import cgroups
 
 ALWAYS = (
     "AppArmor and SELinux profiles are not applied, and of seccomp only the default one",

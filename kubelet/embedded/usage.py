@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubelet import cgroups
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.linux import cgroups
 from kubelet.pods.resources import CPU_PERIOD
 
 SWAP = "memory.memsw.limit_in_bytes"

@@ -7,8 +7,8 @@ import resource
 from collections.abc import Callable
 from pathlib import Path
 
-from kubelet import cgroups
 from kubelet.config import ConfigurationError, KubeletConfig
+from kubelet.linux import cgroups
 
 log = logging.getLogger(__name__)
 

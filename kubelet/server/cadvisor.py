@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from kubelet import pressure
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.linux import pressure
 from kubelet.server.stats import by_pod, group_paths
 
 if TYPE_CHECKING:

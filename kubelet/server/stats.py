@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase.csi.pb.csi_pb2 import VolumeUsage
-from kubelet import pressure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure
+from kubelet.linux import pressure
+from kubelet.linux.pressure import Pressure, with_pressure
 from kubelet.node.machine import free
 from kubelet.pods import observed
 from kubelet.pods.resources import cgroup_parent, qos_class
-from kubelet.pressure import Pressure, with_pressure
 from kubelet.volumes.manager import Usage
 
 if TYPE_CHECKING:

@@ -16,8 +16,9 @@ from componentbase.csi.pb import csi_pb2 as pb
 from kubelet import selinux
 from kubelet.csi import model
 from kubelet.csi.volumes import CsiVolumes
+from kubelet.linux import atomic
 from kubelet.pods.environment import Sources
-from kubelet.volumes import atomic, claims, host
+from kubelet.volumes import claims, host
 from kubelet.volumes.payload import Material, TokenWish, VolumeError, files, needs
 
 log = logging.getLogger(__name__)

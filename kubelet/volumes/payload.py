@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from kubelet.linux.atomic import File, check_path
 from kubelet.pods.environment import Sources, field_value, resource_value
-from kubelet.volumes.atomic import File, check_path
 
 Object = Mapping[str, Any]
 DEFAULT_MODE = 0o644

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kubelet import agent, cgroups
+from kubelet import agent
+from kubelet.linux import cgroups
 from tests.kubelet.world import World
 
 

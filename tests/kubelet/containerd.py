@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubelet.cgroups import hierarchies
+from kubelet.linux.cgroups import hierarchies
 
 BUSYBOX = Path("/bin/busybox")
 IMAGE = "docker.io/library/busybox:1.36"

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
-from kubelet.cgroups import hierarchies
 from kubelet.embedded.network import PLUGINS, PodNetwork
 from kubelet.embedded.runtime import EmbeddedRuntime
+from kubelet.linux.cgroups import hierarchies
 from tests import elsewhere
 from tests.kubelet import containerd
 

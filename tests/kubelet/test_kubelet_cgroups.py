@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kubelet import cgroups
-from kubelet.cgroups import Figures
+from kubelet.linux import cgroups
+from kubelet.linux.cgroups import Figures
 from kubelet.pods.resources import Rules
 from tests.kubelet.builders import container, pod
 

@@ -22,12 +22,12 @@ from kubelet.cri.fake import ABLE
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities
 from kubelet.embedded import seccomp
+from kubelet.linux.userns import UserRanges
 from kubelet.node.status import handler_list, runtime_problems
 from kubelet.pods import isolation, security
 from kubelet.pods.config import NodeFacts, hosts_file, kernel_hostname, sandbox_config
 from kubelet.pods.environment import ConfigError
 from kubelet.pods.isolation import Guards
-from kubelet.userns import UserRanges
 from kubelet.volumes.mounts import Given, mounts
 from tests.kubelet.builders import container, pod
 from tests.kubelet.world import World

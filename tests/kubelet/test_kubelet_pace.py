@@ -12,12 +12,12 @@ import pytest
 
 from componentbase.clock import FakeClock
 from componentbase.tasks import Background
-from kubelet import cgroups
 from kubelet.agent import SEARCH, Kubelet, Settings
 from kubelet.base.folders import holds_nothing
 from kubelet.config import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from kubelet.hooks import Outcome
+from kubelet.linux import cgroups
 from kubelet.node.agent import NETWORK_LOOK
 from kubelet.probes import Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from kubelet import pressure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.pressure import parse, read, with_pressure
+from kubelet.linux import pressure
+from kubelet.linux.pressure import parse, read, with_pressure
 from kubelet.server.cadvisor import Group, cadvisor_metrics, exposition
 from kubelet.server.stats import summary
 from tests.kubelet.world import World

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from apimachinery.objects import Object
-from kubelet import cgroups
+from kubelet.linux import cgroups
 
 RESOURCES = ("cpu", "memory", "io")
 Pressure = Mapping[str, Object]
