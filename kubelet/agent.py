@@ -20,9 +20,8 @@ from kubeclient.events import EventRecorder
 from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
-from kubelet import logs, selinux
+from kubelet import selinux
 from kubelet.base.restarting import kept, reason
-from kubelet.cache import RuntimeCache
 from kubelet.config import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
@@ -50,7 +49,9 @@ from kubelet.pods.spec import about_container
 from kubelet.pods.static import is_mirror, is_static
 from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.probes import Probes
-from kubelet.relist import Relister
+from kubelet.runtime import logs
+from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.relist import Relister
 from kubelet.shutdown import ShutdownManager
 from kubelet.statuses import StatusManager
 from kubelet.turns import Turns, starts_at_once

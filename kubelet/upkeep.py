@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from componentbase.clock import Clock
-from kubelet.cache import RuntimeCache
 from kubelet.cri.fake import normalize
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime, RuntimeFailure
@@ -36,6 +35,7 @@ from kubelet.node.eviction import (
 from kubelet.node.imagegc import ImageLedger, Policy, excess
 from kubelet.node.machine import Free, Machine, free
 from kubelet.pods import observed
+from kubelet.runtime.cache import RuntimeCache
 
 log = logging.getLogger(__name__)
 

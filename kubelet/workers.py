@@ -21,7 +21,6 @@ from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from componentbase.tasks import Background
 from kubelet.base.restarting import kept
-from kubelet.cache import RuntimeCache
 from kubelet.cri.port import RuntimeFailure
 from kubelet.executor import Executor, Recorder, StartFailure
 from kubelet.pods.config import grace_period
@@ -31,6 +30,7 @@ from kubelet.pods.resize import IN_PROGRESS, PENDING, Given, Resize, compute_res
 from kubelet.pods.spec import about_container, find_container, known_containers
 from kubelet.pods.status import OVER, Facts, Status, Waiting, pod_ips, pod_status
 from kubelet.probes import Probes
+from kubelet.runtime.cache import RuntimeCache
 from kubelet.statuses import StatusManager
 from kubelet.volumes.manager import VolumeManager
 from kubelet.volumes.payload import VolumeError

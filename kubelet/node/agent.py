@@ -17,7 +17,6 @@ from componentbase.tasks import forever
 from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import STRATEGIC, RestClient
 from kubelet.base.restarting import reason
-from kubelet.cache import RuntimeCache
 from kubelet.cri.port import Abilities, Runtime, RuntimeFailure
 from kubelet.node.machine import Machine
 from kubelet.node.status import (
@@ -31,6 +30,7 @@ from kubelet.node.status import (
     node_status,
     runtime_problems,
 )
+from kubelet.runtime.cache import RuntimeCache
 
 log = logging.getLogger(__name__)
 

@@ -31,9 +31,9 @@ from kubelet.certificates import CertificateStore, renew, serving
 from kubelet.config import KubeletConfig
 from kubelet.configfields import CIPHER_SUITES
 from kubelet.cri.port import RuntimeFailure
-from kubelet.logs import LogError, LogOptions, parse_time, read_log
 from kubelet.pods.observed import CREATED, ContainerView
 from kubelet.pods.spec import known_containers
+from kubelet.runtime.logs import LogError, LogOptions, parse_time, read_log
 from kubelet.server import nodelogs
 from kubelet.server.auth import Denied, Guard
 from kubelet.server.cadvisor import cadvisor_metrics

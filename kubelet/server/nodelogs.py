@@ -17,7 +17,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from kubelet.base import beneath
-from kubelet.logs import BLOCK, parse_time, tail_offset
+from kubelet.runtime.logs import BLOCK, parse_time, tail_offset
 
 ROOT = Path("/var/log")
 MOST_LINES, MOST_SERVICES, LONGEST_NAME = 100_000, 4, 256

@@ -16,12 +16,12 @@ from componentbase import linux
 from componentbase.clock import RealClock
 from kubeclient.store import CacheMutatedError
 from kubelet.base.restarting import kept
-from kubelet.cache import RuntimeCache
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure, Unavailable, telling
 from kubelet.embedded import detach
 from kubelet.probes import Probes
+from kubelet.runtime.cache import RuntimeCache
 from tests.kubelet.builders import container, pod, sandbox, seen, view
 from tests.kubelet.test_kubelet_runtime import sandbox_config
 from tests.kubelet.test_kubelet_volumes import in_own_mounts

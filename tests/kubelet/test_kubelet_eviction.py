@@ -12,7 +12,6 @@ import pytest
 
 from componentbase.clock import FakeClock
 from kubelet import agent
-from kubelet.cache import RuntimeCache
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.node.eviction import (
@@ -34,6 +33,7 @@ from kubelet.node.imagegc import ImageLedger, Policy, excess
 from kubelet.node.machine import Free, Machine, free
 from kubelet.pods import observed
 from kubelet.pods.sysctls import forbidden_sysctl
+from kubelet.runtime.cache import RuntimeCache
 from kubelet.server.stats import exposition, living
 from kubelet.upkeep import Upkeep
 from tests.kubeclient.loops import eventually

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from kubelet import logs
-from kubelet.logs import LogError, LogOptions, read_log
+from kubelet.runtime import logs
+from kubelet.runtime.logs import LogError, LogOptions, read_log
 
 LINES = [
     b"2026-01-01T00:00:01.5Z stdout F one",

@@ -10,12 +10,12 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from componentbase.clock import FakeClock
-from kubelet.cache import KILLED, REASON_WITHIN, RuntimeCache
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure, Unavailable, Unimplemented
 from kubelet.pods.observed import POD_UID
-from kubelet.relist import Relister
+from kubelet.runtime.cache import KILLED, REASON_WITHIN, RuntimeCache
+from kubelet.runtime.relist import Relister
 
 
 class Node:

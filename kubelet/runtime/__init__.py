@@ -1,0 +1,1 @@
+"""What the container runtime reports: the state of pods, and their logs."""
