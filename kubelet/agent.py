@@ -37,7 +37,8 @@ from kubelet.node.imagegc import Policy
 from kubelet.node.machine import Machine, guards, inspect, resolver
 from kubelet.node.shutdown import NOT_READY, REFUSED
 from kubelet.node.status import NodeSpec, allocatable
-from kubelet.objects import TTL, Objects
+from kubelet.objects.source import TTL, Objects
+from kubelet.objects.watched import Watched
 from kubelet.pods import isolation
 from kubelet.pods.config import NodeFacts
 from kubelet.pods.environment import Sources
@@ -57,7 +58,6 @@ from kubelet.statuses import StatusManager
 from kubelet.turns import Turns, starts_at_once
 from kubelet.upkeep import PERIOD, Upkeep
 from kubelet.volumes.manager import VolumeManager
-from kubelet.watched import Watched
 from kubelet.workers import PodWorkers
 
 log = logging.getLogger(__name__)

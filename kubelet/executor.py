@@ -17,7 +17,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Handler, Runtime, RuntimeFailure
 from kubelet.hooks import Outcome, act
 from kubelet.images import ImageError, ImagePuller, auth_for
-from kubelet.objects import Objects
+from kubelet.objects.source import Objects
 from kubelet.pods import observed, resources
 from kubelet.pods.config import MESSAGE_PATH, NodeFacts, container_config, hosts_file, sandbox_config
 from kubelet.pods.environment import ConfigError, Sources, environment, references

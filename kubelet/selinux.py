@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kubelet.objects.payload import VolumeError
 from kubelet.pods.security import selinux_options
 from kubelet.pods.spec import known_containers
-from kubelet.volumes.payload import VolumeError
 
 SETTINGS = Path("/etc/selinux")
 ENFORCE = Path("/sys/fs/selinux/enforce")

@@ -23,6 +23,7 @@ from componentbase.tasks import Background
 from kubelet.base.restarting import kept
 from kubelet.cri.port import RuntimeFailure
 from kubelet.executor import Executor, Recorder, StartFailure
+from kubelet.objects.payload import VolumeError
 from kubelet.pods.config import grace_period
 from kubelet.pods.observed import EXITED, PodView, fingerprint
 from kubelet.pods.plan import Backoff, KillContainer, PodActions, StartContainer, compute_pod_actions
@@ -33,7 +34,6 @@ from kubelet.probes import Probes
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.statuses import StatusManager
 from kubelet.volumes.manager import VolumeManager
-from kubelet.volumes.payload import VolumeError
 
 log = logging.getLogger(__name__)
 

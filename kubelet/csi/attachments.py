@@ -17,7 +17,7 @@ from componentbase.clock import Clock
 from kubeclient.resources import NODES, VOLUMEATTACHMENTS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.csi.model import CsiVolume, attachment_name
-from kubelet.volumes.payload import VolumeError
+from kubelet.objects.payload import VolumeError
 
 log = logging.getLogger(__name__)
 

@@ -26,7 +26,7 @@ from kubelet.csi import model
 from kubelet.csi.model import Ability
 from kubelet.csi.records import PUBLISHED, Record
 from kubelet.csi.volumes import CsiVolumes, Tell
-from kubelet.objects import Objects
+from kubelet.objects.source import Objects
 
 log = logging.getLogger(__name__)
 

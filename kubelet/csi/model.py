@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from componentbase.csi.pb import csi_pb2 as pb
-from kubelet.volumes.payload import TokenWish, VolumeError
+from kubelet.objects.payload import TokenWish, VolumeError
 
 Object = Mapping[str, Any]
 Mode = pb.VolumeCapability.AccessMode

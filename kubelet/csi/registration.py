@@ -29,7 +29,7 @@ from kubelet.base.folders import holds_nothing
 from kubelet.base.restarting import reason
 from kubelet.csi.csinode import drivers_of, listed, new_csi_node, node_patch, renamed
 from kubelet.csi.driver import QUICK, Driver
-from kubelet.volumes.payload import VolumeError
+from kubelet.objects.payload import VolumeError
 
 log = logging.getLogger(__name__)
 

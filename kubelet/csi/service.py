@@ -16,7 +16,7 @@ from kubelet.csi.expansion import Expansion
 from kubelet.csi.records import Records
 from kubelet.csi.registration import Drivers
 from kubelet.csi.volumes import CsiVolumes, Tell
-from kubelet.objects import Objects
+from kubelet.objects.source import Objects
 
 SWEEP = 60.0  # seconds between two searches for volumes that were left staged
 

@@ -31,9 +31,9 @@ from kubelet.csi.driver import QUICK, Driver
 from kubelet.csi.model import Ability, CsiVolume
 from kubelet.csi.records import PUBLISHED, STAGED, Record, Records, is_complete, record_of
 from kubelet.csi.registration import Drivers
-from kubelet.objects import Objects
+from kubelet.objects.payload import TokenWish, VolumeError
+from kubelet.objects.source import Objects
 from kubelet.volumes.host import hand_to
-from kubelet.volumes.payload import TokenWish, VolumeError
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from kubelet.volumes.payload import CONTENT_KINDS, VolumeError
+from kubelet.objects.payload import CONTENT_KINDS, VolumeError
 
 Object = Mapping[str, Any]
 

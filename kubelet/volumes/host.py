@@ -13,8 +13,8 @@ from typing import Any
 from componentbase import linux
 from componentbase.mounted import mounted_below, unmount
 from kubelet.base.beneath import by_descriptor, opened
+from kubelet.objects.payload import VolumeError
 from kubelet.pods.resources import whole
-from kubelet.volumes.payload import VolumeError
 
 _KINDS = {
     "Directory": (stat.S_ISDIR, "is not a directory"),

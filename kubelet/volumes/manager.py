@@ -17,9 +17,9 @@ from kubelet import selinux
 from kubelet.csi import model
 from kubelet.csi.volumes import CsiVolumes
 from kubelet.linux import atomic
+from kubelet.objects.payload import Material, TokenWish, VolumeError, files, needs
 from kubelet.pods.environment import Sources
 from kubelet.volumes import claims, host
-from kubelet.volumes.payload import Material, TokenWish, VolumeError, files, needs
 
 log = logging.getLogger(__name__)
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from kubelet.objects.payload import VolumeError
 from kubelet.volumes.claims import Backing, backing, bound_volume, claim_name, reachable, read_only
 from kubelet.volumes.host import check_local
-from kubelet.volumes.payload import VolumeError
 from tests.kubelet.builders import pod
 from tests.kubelet.world import World
 

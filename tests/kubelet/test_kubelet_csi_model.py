@@ -13,7 +13,7 @@ from kubelet.csi import csinode, model
 from kubelet.csi.expansion import waits_for_node
 from kubelet.csi.records import Record, Records
 from kubelet.csi.registration import check
-from kubelet.volumes.payload import VolumeError
+from kubelet.objects.payload import VolumeError
 
 Mode = pb.VolumeCapability.AccessMode
 NODE: dict[str, Any] = {"metadata": {"name": "n1", "uid": "u", "labels": {"zone": "a"}}}

@@ -10,8 +10,8 @@ import pytest
 
 from componentbase.clock import FakeClock
 from kubeclient.rest import RestClient
-from kubelet.objects import Objects
-from kubelet.volumes.payload import TokenWish
+from kubelet.objects.payload import TokenWish
+from kubelet.objects.source import Objects
 
 POD = {"metadata": {"name": "p", "namespace": "default", "uid": "u"}, "spec": {}}
 

@@ -16,10 +16,10 @@ from kubelet.base import beneath
 from kubelet.linux import atomic
 from kubelet.linux.atomic import File
 from kubelet.node.machine import inspect
+from kubelet.objects.payload import Material, TokenWish, VolumeError, files, needs
 from kubelet.pods.environment import ConfigError, Sources
 from kubelet.volumes import host, mounts
 from kubelet.volumes.claims import read_only
-from kubelet.volumes.payload import Material, TokenWish, VolumeError, files, needs
 from tests.kubelet.builders import container, pod
 
 

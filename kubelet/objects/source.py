@@ -1,6 +1,6 @@
 """API objects that pods refer to: ConfigMaps, Secrets, RuntimeClasses, volumes and service account tokens.
 
-With the strategy `Watch`, ConfigMaps and Secrets are followed by watches (`kubelet.watched`). With the
+With the strategy `Watch`, ConfigMaps and Secrets are followed by watches (`kubelet.objects.watched`). With the
 strategy `Cache`, objects are read by name and kept for `TTL` seconds; a new pod clears the objects of its
 namespace. Tokens are renewed after 80 % of their lifetime.
 """
@@ -27,9 +27,9 @@ from kubeclient.resources import (
     SERVICEACCOUNTS,
 )
 from kubeclient.rest import ConnectionFailed, RestClient
+from kubelet.objects.payload import TokenWish
+from kubelet.objects.watched import Watched
 from kubelet.pods.environment import ConfigError
-from kubelet.volumes.payload import TokenWish
-from kubelet.watched import Watched
 
 log = logging.getLogger(__name__)
 

@@ -18,8 +18,8 @@ from kubeclient.informer import Informer
 from kubeclient.resources import CONFIGMAPS, GVR, SECRETS
 from kubeclient.rest import RestClient
 from kubelet.base.restarting import kept
+from kubelet.objects.payload import CONTENT_KINDS, needs
 from kubelet.pods.environment import ConfigError, references
-from kubelet.volumes.payload import CONTENT_KINDS, needs
 
 SYNC_TIMEOUT = 1.0  # seconds that a reader waits for the first list, as in Kubernetes
 

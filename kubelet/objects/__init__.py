@@ -1,0 +1,1 @@
+"""API objects that pods refer to, and the files that are made of them."""
