@@ -26,11 +26,8 @@ from kubelet.config import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
 from kubelet.csi.service import CsiService
-from kubelet.executor import Executor, Place
-from kubelet.images import ImagePuller
 from kubelet.linux import cgroups
 from kubelet.linux.userns import UserRanges
-from kubelet.manifests import CHECK, Manifests
 from kubelet.node.agent import NodeAgent
 from kubelet.node.eviction import admits
 from kubelet.node.imagegc import Policy
@@ -49,16 +46,19 @@ from kubelet.pods.resources import Rules, cgroup_parent, insufficient, qos_class
 from kubelet.pods.spec import about_container
 from kubelet.pods.static import is_mirror, is_static
 from kubelet.pods.sysctls import forbidden_sysctl
-from kubelet.probes import Probes
 from kubelet.runtime import logs
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.runtime.relist import Relister
 from kubelet.shutdown import ShutdownManager
-from kubelet.statuses import StatusManager
-from kubelet.turns import Turns, starts_at_once
+from kubelet.sync.executor import Executor, Place
+from kubelet.sync.images import ImagePuller
+from kubelet.sync.manifests import CHECK, Manifests
+from kubelet.sync.probes import Probes
+from kubelet.sync.startlimit import Turns, starts_at_once
+from kubelet.sync.statuses import StatusManager
+from kubelet.sync.workers import PodWorkers
 from kubelet.upkeep import PERIOD, Upkeep
 from kubelet.volumes.manager import VolumeManager
-from kubelet.workers import PodWorkers
 
 log = logging.getLogger(__name__)
 

@@ -27,13 +27,13 @@ from kubelet.config import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime
-from kubelet.executor import Executor
-from kubelet.hooks import Outcome
 from kubelet.node.machine import Machine
 from kubelet.pods.observed import PodView
-from kubelet.probes import Probes
-from kubelet.statuses import StatusManager
-from kubelet.turns import Turns, starts_at_once
+from kubelet.sync.executor import Executor
+from kubelet.sync.hooks import Outcome
+from kubelet.sync.probes import Probes
+from kubelet.sync.startlimit import Turns, starts_at_once
+from kubelet.sync.statuses import StatusManager
 from kubelet.volumes.manager import VolumeManager
 from kubelet.volumes.mounts import Given, mounts
 

@@ -20,8 +20,8 @@ from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure, Unavailable, telling
 from kubelet.embedded import detach
-from kubelet.probes import Probes
 from kubelet.runtime.cache import RuntimeCache
+from kubelet.sync.probes import Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view
 from tests.kubelet.test_kubelet_runtime import sandbox_config
 from tests.kubelet.test_kubelet_volumes import in_own_mounts

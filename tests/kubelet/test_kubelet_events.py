@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from kubelet.cri.fake import FakeRuntime
-from kubelet.hooks import Outcome, act
 from kubelet.pods.imagename import flaw
+from kubelet.sync.hooks import Outcome, act
 from tests.kubelet.world import NODE, World
 
 TOOK = r"[\d.]+m?s"

@@ -16,10 +16,10 @@ from kubelet.agent import SEARCH, Kubelet, Settings
 from kubelet.base.folders import holds_nothing
 from kubelet.config import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
-from kubelet.hooks import Outcome
 from kubelet.linux import cgroups
 from kubelet.node.agent import NETWORK_LOOK
-from kubelet.probes import Probes
+from kubelet.sync.hooks import Outcome
+from kubelet.sync.probes import Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view
 
 REFUSED = Outcome(False, "dial tcp 10.0.0.1:80: connect: connection refused")

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from kubelet.cri.fake import FakeRuntime
-from kubelet.hooks import Outcome, act, port_number
-from kubelet.images import auth_for, pull_policy
-from kubelet.probes import Tally, tally_for
+from kubelet.sync.hooks import Outcome, act, port_number
+from kubelet.sync.images import auth_for, pull_policy
+from kubelet.sync.probes import Tally, tally_for
 from tests.kubelet.builders import container
 
 

@@ -18,7 +18,7 @@ from kubelet.cri.client import CriRuntime
 from kubelet.cri.fake import FakeRuntime, normalize
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, Runtime, RuntimeFailure, TimedOut, Unavailable
-from kubelet.hooks import Outcome, act
+from kubelet.sync.hooks import Outcome, act
 from tests.kubelet import containerd, embedded
 
 Scenario = Callable[[Runtime], Awaitable[None]]

@@ -12,8 +12,8 @@ import pytest
 from apimachinery.objects import Object
 from componentbase.http.server import serve
 from kubeclient.rest import RestClient
-from kubelet.manifests import Manifests
 from kubelet.pods.static import CONFIG_MIRROR, ManifestError, static_pod
+from kubelet.sync.manifests import Manifests
 from tests.kubelet.world import NODE, World
 from tests.ports import free_port
 

@@ -9,7 +9,7 @@ import pytest
 from apimachinery import objects as o
 from kubelet.pods.observed import ContainerView, SandboxView
 from kubelet.pods.status import Facts, Status, Waiting, pod_status
-from kubelet.statuses import differs, merge_patch
+from kubelet.sync.statuses import differs, merge_patch
 from tests.kubelet.builders import EXITED, NOW, container, pod, sandbox, seen, view
 
 

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from componentbase.clock import RealClock
 from kubeclient.rest import RestClient
-from kubelet.statuses import StatusManager
+from kubelet.sync.statuses import StatusManager
 
 
 class Client:

@@ -10,7 +10,7 @@ import pytest
 
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure
-from kubelet.turns import LEAST, Rank, Turns, starts_at_once
+from kubelet.sync.startlimit import LEAST, Rank, Turns, starts_at_once
 from tests.kubelet.world import World
 
 Job = Callable[[str, Rank], Awaitable[None]]

@@ -16,9 +16,9 @@ from componentbase.clock import Clock
 from componentbase.tasks import Background
 from kubelet.base.restarting import reason
 from kubelet.cri.port import Runtime
-from kubelet.hooks import Outcome, act
 from kubelet.pods.observed import RUNNING, ContainerView, PodView
 from kubelet.pods.plan import Probed, restartable
+from kubelet.sync.hooks import Outcome, act
 
 log = logging.getLogger(__name__)
 

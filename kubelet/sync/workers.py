@@ -22,7 +22,6 @@ from componentbase.flags import format_duration
 from componentbase.tasks import Background
 from kubelet.base.restarting import kept
 from kubelet.cri.port import RuntimeFailure
-from kubelet.executor import Executor, Recorder, StartFailure
 from kubelet.objects.payload import VolumeError
 from kubelet.pods.config import grace_period
 from kubelet.pods.observed import EXITED, PodView, fingerprint
@@ -30,9 +29,10 @@ from kubelet.pods.plan import Backoff, KillContainer, PodActions, StartContainer
 from kubelet.pods.resize import IN_PROGRESS, PENDING, Given, Resize, compute_resizes, given_pod, pod_differs
 from kubelet.pods.spec import about_container, find_container, known_containers
 from kubelet.pods.status import OVER, Facts, Status, Waiting, pod_ips, pod_status
-from kubelet.probes import Probes
 from kubelet.runtime.cache import RuntimeCache
-from kubelet.statuses import StatusManager
+from kubelet.sync.executor import Executor, Recorder, StartFailure
+from kubelet.sync.probes import Probes
+from kubelet.sync.statuses import StatusManager
 from kubelet.volumes.manager import VolumeManager
 
 log = logging.getLogger(__name__)

@@ -15,8 +15,6 @@ import orjson
 from componentbase.clock import Clock
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Handler, Runtime, RuntimeFailure
-from kubelet.hooks import Outcome, act
-from kubelet.images import ImageError, ImagePuller, auth_for
 from kubelet.objects.source import Objects
 from kubelet.pods import observed, resources
 from kubelet.pods.config import MESSAGE_PATH, NodeFacts, container_config, hosts_file, sandbox_config
@@ -27,7 +25,9 @@ from kubelet.pods.resize import Given as Held
 from kubelet.pods.resize import Resize
 from kubelet.pods.spec import about_container, find_container, known_containers
 from kubelet.pods.status import Waiting, pod_ips
-from kubelet.turns import Rank, Turns
+from kubelet.sync.hooks import Outcome, act
+from kubelet.sync.images import ImageError, ImagePuller, auth_for
+from kubelet.sync.startlimit import Rank, Turns
 from kubelet.volumes.claims import read_only
 from kubelet.volumes.manager import SUB_PATHS
 from kubelet.volumes.mounts import Given, bind_sub_path, mounts

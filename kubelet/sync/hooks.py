@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from componentbase.flags import format_duration
-from kubelet import httpget
 from kubelet.cri.port import Runtime, RuntimeFailure, TimedOut
+from kubelet.sync import httpget
 
 MAX_BODY = 10 * 1024
 HEALTH = ("UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN")
