@@ -31,9 +31,11 @@ from kubelet.linux.userns import UserRanges
 from kubelet.node.agent import NodeAgent
 from kubelet.node.eviction import admits
 from kubelet.node.imagegc import Policy
+from kubelet.node.inhibitor import ShutdownManager
 from kubelet.node.machine import Machine, guards, inspect, resolver
 from kubelet.node.shutdown import NOT_READY, REFUSED
 from kubelet.node.status import NodeSpec, allocatable
+from kubelet.node.upkeep import PERIOD, Upkeep
 from kubelet.objects.source import TTL, Objects
 from kubelet.objects.watched import Watched
 from kubelet.pods import isolation
@@ -49,7 +51,6 @@ from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.runtime import logs
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.runtime.relist import Relister
-from kubelet.shutdown import ShutdownManager
 from kubelet.sync.executor import Executor, Place
 from kubelet.sync.images import ImagePuller
 from kubelet.sync.manifests import CHECK, Manifests
@@ -57,7 +58,6 @@ from kubelet.sync.probes import Probes
 from kubelet.sync.startlimit import Turns, starts_at_once
 from kubelet.sync.statuses import StatusManager
 from kubelet.sync.workers import PodWorkers
-from kubelet.upkeep import PERIOD, Upkeep
 from kubelet.volumes.manager import VolumeManager
 
 log = logging.getLogger(__name__)

@@ -31,11 +31,11 @@ from kubelet.node.eviction import (
 )
 from kubelet.node.imagegc import ImageLedger, Policy, excess
 from kubelet.node.machine import Free, Machine, free
+from kubelet.node.upkeep import Upkeep
 from kubelet.pods import observed
 from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.server.stats import exposition, living
-from kubelet.upkeep import Upkeep
 from tests.kubeclient.loops import eventually
 from tests.kubelet.builders import container, pod
 from tests.kubelet.world import NODE, World

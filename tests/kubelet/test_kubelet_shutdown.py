@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from kubelet import shutdown as shell
 from kubelet.config import ConfigurationError, parse
+from kubelet.node import inhibitor as shell
 from kubelet.node.shutdown import CRITICAL, Period, Step, compute_steps, periods
 from tests.kubelet.world import NODE, World
 
