@@ -20,12 +20,10 @@ from kubeclient.events import EventRecorder
 from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
-from kubelet import selinux
 from kubelet.base.restarting import kept, reason
 from kubelet.config import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
-from kubelet.csi.service import CsiService
 from kubelet.linux import cgroups
 from kubelet.linux.userns import UserRanges
 from kubelet.node.agent import NodeAgent
@@ -58,6 +56,8 @@ from kubelet.sync.probes import Probes
 from kubelet.sync.startlimit import Turns, starts_at_once
 from kubelet.sync.statuses import StatusManager
 from kubelet.sync.workers import PodWorkers
+from kubelet.volumes import selinux
+from kubelet.volumes.csi.service import CsiService
 from kubelet.volumes.manager import VolumeManager
 
 log = logging.getLogger(__name__)

@@ -13,13 +13,12 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from componentbase.csi.pb import csi_pb2 as pb
-from kubelet import selinux
-from kubelet.csi import model
-from kubelet.csi.volumes import CsiVolumes
 from kubelet.linux import atomic
 from kubelet.objects.payload import Material, TokenWish, VolumeError, files, needs
 from kubelet.pods.environment import Sources
-from kubelet.volumes import claims, host
+from kubelet.volumes import claims, host, selinux
+from kubelet.volumes.csi import model
+from kubelet.volumes.csi.volumes import CsiVolumes
 
 log = logging.getLogger(__name__)
 

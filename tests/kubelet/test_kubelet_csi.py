@@ -16,9 +16,9 @@ from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.mounted import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
-from kubelet.csi import attachments, expansion, registration, volumes
-from kubelet.csi.model import attachment_name, persistent
 from kubelet.server.stats import summary
+from kubelet.volumes.csi import attachments, expansion, registration, volumes
+from kubelet.volumes.csi.model import attachment_name, persistent
 from tests.kubelet.csidriver import NAME, MemoryDriver
 from tests.kubelet.world import NODE, World
 

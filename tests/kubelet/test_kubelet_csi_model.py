@@ -9,11 +9,11 @@ import pytest
 
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import registration_pb2 as rpb
-from kubelet.csi import csinode, model
-from kubelet.csi.expansion import waits_for_node
-from kubelet.csi.records import Record, Records
-from kubelet.csi.registration import check
 from kubelet.objects.payload import VolumeError
+from kubelet.volumes.csi import csinode, model
+from kubelet.volumes.csi.expansion import waits_for_node
+from kubelet.volumes.csi.records import Record, Records
+from kubelet.volumes.csi.registration import check
 
 Mode = pb.VolumeCapability.AccessMode
 NODE: dict[str, Any] = {"metadata": {"name": "n1", "uid": "u", "labels": {"zone": "a"}}}

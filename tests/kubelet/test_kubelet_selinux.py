@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kubelet.csi import model
 from kubelet.objects.payload import VolumeError
-from kubelet.selinux import file_context, file_label, mount_label
+from kubelet.volumes.csi import model
+from kubelet.volumes.selinux import file_context, file_label, mount_label
 
 DEFAULT = "system_u:object_r:container_file_t:s0"
 LEVEL = {"level": "s0:c1,c2"}

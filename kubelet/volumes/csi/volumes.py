@@ -25,14 +25,14 @@ from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.tasks import Background
-from kubelet.csi import model
-from kubelet.csi.attachments import Attachments
-from kubelet.csi.driver import QUICK, Driver
-from kubelet.csi.model import Ability, CsiVolume
-from kubelet.csi.records import PUBLISHED, STAGED, Record, Records, is_complete, record_of
-from kubelet.csi.registration import Drivers
 from kubelet.objects.payload import TokenWish, VolumeError
 from kubelet.objects.source import Objects
+from kubelet.volumes.csi import model
+from kubelet.volumes.csi.attachments import Attachments
+from kubelet.volumes.csi.driver import QUICK, Driver
+from kubelet.volumes.csi.model import Ability, CsiVolume
+from kubelet.volumes.csi.records import PUBLISHED, STAGED, Record, Records, is_complete, record_of
+from kubelet.volumes.csi.registration import Drivers
 from kubelet.volumes.host import hand_to
 
 log = logging.getLogger(__name__)

@@ -21,7 +21,7 @@ from pathlib import Path
 import orjson
 
 from componentbase.mounted import mounted_below
-from kubelet.csi.model import CsiVolume
+from kubelet.volumes.csi.model import CsiVolume
 
 log = logging.getLogger(__name__)
 

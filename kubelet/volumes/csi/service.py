@@ -10,13 +10,13 @@ from typing import Any
 from componentbase.clock import Clock
 from componentbase.tasks import Background, forever
 from kubeclient.rest import RestClient
-from kubelet.csi import expansion
-from kubelet.csi.attachments import Attachments
-from kubelet.csi.expansion import Expansion
-from kubelet.csi.records import Records
-from kubelet.csi.registration import Drivers
-from kubelet.csi.volumes import CsiVolumes, Tell
 from kubelet.objects.source import Objects
+from kubelet.volumes.csi import expansion
+from kubelet.volumes.csi.attachments import Attachments
+from kubelet.volumes.csi.expansion import Expansion
+from kubelet.volumes.csi.records import Records
+from kubelet.volumes.csi.registration import Drivers
+from kubelet.volumes.csi.volumes import CsiVolumes, Tell
 
 SWEEP = 60.0  # seconds between two searches for volumes that were left staged
 

@@ -16,8 +16,8 @@ from apimachinery.errors import StatusError
 from componentbase.clock import Clock
 from kubeclient.resources import NODES, VOLUMEATTACHMENTS
 from kubeclient.rest import ConnectionFailed, RestClient
-from kubelet.csi.model import CsiVolume, attachment_name
 from kubelet.objects.payload import VolumeError
+from kubelet.volumes.csi.model import CsiVolume, attachment_name
 
 log = logging.getLogger(__name__)
 

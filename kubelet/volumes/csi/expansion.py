@@ -22,11 +22,11 @@ from componentbase.csi.client import DriverFailure
 from componentbase.csi.pb import csi_pb2 as pb
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import RestClient
-from kubelet.csi import model
-from kubelet.csi.model import Ability
-from kubelet.csi.records import PUBLISHED, Record
-from kubelet.csi.volumes import CsiVolumes, Tell
 from kubelet.objects.source import Objects
+from kubelet.volumes.csi import model
+from kubelet.volumes.csi.model import Ability
+from kubelet.volumes.csi.records import PUBLISHED, Record
+from kubelet.volumes.csi.volumes import CsiVolumes, Tell
 
 log = logging.getLogger(__name__)
 

@@ -27,9 +27,9 @@ from kubeclient.resources import CSINODES, NODES
 from kubeclient.rest import RestClient
 from kubelet.base.folders import holds_nothing
 from kubelet.base.restarting import reason
-from kubelet.csi.csinode import drivers_of, listed, new_csi_node, node_patch, renamed
-from kubelet.csi.driver import QUICK, Driver
 from kubelet.objects.payload import VolumeError
+from kubelet.volumes.csi.csinode import drivers_of, listed, new_csi_node, node_patch, renamed
+from kubelet.volumes.csi.driver import QUICK, Driver
 
 log = logging.getLogger(__name__)
 
