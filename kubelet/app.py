@@ -17,7 +17,6 @@ from componentbase.clock import RealClock
 from componentbase.flags import Flags
 from componentbase.tasks import Background, run
 from kubeclient.rest import RestClient
-from kubelet import podresources
 from kubelet.agent import Kubelet, Settings
 from kubelet.base.restarting import kept
 from kubelet.certificates import CertificateStore
@@ -30,7 +29,8 @@ from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.hollow import Herd, run_herd
 from kubelet.node import prepare
-from kubelet.podresources import PodResources
+from kubelet.server import podresources
+from kubelet.server.podresources import PodResources
 
 log = logging.getLogger(__name__)
 

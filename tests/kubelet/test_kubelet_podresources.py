@@ -10,9 +10,9 @@ import grpc
 import pytest
 
 from componentbase.clock import FakeClock
-from kubelet import podresources
 from kubelet.pb import podresources_pb2 as pb
-from kubelet.podresources import BURST, PLACE, PodResources, resources_of
+from kubelet.server import podresources
+from kubelet.server.podresources import BURST, PLACE, PodResources, resources_of
 
 SIDECAR = {"name": "proxy", "restartPolicy": "Always"}
 
