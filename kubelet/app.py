@@ -27,10 +27,10 @@ from kubelet.cri.port import Runtime
 from kubelet.embedded.endpoint import NAME as EMBEDDED
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
-from kubelet.hollow import Herd, run_herd
 from kubelet.node import prepare
 from kubelet.server import podresources
 from kubelet.server.podresources import PodResources
+from kubelet.simulated.hollow import Herd, run_herd
 
 log = logging.getLogger(__name__)
 
@@ -131,7 +131,7 @@ async def serve_hollow(herd: Herd, kubeconfig: str) -> None:
     """Run hollow nodes until cancelled. Only directed ones have servers, for logs and exec."""
     async with RestClient.from_kubeconfig(kubeconfig, user_agent="hollow-kubelet") as client:
         if herd.directed:
-            from kubelet.directed import run_directed
+            from kubelet.simulated.directed import run_directed
 
             await run_directed(herd, client, RealClock())
         else:

@@ -26,7 +26,7 @@ LATER = {
     "controllers": ("pki.selfsigned",),
     "etcdlite": ("componentbase.http.server",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
-    "kubelet": ("kubelet.directed", "kubelet.embedded.registry", "kubelet.server.app"),
+    "kubelet": ("kubelet.simulated.directed", "kubelet.embedded.registry", "kubelet.server.app"),
 }
 # Numeric libraries start one thread per core when they are imported; a parent that forks must have one
 # thread.

@@ -1,4 +1,4 @@
-"""The behaviour of simulated pods (`kubelet.directed`), read from annotations.
+"""The behaviour of simulated pods (`kubelet.simulated.directed`), read from annotations.
 
 `simulate.hardway.dev/ready: "false"` on a pod applies to all its containers, and on a namespace to all its
 pods. `web.simulate.hardway.dev/ready` applies to the container `web` only.

@@ -13,7 +13,7 @@ from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from kubelet.app import declare_flags, herd_from
 from kubelet.config import ConfigurationError, KubeletConfig
-from kubelet.hollow import Herd, run_herd
+from kubelet.simulated.hollow import Herd, run_herd
 from tests.kubelet.api import MemoryApi
 
 

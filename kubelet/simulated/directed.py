@@ -26,12 +26,19 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import ExecResult, RuntimeFailure
 from kubelet.embedded.crilog import Lines
 from kubelet.embedded.streaming import StreamServer, exit_status
-from kubelet.hollow import BETWEEN_STARTS, Herd, HollowExecutor, HollowKubelet, HollowRuntime, Shared
 from kubelet.pods import observed
 from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, directions, faults
 from kubelet.pods.plan import restartable
 from kubelet.server.app import run_servers
 from kubelet.server.remote import Pipe, Wanted
+from kubelet.simulated.hollow import (
+    BETWEEN_STARTS,
+    Herd,
+    HollowExecutor,
+    HollowKubelet,
+    HollowRuntime,
+    Shared,
+)
 from kubelet.sync.executor import Executor
 from kubelet.sync.probes import Probes
 

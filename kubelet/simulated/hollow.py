@@ -271,7 +271,7 @@ class Herd:
     prefix: str
     config: KubeletConfig
     directed: bool = False
-    """Directed nodes (`kubelet.directed`) have servers, so their addresses are on loopback."""
+    """Directed nodes (`kubelet.simulated.directed`) have servers, so their addresses are on loopback."""
 
     def settings(self, number: int) -> Settings:
         network = "127" if self.directed else "10"
