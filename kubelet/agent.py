@@ -21,7 +21,7 @@ from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
 from kubelet.base.restarting import kept, reason
-from kubelet.config import KubeletConfig
+from kubelet.config.file import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
 from kubelet.linux import cgroups

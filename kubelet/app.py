@@ -19,9 +19,9 @@ from componentbase.tasks import Background, run
 from kubeclient.rest import RestClient
 from kubelet.agent import Kubelet, Settings
 from kubelet.base.restarting import kept
-from kubelet.certificates import CertificateStore
-from kubelet.config import ConfigurationError, KubeletConfig, load
-from kubelet.credentials import Credentials
+from kubelet.config.certificates import CertificateStore
+from kubelet.config.credentials import Credentials
+from kubelet.config.file import ConfigurationError, KubeletConfig, load
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.port import Runtime
 from kubelet.embedded.endpoint import NAME as EMBEDDED

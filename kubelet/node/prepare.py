@@ -7,7 +7,7 @@ import resource
 from collections.abc import Callable
 from pathlib import Path
 
-from kubelet.config import ConfigurationError, KubeletConfig
+from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.linux import cgroups
 
 log = logging.getLogger(__name__)

@@ -27,9 +27,9 @@ from componentbase.zpages import FLAGZ, STATUSZ, Pages, WithPages
 from kubeclient.reload import INTERVAL
 from kubelet.agent import Kubelet
 from kubelet.base.restarting import kept
-from kubelet.certificates import CertificateStore, renew, serving
-from kubelet.config import KubeletConfig
-from kubelet.configfields import CIPHER_SUITES
+from kubelet.config.certificates import CertificateStore, renew, serving
+from kubelet.config.fields import CIPHER_SUITES
+from kubelet.config.file import KubeletConfig
 from kubelet.cri.port import RuntimeFailure
 from kubelet.pods.observed import CREATED, ContainerView
 from kubelet.pods.spec import known_containers

@@ -17,7 +17,7 @@ from apimachinery.errors import StatusError
 from componentbase import tlsutil
 from componentbase.clock import Clock
 from kubeclient.rest import ConnectionFailed, RestClient
-from kubelet.config import KubeletConfig
+from kubelet.config.file import KubeletConfig
 
 log = logging.getLogger(__name__)
 

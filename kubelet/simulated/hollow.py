@@ -23,7 +23,7 @@ from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
 from kubelet.agent import Kubelet, Settings, Source
 from kubelet.base.restarting import kept
-from kubelet.config import KubeletConfig
+from kubelet.config.file import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime

@@ -31,7 +31,7 @@ from cryptography.x509.oid import NameOID
 from deploy.access.api import APIError
 from deploy.machines import approval, commands, install, joined, joining, tokens
 from deploy.machines.joining import Door, Refused
-from kubelet import config as kubelet_config
+from kubelet.config import file as kubelet_config
 from pki import layout
 from tests.deploy.test_machines import FAR, GOOD
 from tests.ports import free_port

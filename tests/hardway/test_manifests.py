@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hardway.testing import manifests
-from kubelet import config as kubelet
+from kubelet.config import file as kubelet
 from kubelet.pods.static import static_pod
 from kubeproxy import config as proxy
 from pki import kubeconfig

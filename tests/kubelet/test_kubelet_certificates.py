@@ -19,7 +19,7 @@ from componentbase.clock import RealClock
 from componentbase.http.server import serve
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
-from kubelet.certificates import (
+from kubelet.config.certificates import (
     CertificateRefused,
     CertificateStore,
     decision,

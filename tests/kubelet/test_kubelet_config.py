@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kubelet import app
-from kubelet.config import GROUP_VERSION, STRUCTURES, TOGETHER, ConfigurationError, KubeletConfig, parse
-from kubelet.configfields import FIXED, MOOT, USED
+from kubelet.config.fields import FIXED, MOOT, USED
+from kubelet.config.file import GROUP_VERSION, STRUCTURES, TOGETHER, ConfigurationError, KubeletConfig, parse
 from kubelet.node import prepare
 
 HEAD = {"kind": "KubeletConfiguration", "apiVersion": GROUP_VERSION}

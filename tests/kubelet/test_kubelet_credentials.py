@@ -20,8 +20,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from componentbase.clock import RealClock
 from componentbase.http.server import serve
-from kubelet.certificates import CertificateStore, signing_request, write_kubeconfig
-from kubelet.credentials import Credentials, end_of, first_of
+from kubelet.config.certificates import CertificateStore, signing_request, write_kubeconfig
+from kubelet.config.credentials import Credentials, end_of, first_of
 from pki.kubeconfig import load
 from tests.kubeclient.loops import eventually
 from tests.kubelet.api import MemoryApi

@@ -12,7 +12,7 @@ from componentbase.http.server import serve
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from kubelet.app import declare_flags, herd_from
-from kubelet.config import ConfigurationError, KubeletConfig
+from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.simulated.hollow import Herd, run_herd
 from tests.kubelet.api import MemoryApi
 

@@ -14,7 +14,7 @@ from componentbase.clock import FakeClock
 from componentbase.tasks import Background
 from kubelet.agent import SEARCH, Kubelet, Settings
 from kubelet.base.folders import holds_nothing
-from kubelet.config import KubeletConfig
+from kubelet.config.file import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from kubelet.linux import cgroups
 from kubelet.node.agent import NETWORK_LOOK

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from componentbase import tlsutil
 from componentbase.clock import FakeClock
 from kubeclient.rest import ConnectionFailed
-from kubelet.config import KubeletConfig
+from kubelet.config.file import KubeletConfig
 from kubelet.server import app
 from kubelet.server.auth import Denied, Guard, User
 from kubelet.server.upgrade import Refused, wanted_pipes

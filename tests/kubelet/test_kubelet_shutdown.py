@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kubelet.config import ConfigurationError, parse
+from kubelet.config.file import ConfigurationError, parse
 from kubelet.node import inhibitor as shell
 from kubelet.node.shutdown import CRITICAL, Period, Step, compute_steps, periods
 from tests.kubelet.world import NODE, World

@@ -13,7 +13,7 @@ from componentbase.tasks import Background
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from kubelet.agent import Kubelet, Settings
-from kubelet.config import KubeletConfig
+from kubelet.config.file import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from tests.kubelet.api import MemoryApi
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import yamldoc
-from kubelet.configfields import FIXED, MOOT, USED, flag, number, seconds, text
+from kubelet.config.fields import FIXED, MOOT, USED, flag, number, seconds, text
 from kubelet.node.eviction import DEFAULT_HARD, SIGNALS, amount
 from kubelet.node.shutdown import Period, periods
 

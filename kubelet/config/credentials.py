@@ -21,7 +21,7 @@ from componentbase.clock import Clock
 from kubeclient.reload import replaced
 from kubeclient.rest import RestClient
 from kubelet.base.restarting import kept
-from kubelet.certificates import CertificateRefused, CertificateStore, obtain, renew, write_kubeconfig
+from kubelet.config.certificates import CertificateRefused, CertificateStore, obtain, renew, write_kubeconfig
 from pki.kubeconfig import KubeconfigError, load
 
 log = logging.getLogger(__name__)
