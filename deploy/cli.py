@@ -22,7 +22,7 @@ from deploy.bringup import clusters, doctor, down, updates
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.chaos import commands as chaos
-from deploy.commands import hostcommands
+from deploy.commands import backups, hostcommands
 from deploy.commands.context import Command, Context
 from deploy.faults.fault import FaultError
 from deploy.hosts.network import NetworkError
@@ -34,7 +34,7 @@ from deploy.labs import command as labs
 from deploy.machines import commands as machines
 from deploy.machines import options
 from deploy.machines.ssh import HostTrouble
-from deploy.operate import backup, userconfig, why, workers
+from deploy.operate import userconfig, why, workers
 from deploy.operate.status import Looker
 from deploy.operate.workers import DrainError
 from deploy.outside import reach, router
@@ -359,7 +359,7 @@ def parser(others: Mapping[str, str] = MappingProxyType({})) -> argparse.Argumen
     )
     labs.add_command(commands).set_defaults(run=_lab)
     etcdtools.add_commands(commands).set_defaults(run=lambda context: etcdtools.run(context.arguments))
-    backup.add_commands(commands)
+    backups.add_commands(commands)
     _looking_commands(commands)
     hostcommands.add_commands(commands)
     options.add_commands(commands, _only_machines)
@@ -412,7 +412,7 @@ def state_for(chosen: Path | None, name: str) -> State:
 def _topology_file(arguments: argparse.Namespace, root: Path) -> Path:
     """The file that describes the cluster whose state is in `root`. Raises TopologyError, OSError."""
     given = None if arguments.topology is None else Path(arguments.topology)
-    if arguments.run in (_up, backup.restore_lab):
+    if arguments.run in (_up, backups.restore_lab):
         return clusters.settle_up(given, arguments.name, root, arguments.controllers, arguments.workers)
     return clusters.find(given, arguments.name, root)
 

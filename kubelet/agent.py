@@ -153,7 +153,7 @@ class Kubelet:
         self._following = False
         self._search_at = 0.0
 
-    # Each part has its own factory method, because a hollow node (`kubelet.simulated.hollow`) replaces some of them.
+    # Each part has its own factory method, because a hollow node replaces some of them.
 
     def _inspect(self) -> Machine:
         return inspect(self.settings.root)

@@ -1,8 +1,8 @@
 """pid 1 of a simulated host: starts the units, restarts them when they die, and serves the control socket.
 
 It has one thread and no event loop, because it forks the daemons. They share the packages that `up` imported,
-so a daemon runs some milliseconds after the fork. `deploy.hosts.restarts` decides when a unit is restarted. A unit
-writes to its log file directly (O_APPEND), so no reader of the log can stall or die; the supervisor only
+so a daemon runs some milliseconds after the fork. `deploy.hosts.restarts` decides when a unit is restarted. A
+unit writes to its log file directly (O_APPEND), so no reader of the log can stall or die; the supervisor only
 rotates the file.
 
 The host ends when this process ends. So it survives a full disk and a lack of memory or processes: the log

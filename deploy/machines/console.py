@@ -15,8 +15,8 @@ from componentbase import tasks
 from deploy.console.faults import Data, Refused
 from deploy.console.watcher import Reading, Show
 from deploy.machines import plan, watch
-from deploy.machines.members import ETCDCTL
 from deploy.machines.ssh import HostTrouble, Remote, command_line, explain, user_of
+from deploy.plan.units import ETCDCTL
 from deploy.topology import Host, Topology
 
 AGAIN = 5.0  # seconds until a machine is tried again

@@ -11,12 +11,8 @@ import shlex
 from collections.abc import Sequence
 
 from deploy.machines.ssh import HostTrouble, Remote
+from deploy.plan.units import ETCDCTL
 from deploy.topology import Host
-
-ETCDCTL = (
-    *("env", "ETCDCTL_API=3", "etcdctl", "--endpoints=https://127.0.0.1:2379", "--cacert=/etc/etcd/ca.pem"),
-    *("--cert=/etc/etcd/server.pem", "--key=/etc/etcd/server-key.pem"),
-)
 
 
 def replace(host: Host, others: Sequence[Host]) -> bool:

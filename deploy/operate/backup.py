@@ -6,13 +6,11 @@ and certificates, and encrypt Secrets. It has no data of pods and no images.
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import io
 import json
 import os
 import shlex
-import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -21,12 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from deploy.access.control import Control, HostDown
-from deploy.commands.context import Context
-from deploy.machines.members import ETCDCTL
+from deploy.access.control import HostDown
 from deploy.plan.state import State
-from deploy.plan.units import Unit, units_for
-from deploy.system import namespaces
+from deploy.plan.units import ETCDCTL, Unit, units_for
 from deploy.topology import Host, Topology
 
 FORMAT = 1
@@ -48,18 +43,6 @@ Way = Callable[[Host, str], Sequence[str]]
 
 class BackupError(ValueError):
     """A backup cannot be made or restored."""
-
-
-def add_commands(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Declare `backup` and `restore`."""
-    backup = commands.add_parser("backup", help="save the cluster's objects and keys in one file")
-    backup.set_defaults(run=save_lab)
-    restoring = commands.add_parser("restore", help="begin a new cluster with the content of a backup")
-    restoring.set_defaults(run=restore_lab)
-    for role in ("controllers", "workers"):
-        restoring.add_argument(f"--{role}", type=int, help=f"how many {role} (default: 3)")
-    for command in (backup, restoring):
-        command.add_argument("file", type=Path)
 
 
 # -- saving ------------------------------------------------------------------------------------------------
@@ -219,37 +202,6 @@ def _restore_etcd(snapshot: Path, unit: Unit, data_dir: Path) -> None:
 
 
 # -- the commands for a lab --------------------------------------------------------------------------------
-
-
-def save_lab(context: Context) -> int:
-    """`hardway backup FILE`."""
-
-    def way(host: Host, script: str) -> Sequence[str]:
-        pid = Control(host.name, context.state.socket(host.name)).pid()
-        return namespaces.inside(pid, ["sh", "-c", script])
-
-    save(context.topology, context.state, context.arguments.file, way)
-    print(SAVED.format(file=context.arguments.file))
-    return 0
-
-
-def restore_lab(context: Context) -> int:
-    """`hardway restore FILE`."""
-    state, topology = context.state, context.topology
-    with state.lock():
-        refuse_existing(topology, state)
-        state.make()
-        with opened(context.arguments.file, state.root) as content:
-            check(content, topology)
-            try:
-                for host in topology.by_role("controller"):
-                    make_member(content, topology, host, state.host(host.name) / "var-lib" / "etcd")
-            except BaseException:
-                shutil.rmtree(state.root / "hosts", ignore_errors=True)
-                raise
-            write_keys(content, state.root / "pki")
-    print(RESTORED)
-    return 0
 
 
 def refuse_existing(topology: Topology, state: State) -> None:

@@ -23,6 +23,10 @@ CLOUD_CONFIG = f"{ETC}/cloud-config.yaml"
 ROUTER_NETNS = "/run/hardway/router.netns"
 OUTSIDE_FD_VARIABLE = "HARDWAY_OUTSIDE_FD"
 AUDIT_POLICY = f"{ETC}/audit-policy.yaml"
+ETCDCTL = (
+    *("env", "ETCDCTL_API=3", "etcdctl", "--endpoints=https://127.0.0.1:2379", "--cacert=/etc/etcd/ca.pem"),
+    *("--cert=/etc/etcd/server.pem", "--key=/etc/etcd/server-key.pem"),
+)
 # The cipher suites of TLS 1.2 that also authenticate what they encrypt. Those of 1.3 all do.
 TLS_SUITES = tuple(
     f"TLS_ECDHE_{key}_WITH_AES_{size}"

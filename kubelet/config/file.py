@@ -9,8 +9,8 @@ from typing import Any
 
 from apimachinery import yamldoc
 from kubelet.config.fields import FIXED, MOOT, USED, flag, number, seconds, text
-from kubelet.node.eviction import DEFAULT_HARD, SIGNALS, amount
-from kubelet.node.shutdown import Period, periods
+from kubelet.config.periods import Period, periods
+from kubelet.config.thresholds import DEFAULT_HARD, SIGNALS, amount
 
 GROUP_VERSION = "kubelet.config.k8s.io/v1beta1"
 

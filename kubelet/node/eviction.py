@@ -13,26 +13,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import quantity
+from kubelet.config.thresholds import DISK, MEMORY, SIGNALS, amount
 from kubelet.node.machine import Free, Machine
 from kubelet.pods.resources import binary, every_container, pod_request, qos_class, whole
 
 Pod = Mapping[str, Any]
-MEMORY, DISK, PIDS = "MemoryPressure", "DiskPressure", "PIDPressure"
-SIGNALS = {
-    "memory.available": (MEMORY, "memory"),
-    "nodefs.available": (DISK, "ephemeral-storage"),
-    "nodefs.inodesFree": (DISK, "inodes"),
-    "imagefs.available": (DISK, "ephemeral-storage"),
-    "imagefs.inodesFree": (DISK, "inodes"),
-    "pid.available": (PIDS, "pids"),
-}
-DEFAULT_HARD: Mapping[str, str] = {
-    "memory.available": "100Mi",
-    "nodefs.available": "10%",
-    "nodefs.inodesFree": "5%",
-    "imagefs.available": "15%",
-    "imagefs.inodesFree": "5%",
-}
 MEASURED = ("memory", "ephemeral-storage")  # resources for which the usage of containers is known
 SYSTEM_PRIORITY = 2_000_000_000
 STATIC = ("kubernetes.io/config.source", "kubernetes.io/config.mirror")
@@ -61,13 +46,6 @@ class Usage:
 
     total: int = 0
     containers: Mapping[str, int] = field(default_factory=dict)
-
-
-def amount(threshold: str, capacity: int) -> int:
-    """The value of a threshold: a quantity, or a percentage of the capacity. Raises ValueError."""
-    if threshold.endswith("%"):
-        return int(capacity * float(threshold[:-1]) / 100)
-    return whole(threshold)
 
 
 def crossed(hard: Mapping[str, str], machine: Machine, free: Free) -> list[Crossed]:

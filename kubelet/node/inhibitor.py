@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import Protocol
 
 from componentbase.clock import Clock
-from kubelet.node.shutdown import MESSAGE, REASON, Period, Pod, Step, compute_steps
+from kubelet.config.periods import Period
+from kubelet.node.shutdown import MESSAGE, REASON, Pod, Step, compute_steps
 
 log = logging.getLogger(__name__)
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any
 
-CRITICAL = 2_000_000_000  # scheduling.SystemCriticalPriority
+from kubelet.config.periods import Period
+
 REASON = "Terminated"
 MESSAGE = "Pod was terminated in response to imminent node shutdown."
 REFUSED = "NodeShutdown", "Pod was rejected as the node is shutting down."
@@ -15,29 +16,12 @@ NOT_READY = "node is shutting down"
 Pod = Mapping[str, Any]
 
 
-class Period(NamedTuple):
-    """The grace period in seconds for pods of this priority, up to the next period's priority."""
-
-    priority: int
-    seconds: float
-
-
 @dataclass(frozen=True, slots=True)
 class Step:
     """Pods that end together. The next step begins when they have ended or `seconds` have passed."""
 
     pods: tuple[Pod, ...]
     seconds: float
-
-
-def periods(total: float, critical: float) -> tuple[Period, ...]:
-    """Convert `shutdownGracePeriod` and `shutdownGracePeriodCriticalPods` into periods.
-
-    Example: 30 s and 10 s give ordinary pods 20 s and critical pods 10 s.
-    """
-    if total <= 0:
-        return ()
-    return Period(0, total - critical), Period(CRITICAL, critical)
 
 
 def compute_steps(pods: Iterable[Pod], allowed: Sequence[Period]) -> list[Step]:

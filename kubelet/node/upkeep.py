@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from componentbase.clock import Clock
+from kubelet.config.thresholds import DISK
 from kubelet.cri.fake import normalize
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime, RuntimeFailure
 from kubelet.node.eviction import (
-    DISK,
     Crossed,
     Pressures,
     Usage,

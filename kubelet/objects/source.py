@@ -1,7 +1,7 @@
 """API objects that pods refer to: ConfigMaps, Secrets, RuntimeClasses, volumes and service account tokens.
 
-With the strategy `Watch`, ConfigMaps and Secrets are followed by watches (`kubelet.objects.watched`). With the
-strategy `Cache`, objects are read by name and kept for `TTL` seconds; a new pod clears the objects of its
+With the strategy `Watch`, ConfigMaps and Secrets are followed by watches (`kubelet.objects.watched`). With
+the strategy `Cache`, objects are read by name and kept for `TTL` seconds; a new pod clears the objects of its
 namespace. Tokens are renewed after 80 % of their lifetime.
 """
 

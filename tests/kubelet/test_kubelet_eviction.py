@@ -12,12 +12,10 @@ import pytest
 
 from componentbase.clock import FakeClock
 from kubelet import agent
+from kubelet.config.thresholds import DEFAULT_HARD, DISK, MEMORY
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.node.eviction import (
-    DEFAULT_HARD,
-    DISK,
-    MEMORY,
     Crossed,
     Pressures,
     Usage,

@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 
 from kubelet.config.file import ConfigurationError, parse
+from kubelet.config.periods import CRITICAL, Period, periods
 from kubelet.node import inhibitor as shell
-from kubelet.node.shutdown import CRITICAL, Period, Step, compute_steps, periods
+from kubelet.node.shutdown import Step, compute_steps
 from tests.kubelet.world import NODE, World
 
 HEAD = {"kind": "KubeletConfiguration", "apiVersion": "kubelet.config.k8s.io/v1beta1"}

@@ -1,0 +1,24 @@
+"""The grace periods of pods at node shutdown, by priority. Pure."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+CRITICAL = 2_000_000_000  # scheduling.SystemCriticalPriority
+
+
+class Period(NamedTuple):
+    """The grace period in seconds for pods of this priority, up to the next period's priority."""
+
+    priority: int
+    seconds: float
+
+
+def periods(total: float, critical: float) -> tuple[Period, ...]:
+    """Convert `shutdownGracePeriod` and `shutdownGracePeriodCriticalPods` into periods.
+
+    Example: 30 s and 10 s give ordinary pods 20 s and critical pods 10 s.
+    """
+    if total <= 0:
+        return ()
+    return Period(0, total - critical), Period(CRITICAL, critical)
