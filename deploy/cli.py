@@ -17,7 +17,6 @@ from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import Reporter
 from deploy.access.readiness import not_isolated
-from deploy.addons import command as addons
 from deploy.bringup import clusters, doctor, down, updates
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
@@ -34,7 +33,7 @@ from deploy.labs import command as labs
 from deploy.machines import commands as machines
 from deploy.machines import options
 from deploy.machines.ssh import HostTrouble
-from deploy.operate import userconfig, why, workers
+from deploy.operate import addons, userconfig, why, workers
 from deploy.operate.status import Looker
 from deploy.operate.workers import DrainError
 from deploy.outside import reach, router

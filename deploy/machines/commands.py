@@ -17,7 +17,6 @@ from pathlib import Path
 from componentbase.flags import parse_duration
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Goal, Reporter, pursue
-from deploy.addons import command as addons
 from deploy.bringup.up import DEFAULT_TIMEOUT, default_timeout
 from deploy.images import kept
 from deploy.images.load import Loader
@@ -28,7 +27,7 @@ from deploy.machines.place import Machine
 from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import HostTrouble, Remote, command_line
 from deploy.machines.up import Up, ask, send_installer
-from deploy.operate import why, workers
+from deploy.operate import addons, why, workers
 from deploy.operate.backup import RESTORED, SAVED
 from deploy.operate.status import Looker, table
 from deploy.outside import reach
