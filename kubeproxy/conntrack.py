@@ -16,6 +16,7 @@ from kubeproxy.nftables import run_command
 log = logging.getLogger(__name__)
 
 Command = tuple[str, ...]
+Address = tuple[str, int]
 
 
 def stale(old: Iterable[ServicePort], new: Iterable[ServicePort]) -> list[Command]:
@@ -24,18 +25,25 @@ def stale(old: Iterable[ServicePort], new: Iterable[ServicePort]) -> list[Comman
     after = {_identity(port): port for port in new if port.protocol == "udp"}
     commands: dict[Command, None] = {}
     for identity, port in before.items():
-        successor = after.get(identity)
-        kept = {(each.ip, each.port) for each in successor.cluster} if successor else set()
-        for endpoint in port.cluster:
-            if (endpoint.ip, endpoint.port) not in kept:
-                for front in _fronts(port):
-                    commands[(*front, "--dst-nat", endpoint.ip)] = None
+        for had, has in zip(_choices(port), _choices(after.get(identity)), strict=True):
+            for ip, _ in sorted(had - has):
+                commands |= {(*front, "--dst-nat", ip): None for front in _fronts(port)}
     for identity, port in after.items():
-        predecessor = before.get(identity)
-        if port.cluster and not (predecessor and predecessor.cluster):
-            for front in _fronts(port):
-                commands[front] = None
+        for had, has in zip(_choices(before.get(identity)), _choices(port), strict=True):
+            if has and not had:
+                commands |= dict.fromkeys(_fronts(port))
     return list(commands)
+
+
+def _choices(port: ServicePort | None) -> tuple[set[Address], set[Address]]:
+    """The endpoints that flows may use: those of the cluster, and those under a traffic policy Local.
+
+    The second can have a terminating endpoint that the first has dropped already.
+    """
+    if port is None:
+        return set(), set()
+    local = port.node if port.internal_local or port.external_local else port.cluster
+    return {(each.ip, each.port) for each in port.cluster}, {(each.ip, each.port) for each in local}
 
 
 def _identity(port: ServicePort) -> tuple[str, str, str]:

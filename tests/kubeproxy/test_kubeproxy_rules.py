@@ -351,6 +351,17 @@ def test_stale_udp_flows(old: Any, new: Any, expected: Any) -> None:
     assert conntrack.stale(old, new) == expected
 
 
+def test_udp_flows_follow_the_endpoints_of_a_local_policy() -> None:
+    def port(*node: Any) -> list[ServicePort]:
+        fields: dict[str, Any] = {"cluster_ip": "10.32.0.10", "internal_local": True, "cluster": (TWO,)}
+        return [ServicePort("d", "dns", "dns", "udp", 53, node=node, **fields)]
+
+    front = ("-D", "-p", "udp", "--orig-dst", "10.32.0.10", "--orig-port-dst", "53")
+    assert conntrack.stale(port(ONE), port()) == [(*front, "--dst-nat", ONE.ip)]
+    assert conntrack.stale(port(), port(ONE)) == [front]
+    assert conntrack.stale(port(ONE), port(ONE)) == []
+
+
 def test_tcp_flows_are_left_alone() -> None:
     port = ServicePort("d", "web", "http", "tcp", 80, cluster_ip="10.32.0.10", cluster=(ONE,))
     assert conntrack.stale([port], []) == []
