@@ -67,12 +67,20 @@ class Cluster:
         """Waiting pods for which a preemption made room, with their nominated nodes."""
         return list(self._nominated.values())
 
+    def nominated_node(self, info: PodInfo) -> str:
+        """The node that keeps room for this pod, also before the API shows it; "" if there is none."""
+        return self._nominated.get(info.key, (info, ""))[1]
+
     def nominate(self, info: PodInfo, node: str) -> None:
-        """Keep room on a node for a pod; "" removes the nomination."""
+        """Keep room on a node for a pod; "" removes the nomination. Freed room wakes other pods."""
+        before = self.nominated_node(info)
         if node:
             self._nominated[info.key] = (info, node)
         else:
             self._nominated.pop(info.key, None)
+        placed = self.columns.pods.get(info.key)
+        if before not in ("", node) and (placed is None or placed.info.node_name != before):
+            self._happened(ClusterEvent.POD_REMOVED)
 
     # -- pods -----------------------------------------------------------------------------------------------
 
@@ -82,9 +90,11 @@ class Cluster:
     def pod_updated(self, old: Object, new: Object) -> None:
         if old["metadata"].get("uid") != new["metadata"].get("uid"):
             self.pod_deleted(old)
-        self._see_pod(new)
+            self._see_pod(new)
+        else:
+            self._see_pod(new, (old.get("status") or {}).get("nominatedNodeName") or "")
 
-    def _see_pod(self, pod: Object) -> None:
+    def _see_pod(self, pod: Object, nominated_before: str = "") -> None:
         if is_terminal(pod):
             self.pod_deleted(pod)
             return
@@ -95,7 +105,9 @@ class Cluster:
             self.queue.delete(info.key)
             self.nominate(info, "")
         elif info.scheduler_name in self._names and self._assumed.get(info.key) != info.uid:
-            self.nominate(info, info.nominated_node)
+            # Only a change counts. The version may be older than a nomination that is being written.
+            same = info.nominated_node == nominated_before
+            self.nominate(info, self.nominated_node(info) if same else info.nominated_node)
             self.queue.add(info)
             self.on_change()
 
@@ -106,6 +118,9 @@ class Cluster:
         known = self.columns.pods.get(info.key)
         if known is None or known.info != info:
             self.columns.add_pod(info, info.node_name)
+            held = known.info.requests if known is not None else {}
+            if any(info.requests.get(name, 0) < amount for name, amount in held.items()):
+                self._happened(ClusterEvent.POD_REMOVED)  # a resize has freed room
             self._happened(ClusterEvent.POD_PLACED)
             return
         self.columns.note_status(info)

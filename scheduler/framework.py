@@ -138,6 +138,7 @@ class Outcome:
     node: str = ""
     victims: tuple[PodInfo, ...] = ()
     lowered: tuple[PodInfo, ...] = ()  # less important pods that lose this nominated node
+    waits: bool = False  # the pod did not look for victims, so it keeps the node that it has
 
 
 class PostFilter(Plugin, Protocol):

@@ -10,6 +10,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 
 from componentbase import metrics
 from componentbase.tasks import Background
@@ -155,23 +156,23 @@ class SchedulingLoop:
 
     async def _refuse(self, queued: QueuedPod, profile: Profile, decision: Decision) -> None:
         """No node fits: try a preemption, park the pod, and report the reasons."""
-        info = queued.info
+        info = replace(queued.info, nominated_node=self._cluster.nominated_node(queued.info))
         outcome = self._make_room(info, profile, decision)
         message = f"{decision.message} {outcome.message}".rstrip()
         self._archive.refused(info, message)
-        nominated = outcome.node if outcome.node or info.nominated_node else None
-        self._cluster.nominate(info, outcome.node)
+        node = info.nominated_node if outcome.waits else outcome.node
+        self._cluster.nominate(info, node)
         self._cluster.queue.park(queued, wakes_on(profile, decision))
+        await self._report.unschedulable(
+            info, message, nominated=node if node or info.nominated_node else None
+        )
         if outcome.node:
             PREEMPTIONS.inc()
-            await self._report.unschedulable(info, message, nominated=nominated)
             await self._report.evict(profile, info, outcome)
-        else:
-            await self._report.unschedulable(info, message, nominated=nominated)
 
     def _make_room(self, info: PodInfo, profile: Profile, decision: Decision) -> Outcome:
         """Ask the PostFilter plugins for a plan. Returns the first one, or the messages of all plugins."""
-        messages: list[str] = []
+        refusals: list[Outcome] = []
         if not decision.total:
             return Outcome("")
         for plugin in profile.post_filters:
@@ -180,8 +181,9 @@ class SchedulingLoop:
             )
             if outcome.node:
                 return outcome
-            messages.append(outcome.message)
-        return Outcome(", ".join(message for message in messages if message))
+            refusals.append(outcome)
+        message = ", ".join(each.message for each in refusals if each.message)
+        return Outcome(message, waits=any(each.waits for each in refusals))
 
 
 def wakes_on(profile: Profile, decision: Decision) -> ClusterEvent:

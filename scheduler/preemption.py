@@ -140,7 +140,7 @@ class DefaultPreemption:
         """A plan to make room, or a message with the reason why there is none."""
         refusal = refuse(pod, nodes)
         if refusal:
-            return Outcome(f"preemption: {refusal}")
+            return Outcome(f"preemption: {refusal}", waits=True)
         total = nodes.node_count
         start = rng.randrange(len(failures.curable)) if failures.curable else 0
         rows = failures.curable[start:] + failures.curable[:start]

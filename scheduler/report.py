@@ -51,7 +51,7 @@ class Reporter:
         self._recorder.event(
             reference(info), "Warning", "FailedScheduling", message, action="Scheduling", controller=by
         )
-        status: Object = {"conditions": [_condition("PodScheduled", "False", "Unschedulable", message)]}
+        status: Object = {"conditions": [_condition(info, "PodScheduled", "False", "Unschedulable", message)]}
         status["conditions"][0]["lastProbeTime"] = None
         if nominated is not None:
             status["nominatedNodeName"] = nominated or None
@@ -68,7 +68,11 @@ class Reporter:
             text = f"{profile.scheduler_name}: preempting to accommodate a higher priority pod"
             await self._patch_status(
                 victim,
-                {"conditions": [_condition("DisruptionTarget", "True", "PreemptionByScheduler", text)]},
+                {
+                    "conditions": [
+                        _condition(victim, "DisruptionTarget", "True", "PreemptionByScheduler", text)
+                    ]
+                },
             )
             if await self._delete(victim):
                 self._preempted(victim, info, outcome.node)
@@ -108,11 +112,12 @@ class Reporter:
             log.debug("pod status not written", extra={"pod": info.key, "error": str(error)})
 
 
-def _condition(kind: str, status: str, reason: str, message: str) -> Object:
+def _condition(info: PodInfo, kind: str, status: str, reason: str, message: str) -> Object:
     return {
         "type": kind,
         "status": status,
         "reason": reason,
         "message": message,
         "lastTransitionTime": o.format_time(time.time()),
+        **({"observedGeneration": info.generation} if info.generation else {}),
     }

@@ -5,6 +5,8 @@ from __future__ import annotations
 import copy
 from typing import Any
 
+import pytest
+
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.framework import ClusterEvent
@@ -143,3 +145,39 @@ def test_a_pod_that_others_bound_elsewhere_is_counted_there() -> None:
     made.pod_updated(waiting, bound)
     placed = made.columns.pods["default/p"]
     assert made.columns.names[placed.row] == "n2"
+
+
+def resized(wanted: str, allocated: str, applied: str, reason: str = "") -> dict[str, Any]:
+    told = {
+        "name": "c",
+        "allocatedResources": {"cpu": allocated},
+        "resources": {"requests": {"cpu": applied}},
+    }
+    conditions = [{"type": "PodResizePending", "reason": reason}] if reason else []
+    status = {"containerStatuses": [told], "conditions": conditions}
+    return {**pod("p", cpu=wanted, node_name="n1"), "status": status}
+
+
+@pytest.mark.parametrize(
+    ("sizes", "held"),
+    [
+        (("1", "1", "1"), 1000),
+        (("2", "1", "1", "Deferred"), 2000),
+        (("1000", "1", "1", "Infeasible"), 1000),
+        (("500m", "500m", "1"), 1000),
+        (("500m", "2", "1"), 2000),
+    ],
+)
+def test_a_pod_that_is_resized_holds_the_largest_requests(sizes: tuple[str, ...], held: int) -> None:
+    assert compile_pod(resized(*sizes)).requests == {"cpu": held}
+
+
+def test_room_that_a_resize_frees_wakes_waiting_pods() -> None:
+    made, before = cluster(), resized("1", "4", "4")
+    made.pod_added(before)
+    made.pod_added(pod("waits", cpu="1"))
+    queued = made.queue.pop()
+    assert queued is not None
+    made.queue.park(queued, ClusterEvent.POD_REMOVED)
+    made.pod_updated(before, resized("1", "1", "1"))
+    assert queued.place is not Place.UNSCHEDULABLE

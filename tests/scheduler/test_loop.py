@@ -166,3 +166,32 @@ def test_a_refusal_wakes_on_the_events_of_the_plugins_that_refused() -> None:
     assert by_taint & ClusterEvent.NODE_TAINTS
     assert not by_taint & ClusterEvent.POD_REMOVED
     assert wakes_on(profile, Decision(None, 0, 0, Failures())) == ClusterEvent.NODE_ADDED
+
+
+def test_a_pod_keeps_its_room_until_its_last_victim_has_ended() -> None:
+    api, made = Api(created), cluster("n1")
+    victims = [pod(name, cpu="1", node_name="n1", priority=1) for name in ("v1", "v2")]
+    important = pod("important", cpu="2", priority=9)
+    for each in (*victims, important):
+        made.pod_added(each)
+    asyncio.run(drive(api, made, lambda: api.methods.count("DELETE") == 2))
+    made.pod_updated(important, important)  # a version from before the nomination
+    made.pod_deleted(victims[0])
+    made.pod_updated(
+        victims[1], {**victims[1], "metadata": {**victims[1]["metadata"], "deletionTimestamp": "x"}}
+    )
+    made.queue.delete("default/important")
+    made.pod_added(important)  # without back-off
+    made.pod_added(pod("replacement", cpu="1", priority=1))
+    api.patched.clear()
+    asyncio.run(drive(api, made, lambda: len(api.patched) + len(api.bound) == 2))
+    assert not api.bound
+    assert api.patched[0]["status"]["nominatedNodeName"] == "n1"
+
+
+def test_the_condition_names_the_generation_that_was_refused() -> None:
+    api, made, waiting = Api(created), cluster("n1"), pod("p", cpu="8")
+    waiting["metadata"]["generation"] = 3
+    made.pod_added(waiting)
+    asyncio.run(drive(api, made, lambda: bool(api.patched)))
+    assert api.patched[0]["status"]["conditions"][0]["observedGeneration"] == 3
