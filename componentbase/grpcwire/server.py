@@ -15,7 +15,6 @@ import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from functools import partial
 from types import TracebackType
 from typing import Any, Final, Protocol, Self, cast
 
@@ -76,22 +75,11 @@ class Conversation(Caller, Protocol):
         """Send one message. Waits until the client has room for it."""
 
 
-Begun = tuple[asyncio.Future[Any], Callable[[], bytes]]
-"""A future, and a function that returns the response. It is called once, when the future is done."""
-Reply = Callable[[bytes], None]
-"""Sends the response at once, and not in a later turn of the event loop. The future must be resolved too."""
-
-
 @dataclass(frozen=True, slots=True)
 class Unary:
-    """A method with one request and one response.
-
-    A `shortcut` begins calls that wait for one future only, which saves their task. If it returns None, it
-    has done nothing, and the handler gets the call.
-    """
+    """A method with one request and one response."""
 
     handler: Callable[[bytes, Caller], Awaitable[bytes]]
-    shortcut: Callable[[bytes, Reply], Begun | None] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,30 +127,7 @@ class Call:
         if self._message is None:
             self.fail(RpcError(Code.INTERNAL, "a unary call without a message"))
         elif not self.stream.local_closed:
-            shortcut = self.method.shortcut
-            if shortcut is None or (begun := shortcut(self._message, self._reply)) is None:
-                self.start(self._run(self._message))
-            else:
-                self.task, finish = begun
-                self.task.add_done_callback(partial(self._answer, finish))
-
-    def _reply(self, answer: bytes) -> None:
-        if not self.stream.local_closed:
-            self.connection.core.respond(self.stream, answer)
-            self.connection.flush()
-
-    def _answer(self, finish: Callable[[], bytes], future: object) -> None:
-        self._done(future)
-        try:
-            answer = finish()
-        except asyncio.CancelledError:
-            return
-        except Exception as error:
-            self.connection.end(self.stream, *_status_of(error, self.request.path))
-            return
-        if not self.stream.local_closed:  # the client may have left, or have its reply
-            self.connection.core.respond(self.stream, answer)
-            self.connection.schedule()
+            self.start(self._run(self._message))
 
     def start(self, work: Any) -> None:
         """Run the handler."""

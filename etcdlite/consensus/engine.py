@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from etcdlite.consensus import wire
-from etcdlite.consensus.errors import BadChange, ConfigurationError, ProposalDropped
+from etcdlite.consensus.errors import BadChange, ConfigurationError
 from etcdlite.consensus.membership import ChangeKind, MemberChange, Membership
 from etcdlite.consensus.proposals import Proposal, Proposals
 from etcdlite.consensus.statemachine import Entry as CommittedEntry
@@ -223,16 +223,6 @@ class Engine:
         known, or nobody waits for it any more. Raises ProposalDropped when too many bytes wait already.
         """
         self._proposals.add(Proposal(data, settled))
-
-    def offer(self, data: bytes, settled: Callable[[], bool]) -> bool:
-        """Like `propose`, but only if there is a leader and room. True if `data` was taken."""
-        if self.node.raft.leader == NOBODY:
-            return False
-        try:
-            self._proposals.add(Proposal(data, settled))
-        except ProposalDropped:
-            return False
-        return True
 
     def unsent(self, message: m.Proposal) -> None:
         """Queue the proposals of `message` again, since it could not be sent."""

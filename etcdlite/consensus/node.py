@@ -195,14 +195,11 @@ class Consensus:
             return
         try:
             self._take_inputs(engine)
-            applied = self._machine.applied_index
             effects = engine.advance(self._send)
             if effects.reads and self._reads.answer(effects.reads):
                 self._wake()
             if effects.job is not None:
-                # Responses that this turn has caused leave in the next turn of the event loop.
-                at_once = not effects.reads and applied == self._machine.applied_index
-                self._pace.start(effects.job, self._finish_job, engine.node.raft.resting, at_once=at_once)
+                self._pace.start(effects.job, self._finish_job, resting=engine.node.raft.resting)
             self._after_advance(engine)
         except Exception as reason:
             self._failed = True
@@ -485,16 +482,6 @@ class Consensus:
             await self.wait_leader(timeout)
         self._opened.propose(data, settled)
         self._wake()
-
-    def propose_at_once(self, data: bytes, settled: Callable[[], bool]) -> bool:
-        """Like `propose`. Returns False, and does nothing, if that would wait or fail."""
-        engine = self._engine
-        if engine is None or self._stopped or self._no_room or len(data) > self.config.max_request_bytes:
-            return False
-        if not engine.offer(data, settled):
-            return False
-        self._wake()
-        return True
 
     async def read_index(self, *, timeout: float = 5.0) -> int:
         """The index that must be applied before a read counts as linearizable.

@@ -30,18 +30,13 @@ class Pace:
         self._worker, self._clock, self._loop = worker, clock, asyncio.get_running_loop()
         self._average = 10 * FAST  # nothing is known of the disk yet
 
-    def start(self, job: DiskJob, finish: Finish, resting: bool = False, *, at_once: bool = False) -> None:
-        """Run a job soon, and call `finish` on the loop with the job and a function that raises its error.
-
-        With `at_once`, a job for the loop runs before this returns.
-        """
-        if not self.may_block(job, resting=resting):
-            done = self._loop.run_in_executor(self._worker, self._run, job)
-            done.add_done_callback(lambda future: None if future.cancelled() else finish(job, future.result))
-        elif at_once:
-            finish(job, functools.partial(self._run, job))
-        else:
+    def start(self, job: DiskJob, finish: Finish, *, resting: bool = False) -> None:
+        """Run a job soon, and call `finish` on the loop with the job and a function that raises its error."""
+        if self.may_block(job, resting=resting):  # in the next turn, so the responses of this one leave first
             self._loop.call_soon(finish, job, functools.partial(self._run, job))
+            return
+        done = self._loop.run_in_executor(self._worker, self._run, job)
+        done.add_done_callback(lambda future: None if future.cancelled() else finish(job, future.result))
 
     def may_block(self, job: DiskJob, *, resting: bool = False) -> bool:
         """True if the loop can wait for this job. A `resting` member has no clients that would wait."""

@@ -6,12 +6,10 @@ refused by name.
 
 from __future__ import annotations
 
-import asyncio
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -19,7 +17,7 @@ from urllib.parse import urlsplit
 from google.protobuf.message import DecodeError
 
 from componentbase import tlsutil
-from componentbase.grpcwire.server import Begun, Caller, Conversation, Method, Reply, Server, Streaming, Unary
+from componentbase.grpcwire.server import Caller, Conversation, Method, Server, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
@@ -28,8 +26,7 @@ from etcdlite.server.authn import Auth
 from etcdlite.server.cluster import Cluster, Maintenance
 from etcdlite.server.context import Credentials, Member, credentials
 from etcdlite.server.coordination import Election, Lock
-from etcdlite.server.kv import KV, Lease, Request
-from etcdlite.server.machine import Applied
+from etcdlite.server.kv import KV, Lease
 from etcdlite.server.watching import WatchService
 
 UnaryMethod = Callable[[Any], Awaitable[bytes]]
@@ -119,46 +116,6 @@ def _unary(
             raise _refusal(error) from None
 
     return handle
-
-
-def _shortcut(
-    member: Member, place: str, check: Callable[[Any, int], bool]
-) -> Callable[[bytes, Reply], Begun | None]:
-    """Begins the usual write, which the gate lets in at once. Refusals are left to the handler.
-
-    The request is decoded into the field `place` of its entry, which saves a copy.
-    """
-
-    def finish(id: int, outcome: asyncio.Future[Applied]) -> bytes:
-        member.requests.forget(id, outcome)
-        try:
-            applied = outcome.result()
-        except StoreError as error:
-            raise _refusal(error) from None
-        if applied.error is not None:
-            raise _refusal(applied.error)
-        return member.header(applied.revision) + applied.body
-
-    def at_once(reply: Reply, applied: Applied) -> None:
-        if applied.error is None:
-            reply(member.header(applied.revision) + applied.body)
-
-    def begin(message: bytes, reply: Reply) -> Begun | None:
-        if member.rest.may_lag or member.machine.auth.enabled or member.is_learner:
-            return None
-        member.rest.called = True
-        entry = Request()
-        request = getattr(entry, place)
-        try:
-            request.MergeFromString(message)
-            if not check(request, len(message)):
-                return None
-            waiting = member.requests.begin(entry, partial(at_once, reply))
-        except (DecodeError, StoreError):
-            return None
-        return None if waiting is None else (waiting[1], partial(finish, *waiting))
-
-    return begin
 
 
 def _server_stream(
@@ -276,11 +233,6 @@ def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[
     """Handlers of all methods, by path. Methods of the API without a handler are refused by name."""
     gate = _Gate(member, trust_certificates=tls is not None and tls.names_users)
     unary = _unary_methods(member)
-    kv = KV(member)
-    shortcuts = {
-        "KV/Put": _shortcut(member, "put", kv.check_put),
-        "KV/Txn": _shortcut(member, "txn", kv.check_txn),
-    }
     found: dict[str, Method] = {}
     for module in _MODULES.values():
         for service in module.DESCRIPTOR.services_by_name.values():
@@ -289,7 +241,7 @@ def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[
                 answer = unary.get(name) or _refused(name)
                 path = f"/{service.full_name}/{method.name}"
                 request_type = _message(method.input_type)
-                found[path] = Unary(_unary(gate, name, answer, request_type), shortcuts.get(name))
+                found[path] = Unary(_unary(gate, name, answer, request_type))
     return found | {
         "/etcdserverpb.Watch/Watch": _watch(gate, watch),
         "/etcdserverpb.Lease/LeaseKeepAlive": _streams(

@@ -36,14 +36,9 @@ class KV:
 
     async def put(self, request: rpc.PutRequest) -> bytes:
         """Set a key."""
-        self.check_put(request, request.ByteSize())
-        return await self._write(Request(put=request))
-
-    def check_put(self, request: rpc.PutRequest, size: int) -> bool:
-        """Check a put of `size` bytes. Returns True, since it belongs in the log."""
         validate.check_put(request)
-        self._member.check_space(size)
-        return True
+        self._member.check_space(request.ByteSize())
+        return await self._write(Request(put=request))
 
     async def delete_range(self, request: rpc.DeleteRangeRequest) -> bytes:
         """Delete keys."""
@@ -55,7 +50,10 @@ class KV:
 
         A transaction that only reads is not put into the log.
         """
-        if self.check_txn(request, request.ByteSize()):
+        kinds = validate.check_txn(request, self._member.settings.max_txn_ops)
+        if "request_put" in kinds:
+            self._member.check_space(request.ByteSize())
+        if "request_put" in kinds or "request_delete_range" in kinds:
             return await self._write(Request(txn=request))
         if not _all_serializable(request):
             await self._requests.confirm()
@@ -66,14 +64,6 @@ class KV:
             branch = txn.decide(write, request)
             txn.check_branch(write, self._machine.lessor, branch)
             return self._member.header() + txn.apply_branch(write, branch)
-
-    def check_txn(self, request: rpc.TxnRequest, size: int) -> bool:
-        """Check a transaction of `size` bytes. True if it belongs in the log, False if it only reads."""
-        kinds = validate.check_txn(request, self._member.settings.max_txn_ops)
-        if "request_put" in kinds:
-            self._member.check_space(size)
-            return True
-        return "request_delete_range" in kinds
 
     async def compact(self, request: rpc.CompactionRequest) -> bytes:
         """Compact the history below a revision."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import logging
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
@@ -18,8 +17,6 @@ from etcdlite.pb import internal_pb2
 from etcdlite.server import errors
 from etcdlite.server.machine import Applied
 
-log = logging.getLogger(__name__)
-
 MAX_WAITING: Final = 5000  # requests in flight at one member
 _DROPPED_PAUSE: Final = 0.02
 
@@ -28,8 +25,6 @@ class Consensus(Protocol):
     """The part of `consensus.node.Consensus` that the server needs."""
 
     async def propose(self, data: bytes, settled: Callable[[], bool], *, timeout: float = 5.0) -> None: ...
-
-    def propose_at_once(self, data: bytes, settled: Callable[[], bool]) -> bool: ...
 
     async def read_index(self, *, timeout: float = 5.0) -> int: ...
 
@@ -72,7 +67,6 @@ class Requests:
         self._timeout, self._deadlines = timeout, Deadlines(errors.RequestTimeout)
         self._max_request_bytes = max_request_bytes
         self._waiting: dict[int, asyncio.Future[Applied]] = {}
-        self._lone: dict[int, Callable[[Applied], None]] = {}  # at most one: see `begin`
         self._consensus: Consensus | None = None
         self.caller: Callable[[], Caller] = lambda: NOBODY  # user of the current call
         self._ids: RequestIds | None = None
@@ -106,14 +100,8 @@ class Requests:
     def resolve(self, id: int, outcome: Applied) -> None:
         """Set the outcome of a request. The state machine calls this for those of all members."""
         future = self._waiting.pop(id, None)
-        if future is None or future.done():
-            return
-        if not self._waiting and id in self._lone:
-            try:
-                self._lone[id](outcome)
-            except Exception:  # it must not stop the state machine
-                log.exception("a response could not be sent at once")
-        future.set_result(outcome)
+        if future is not None and not future.done():
+            future.set_result(outcome)
 
     async def submit(self, request: internal_pb2.InternalRaftRequest, *, internal: bool = False) -> Applied:
         """Propose a request, and wait until it is applied here.
@@ -132,27 +120,11 @@ class Requests:
         except ConsensusError as error:
             raise errors.from_consensus(error) from error
         finally:
-            self.forget(id, future)
+            self._deadlines.remove(future)
+            self._waiting.pop(id, None)
         if outcome.error is not None:
             raise outcome.error
         return outcome
-
-    def begin(
-        self, request: internal_pb2.InternalRaftRequest, at_once: Callable[[Applied], None]
-    ) -> tuple[int, asyncio.Future[Applied]] | None:
-        """Propose a request without a user. Returns None, and does nothing, if `submit` must wait for that.
-
-        Otherwise returns the id and the future of the outcome, which the caller must `forget` in the end.
-        If no other request waits, `at_once` gets the outcome first, while the entry is applied. Raises
-        TooManyRequests, RequestTooLarge.
-        """
-        id, data, future = self._register(request)
-        if self.consensus.propose_at_once(data, future.done):
-            if len(self._waiting) == 1:
-                self._lone = {id: at_once}
-            return id, future
-        self.forget(id, future)
-        return None
 
     def _register(
         self, request: internal_pb2.InternalRaftRequest
@@ -167,12 +139,6 @@ class Requests:
         future = self._waiting[id] = asyncio.Future(loop=self._deadlines.loop)
         self._deadlines.add(future, self._timeout)
         return id, data, future
-
-    def forget(self, id: int, future: asyncio.Future[Applied]) -> None:
-        """Stop waiting for the outcome of a request."""
-        self._deadlines.remove(future)
-        self._waiting.pop(id, None)
-        self._lone.pop(id, None)
 
     async def _propose(self, data: bytes, outcome: asyncio.Future[Applied]) -> None:
         while not outcome.done():

@@ -49,30 +49,12 @@ def check_txn(request: rpc.TxnRequest, max_ops: int) -> list[str]:
 
     Raises the errors of its operations, and TooManyOps, DuplicateKey, TooDeep.
     """
-    if max_ops > 0 and (usual := _kinds_of_swap(request)):
-        return usual
     kinds: list[str] = []
     _check_shape(request, max_ops, _MOST_NESTED, kinds)
     if len(kinds) - kinds.count("request_range") > 1:
         _written(request.success)
         _written(request.failure)
     return kinds
-
-
-def _kinds_of_swap(request: rpc.TxnRequest) -> list[str] | None:
-    """A shortcut for the write of an apiserver: a comparison, a plain put, and at most a read otherwise."""
-    compares, success, failure = request.compare, request.success, request.failure
-    if len(compares) != 1 or len(success) != 1 or len(failure) > 1 or not compares[0].key:
-        return None
-    put = success[0].request_put  # it is empty if the operation is another one
-    if not put.key or put.ignore_value or put.ignore_lease:
-        return None
-    if not failure:
-        return ["request_put"]
-    if not failure[0].HasField("request_range"):
-        return None
-    check_range(failure[0].request_range)
-    return ["request_put", "request_range"]
 
 
 def _check_shape(request: rpc.TxnRequest, max_ops: int, deeper: int, kinds: list[str]) -> None:

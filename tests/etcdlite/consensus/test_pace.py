@@ -75,27 +75,6 @@ def test_where_writes_run() -> None:
     asyncio.run(test())
 
 
-def test_only_a_job_for_the_loop_runs_at_once() -> None:
-    async def test() -> None:
-        disk, finished = Disk(), asyncio.Queue[DiskJob]()
-
-        def finish(each: DiskJob, outcome: Callable[[], None]) -> None:
-            outcome()
-            finished.put_nowait(each)
-
-        with ThreadPoolExecutor(1) as worker:
-            pace = Pace(worker, lambda: disk.now)
-            pace._average = 0.0
-            small, large = job(disk, 100), job(disk, 1 << 20)
-            pace.start(small, finish, at_once=True)
-            assert finished.get_nowait() is small and small.has_run
-            pace.start(large, finish, at_once=True)
-            assert finished.empty()
-            assert await finished.get() is large
-
-    asyncio.run(test())
-
-
 def test_an_error_reaches_the_caller_either_way() -> None:
     class Broken(Disk):
         def append(self, *_: Any) -> None:

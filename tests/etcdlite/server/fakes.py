@@ -28,10 +28,6 @@ class FakeConsensus:
         if self.auto:
             self.commit()
 
-    def propose_at_once(self, data: bytes, settled: Callable[[], bool]) -> bool:
-        self.log.append(data)
-        return True
-
     def commit(self) -> None:
         proposed, self.log = self.log, []
         entries = [Entry(self.index + number, 1, data) for number, data in enumerate(proposed, start=1)]

@@ -373,27 +373,3 @@ def test_a_flush_in_flight_at_the_end_is_not_taken_for_done(
     assert again.applied_index == 2
     assert all(again.store.view().find(key) is not None for key in (b"a", b"b"))
     again.backend.close()
-
-
-@pytest.mark.parametrize(("writers", "early"), [(1, [2]), (2, [])])
-def test_only_a_lone_write_has_its_outcome_at_once(tmp_path: Path, writers: int, early: list[int]) -> None:
-    async def act(requests: Requests, machine: Machine, fake: FakeConsensus) -> None:
-        heard: list[int] = []
-        begun = [requests.begin(put(b"k"), lambda each: heard.append(each.revision)) for _ in range(writers)]
-        fake.commit()
-        assert heard == early
-        assert [each and each[1].result().revision for each in begun] == [2, 3][:writers]
-
-    play(tmp_path, act)
-
-
-def test_a_response_that_cannot_be_sent_at_once_stops_no_member(tmp_path: Path) -> None:
-    def broken(_: Applied) -> None:
-        raise RuntimeError("the connection is closed")
-
-    async def act(requests: Requests, machine: Machine, fake: FakeConsensus) -> None:
-        begun = requests.begin(put(b"k"), broken)
-        fake.commit()
-        assert begun is not None and begun[1].result().revision == 2 and machine.applied_index == 1
-
-    play(tmp_path, act)
