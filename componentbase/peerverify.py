@@ -23,7 +23,6 @@ from typing import Any
 log = logging.getLogger(__name__)
 
 _REMEMBERED = 4096
-_SSL_CTRL_MODE, _SSL_MODE_NO_AUTO_CHAIN = 33, 8
 
 _Callback = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
 
@@ -98,8 +97,6 @@ def _openssl() -> ctypes.CDLL | None:
         signatures: dict[str, tuple[Any, list[Any]]] = {
             "SSL_CTX_set_cert_verify_callback": (None, [ctypes.c_void_p, _Callback, ctypes.c_void_p]),
             "SSL_CTX_get_verify_mode": (ctypes.c_int, [ctypes.c_void_p]),
-            "SSL_CTX_get_options": (ctypes.c_ulong, [ctypes.c_void_p]),
-            "SSL_CTX_ctrl": (ctypes.c_long, [ctypes.c_void_p, ctypes.c_int, ctypes.c_long, ctypes.c_void_p]),
             "X509_verify_cert": (ctypes.c_int, [ctypes.c_void_p]),
             "X509_STORE_CTX_get_error": (ctypes.c_int, [ctypes.c_void_p]),
             "X509_STORE_CTX_get0_cert": (ctypes.c_void_p, [ctypes.c_void_p]),
@@ -131,15 +128,3 @@ def lenient(context: LenientContext) -> bool:
     context.verifier = PeerVerifier(library)
     library.SSL_CTX_set_cert_verify_callback(address, context.verifier.callback, None)
     return True
-
-
-def send_chain_as_given(context: ssl.SSLContext) -> None:
-    """Send only the certificates of the certificate's own file, as Go does, if that is possible.
-
-    Otherwise OpenSSL looks for the issuer among the trusted CAs in every handshake, verifies the signature,
-    and sends the CA too. The peer must then parse a certificate that it has already.
-    """
-    library = _openssl()
-    address = _PySSLContext.from_address(id(context)).ctx if library is not None else None
-    if library is not None and address and library.SSL_CTX_get_options(address) == context.options:
-        library.SSL_CTX_ctrl(address, _SSL_CTRL_MODE, _SSL_MODE_NO_AUTO_CHAIN, None)

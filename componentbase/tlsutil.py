@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
-from componentbase.peerverify import LenientContext, lenient, send_chain_as_given
+from componentbase.peerverify import LenientContext, lenient
 
 PemSource = str | Path | bytes
 
@@ -57,7 +57,6 @@ def server_context(
         context.verify_mode = ssl.CERT_REQUIRED if require_client else ssl.CERT_OPTIONAL
     if report_unverified:
         lenient(context)
-    _omit_root(context)
     return context
 
 
@@ -92,7 +91,6 @@ def client_context(
         _load_ca(context, ca)
     if cert is not None:
         _load_chain(context, cert, key)
-        _omit_root(context)
     return context
 
 
@@ -116,12 +114,6 @@ def _harden(context: ssl.SSLContext) -> None:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_COMPRESSION | ssl.OP_NO_RENEGOTIATION
     context.set_alpn_protocols(["http/1.1"])
-
-
-def _omit_root(context: ssl.SSLContext) -> None:
-    """Do not send the root CA in handshakes. An intermediate CA among the trusted ones may be needed."""
-    if all(ca["subject"] == ca["issuer"] for ca in context.get_ca_certs()):
-        send_chain_as_given(context)
 
 
 def _load_ca(context: ssl.SSLContext, ca: PemSource) -> None:
