@@ -7,19 +7,14 @@ each tick's heartbeat, and when a client turns to a resting follower. The driver
 is not committed within some milliseconds. So a follower that has stopped delays one write by that time. After
 that it is behind, and another one is chosen.
 
-A resting follower that gets each entry applies them in batches (`collects`). Raft allows both delays. An
-entry is still committed when a majority has it on disk.
+Only messages are delayed, which Raft allows. An entry is still committed when a majority has it on disk.
 """
 
 from __future__ import annotations
 
-from typing import Final
-
 from etcdlite.raft import quorum
 from etcdlite.raft.state import Raft
 from etcdlite.raft.types import NOBODY, NodeId
-
-APPLY_BATCH: Final = 8  # entries
 
 
 def allowed(raft: Raft) -> bool:
@@ -45,15 +40,6 @@ def needed(raft: Raft) -> list[NodeId]:
     ]
     ranked.sort()
     return [rank[-1] for rank in ranked[: quorum.size(voters) - 1]]
-
-
-def collects(raft: Raft) -> bool:
-    """Resting follower: True if it applies its committed entries later, with more of them or at a catch-up.
-
-    That is so while the leader uses it for each write. It would compete with the leader for the CPU.
-    """
-    log = raft.log
-    return log.committed < log.stable and log.committed - log.handed < APPLY_BATCH
 
 
 def catch_up(raft: Raft) -> None:

@@ -209,7 +209,6 @@ class RawNode:
     def rest(self, resting: bool) -> None:
         """Say if this member is without clients. The leader learns it from the next reply to a heartbeat."""
         self.raft.resting = resting
-        self.raft.apply_later &= resting
 
     def may_stall(self) -> bool:
         """True while entries are not committed, and not all followers may have been asked to store them."""
@@ -268,9 +267,9 @@ class RawNode:
         assert write is self._writing, "writes are answered once, in order"
         self._writing = None
         raft.durable = write.hard_state
+        raft.apply_later = False
         if write.entries:
             raft.log.stable_to(write.entries[-1].index, write.entries[-1].term)
-        raft.apply_later = raft.apply_later and deferral.collects(raft)
         replication.stable(raft)
         self._release(self._releasing)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from etcdlite.raft import messages as m
-from etcdlite.raft.deferral import APPLY_BATCH
 from etcdlite.raft.types import EntryKind, NodeId, Role
 from tests.etcdlite.raft.dialogue import Cluster, conf, node
 
@@ -50,39 +49,10 @@ def test_a_write_wakes_a_majority_and_members_with_clients(
     cluster = led_by_1(*resting, size=size)
     write(cluster, b"a")
     write(cluster, b"b")
-    assert (stored(cluster), applied(cluster, b"a"), applied(cluster, b"b")) == (store, apply, apply)
+    assert (stored(cluster), applied(cluster, b"a"), applied(cluster, b"b")) == (store, store, apply)
     assert not cluster.core(1).may_stall()
     cluster.tick(1)
     assert applied(cluster, b"b") == list(cluster.cores), "the heartbeat brings the rest"
-
-
-def test_the_resting_follower_of_the_majority_applies_in_batches() -> None:
-    cluster, sizes = led_by_1(2, 3), []
-    for number in range(2 * APPLY_BATCH + 1):
-        write(cluster, b"%d" % number)
-        sizes.append(len(cluster.applied[NodeId(2)]))
-        log = cluster.core(2).raft.log
-        assert log.committed == log.last - 1, "it knows what is committed"
-    assert sizes == [0] * APPLY_BATCH + [APPLY_BATCH] * APPLY_BATCH + [2 * APPLY_BATCH]
-
-
-@pytest.mark.parametrize("cause", ["tick", "client", "read", "election"])
-def test_collected_entries_are_applied_when_somebody_may_need_them(cause: str) -> None:
-    cluster = led_by_1(2, 3)
-    write(cluster, b"a")
-    write(cluster, b"b")
-    follower = cluster.core(2)
-    assert applied(cluster, b"a") == [1]
-    if cause == "tick":
-        follower.tick()
-    elif cause == "client":
-        follower.rest(False)
-    elif cause == "read":
-        follower.read_index(7)
-    else:
-        cluster.core(1).transfer_leader(NodeId(2))
-    cluster.run()
-    assert 2 in applied(cluster, b"a")
 
 
 def test_a_write_takes_two_messages() -> None:
