@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 from urllib.parse import parse_qs, urlsplit
 
+from componentbase.http import server
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Member
@@ -49,10 +50,6 @@ class Probes:
 
 async def serve(probes: Probes, urls: Sequence[str], tls: ssl.SSLContext | None) -> None:
     """Serve the metrics URLs until cancelled. Raises OSError if an address cannot be bound."""
-    if not urls:
-        return
-    from componentbase.http import server  # slow, so only members with such URLs import it at their start
-
     async with asyncio.TaskGroup() as tasks:
         for url in urls:
             parts = urlsplit(url)

@@ -17,7 +17,7 @@ from componentbase.clock import until_beat
 from componentbase.grpcwire.connection import Limits
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Server
-from componentbase.http.ondemand import OnDemand
+from componentbase.http.server import Connections
 from componentbase.tasks import threads
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.consensus.status import ConsensusStatus
@@ -150,7 +150,7 @@ class EtcdServer:
         where, limit = self._listen, max_message(self.member)
         table = methods(self.member, self.watch, where.tls)
         old = v2.V2(self.member) if self.member.settings.enable_v2 else None
-        web = OnDemand(http.Probes(self.member, self.watch, Gateway(table, limit), old))
+        web = Connections(http.Probes(self.member, self.watch, Gateway(table, limit), old))
         limits = Limits(max_message=limit, max_streams=where.max_streams)
         server = Server(
             table, limits=limits, keepalive=where.keepalive, grace=_STOP_GRACE, other=web.protocol
