@@ -16,7 +16,6 @@ The rules are those of KEP-555 and of `structured-merge-diff`, package merge:
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -47,7 +46,6 @@ STRIPPED: FieldSet = {
     "f:metadata": {".": {}, **{"f:" + name: {} for name in NOBODYS.split()}},
 }
 _NOBODYS = frozenset(NOBODYS.split())
-_UNOWNED = _NOBODYS | {"apiVersion", "kind"}
 NOTHING: FieldSet = {}
 
 
@@ -78,8 +76,6 @@ def update(write: Write, live: Object | None, new: Object) -> Object:
         return with_entries(new, _first_entries(write, new))
     current = _of(live)
     entries = _chosen(current, _of(new), bool(write.subresource))
-    if live and entries is current and _is_only_manager(write, current):
-        return _update_alone(write, live, with_entries(new, current), current[0])
     known = owners.decode(entries) or {}
     if live is not None and not known:
         return with_entries(new, None)
@@ -104,63 +100,6 @@ def _first_entries(write: Write, new: Object) -> list[Object]:
         fields = fieldset.recursive_difference(fields, write.ignored)
     owned = Owned(fields, write.api_version, write.now)
     return [owners.encode_one(write.as_manager(UPDATE), owned)] if fields else []
-
-
-def _is_only_manager(write: Write, entries: Any) -> bool:
-    """True if the stored entries are those of this writer alone, as with most leases and ConfigMaps."""
-    if not entries or len(entries) > 1 or write.subresource or write.ignored:
-        return False
-    entry = entries[0]
-    found = entry.get("manager"), entry.get("operation"), entry.get("apiVersion"), entry.get("subresource")
-    return found == (write.manager, UPDATE, write.api_version, None) and bool(entry.get("fieldsV1"))
-
-
-def _update_alone(write: Write, live: Object, new: Object, entry: Object) -> Object:
-    """Like `_updated`, without other managers that could lose fields."""
-    before = entry["fieldsV1"]
-    added: FieldSet = {}
-    if _replaced_values(live, new, before, added) > 0:
-        if added:
-            entry = {**entry, "fieldsV1": fieldset.ordered(fieldset.union(before, added))}
-        return with_entries(new, [{**entry, "time": write.now}])
-    changes = walk.compare(write.kind, live, new)
-    taken = fieldset.difference(changes.changed, STRIPPED)
-    fields = fieldset.union(fieldset.difference(before, changes.removed), taken)
-    if fields is not before:
-        entry = {**entry, "fieldsV1": fieldset.ordered(fields)}
-    if taken:
-        entry = {**entry, "time": write.now}
-    return with_entries(new, [entry] if fields else None)
-
-
-def _replaced_values(old: Object, new: Object, owned: FieldSet, added: FieldSet) -> float:
-    """The number of scalars that an update has replaced, if all are in `owned` and nothing else has changed.
-
-    Otherwise the result is negative. Such an update needs no types. A new string counts too, if `owned` has
-    other fields of its map: then the map is not atomic. New strings are put into `added`.
-    """
-    if not old.keys() <= new.keys():
-        return -math.inf
-    count = 0.0
-    for name, value in new.items():
-        before, kind = old.get(name, NOTHING), type(value)
-        if before is value or (kind is str and before == value):
-            continue
-        if before is NOTHING:
-            added["f:" + name] = {}
-            count += 1 if kind is str and value and len(owned) > 1 and name not in _UNOWNED else -math.inf
-        elif kind is not type(before):
-            return -math.inf
-        elif kind is dict:
-            below: FieldSet = {}
-            count += _replaced_values(before, value, owned.get("f:" + name, NOTHING), below)
-            if below:
-                added["f:" + name] = below
-        elif kind is list:
-            count += 0 if walk.same(before, value) else -math.inf
-        elif before != value:
-            count += 1 if owned.get("f:" + name) == {} and name not in _UNOWNED else -math.inf
-    return count
 
 
 def _chosen(live: Any, new: Any, from_live: bool) -> Any:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 from dataclasses import dataclass, field, replace
 from typing import Any
-from unittest import mock
 
 import pytest
 from hypothesis import given, settings
@@ -197,53 +196,11 @@ def _with_parents(fields: fieldset.FieldSet) -> fieldset.FieldSet:
     return fieldset.of(paths)
 
 
-@settings(max_examples=300, deadline=None)
-@given(DATA, st.lists(st.tuples(st.sampled_from("aaab"), DATA, DATA), max_size=5))
-def test_the_shortcuts_for_one_manager_change_no_result(
-    first: dict[str, str], steps: list[tuple[str, dict[str, str], dict[str, str]]]
-) -> None:
-    sent = config_map(first, uid="1", labels=first)
-    live = manager.update(write("a"), None, sent)
-    assert live == manager.update(write("a"), None, manager.with_entries(sent, [{}]))
-    for second, (name, data, labels) in enumerate(steps, 1):
-        new = config_map(data, **({"labels": labels} if labels else {}))
-        later = replace(write(name), now=f"2026-01-01T00:00:0{second}Z")
-        with mock.patch.object(manager, "_is_only_manager", return_value=False):
-            general = manager.update(later, live, new)
-        live = manager.update(later, live, new)
-        assert repr(live) == repr(general)
-
-
-SCALARS = st.sampled_from(["x", "y", 0, 1, 1.0, True, None])
-VALUES = st.recursive(
-    SCALARS,
-    lambda inner: st.lists(inner, max_size=1) | st.dictionaries(st.sampled_from(["a", "name"]), inner),
-    max_leaves=4,
-)
-
-
-def _with_other_scalars(value: Any, draw: Any) -> Any:
-    if isinstance(value, dict):
-        added = draw(st.dictionaries(st.sampled_from(["A", "b", "uid"]), st.just("") | SCALARS, max_size=1))
-        return {name: _with_other_scalars(item, draw) for name, item in value.items()} | added
-    if isinstance(value, list):
-        return [_with_other_scalars(item, draw) for item in value]
-    return draw(st.just(value) | SCALARS)
-
-
-@settings(max_examples=300, deadline=None)
-@given(VALUES, VALUES, st.data())
-def test_the_shortcut_for_replaced_values_changes_no_result(
-    spec: Any, unowned: Any, data: st.DataObject
-) -> None:
-    first = replace(write("a"), kind=types.FREE)
-    live = {**manager.update(first, None, {"metadata": {"name": "c"}, "spec": spec}), "extra": unowned}
-    assert live["metadata"]["managedFields"]
-    new = {**live, **{name: _with_other_scalars(live[name], data.draw) for name in ("spec", "extra")}}
-    later = replace(first, now="2027-01-01T00:00:00Z")
-    with mock.patch.object(manager, "_is_only_manager", return_value=False):
-        general = manager.update(later, live, new)
-    assert repr(manager.update(later, live, new)) == repr(general)
+@given(DATA)
+def test_a_creation_without_entries_has_the_owner_that_an_update_would_give(data: dict[str, str]) -> None:
+    sent = config_map(data, uid="1", labels=data)
+    general = manager.update(write("a"), None, manager.with_entries(sent, [{}]))
+    assert manager.update(write("a"), None, sent) == general
 
 
 @pytest.mark.parametrize(("atomic", "owned"), [(False, {".": {}, "f:a": {}, "f:b": {}}), (True, {})])
