@@ -350,7 +350,7 @@ class RestClient:
             code = str(answer.status)
             return answer.status, answer.headers, answer.content
         finally:
-            metrics.later(_record, code, method, self._clock.monotonic() - started)
+            _record(code, method, self._clock.monotonic() - started)
 
     def _request(
         self,
