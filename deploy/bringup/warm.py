@@ -24,7 +24,6 @@ LATER = {
         "httpx",
     ),
     "controllers": ("pki.selfsigned",),
-    "etcdlite": ("componentbase.http.server",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
     "kubelet": ("kubelet.simulated.directed", "kubelet.embedded.registry", "kubelet.server.app"),
 }
