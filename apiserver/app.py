@@ -42,12 +42,11 @@ from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry, Settings
 from apiserver.request.message import App
 from apiserver.request.user import User
-from apiserver.rest import auditpolicy, discovery, front, kubelet, leaseholder, reviews
+from apiserver.rest import auditpolicy, discovery, kubelet, leaseholder, reviews, routes
 from apiserver.rest.auditsetup import Auditing
 from apiserver.rest.bindings import Bindings
-from apiserver.rest.chain import REQUEST_SECONDS, Chain
+from apiserver.rest.chain import REQUEST_SECONDS, chain
 from apiserver.rest.componentstatus import BESIDE, ComponentStatuses, Unhealthy, over_https
-from apiserver.rest.impersonation import Impersonation
 from apiserver.rest.openapi import OpenApi
 from apiserver.rest.proxy import BackendProxy
 from apiserver.rest.render import negotiated
@@ -262,11 +261,6 @@ class Server:
         health.add("shutdown", not_stopping, live=False)
         return health
 
-    def _shell(self, found: discovery.Discovery, openapi: OpenApi) -> App:
-        from apiserver.rest import shell
-
-        return shell.build(self.health, found, openapi, self._key_documents if self.verifier else None)
-
     def _resources(self, verbs: Verbs) -> Resources:
         """The handler of /api and /apis, with all subresources and computed resources."""
         asked = reviews.Reviews(self.authorizer, self.rbac, self.verifier, self._other_user)
@@ -283,7 +277,7 @@ class Server:
         table[("", "serviceaccounts", "token")] = {"create": negotiated(self._token_requests(verbs))}
         return Resources(self.scheme, verbs, table, virtual, self.custom_resources.settle)
 
-    def _app(self, authenticator: Authenticates) -> Chain:
+    def _app(self, authenticator: Authenticates) -> App:
         values = self.values
         found = discovery.Discovery(
             self.scheme,
@@ -300,29 +294,26 @@ class Server:
         self.policy_statuses = PolicyStatuses(self.registry, self.scheme, self.custom_resources.settle)
         self.flow = FlowControl(values.max_requests_inflight, values.max_mutating_requests_inflight)
         self.flow_configuration = FlowConfiguration(self.registry, self.scheme, self.flow)
-        pages = Pages("kube-apiserver", values.texts())
-        inner = front.Front(self.health, found, lambda: self._shell(found, openapi), pages)
         leases = self.scheme.resource("coordination.k8s.io", "v1", "leases")
         assert leases is not None
         resources = self._resources(Verbs(self.registry, self.watches))
-        return Chain(
-            inner,
-            leaseholder.only_for_holders(resources, leases, self.registry.reader),
+        steps = chain(
             authenticator=authenticator,
             authorizer=self.authorizer,
             flow=self.flow,
             audit=self.auditing.audit,
-            impersonate=Impersonation(self.authorizer),
             elsewhere=self.aggregator.remote_of,
             longest=values.request_timeout or REQUEST_SECONDS,
-            answered=self._answered,
         )
-
-    def _answered(self, alone: bool) -> None:
-        """Show a write to readers and watchers. The events of concurrent requests are delivered together."""
-        self.cacher.apply_own()
-        if alone:
-            self.watches.deliver()
+        return routes.build(
+            steps,
+            leaseholder.only_for_holders(resources, leases, self.registry.reader),
+            health=self.health,
+            pages=Pages("kube-apiserver", values.texts()),
+            found=found,
+            openapi=openapi,
+            keys=self._key_documents if self.verifier else None,
+        )
 
     def _token_requests(self, verbs: Verbs) -> TokenRequests:
         values = self.values

@@ -15,8 +15,9 @@ from apiserver.request.info import RequestInfo
 from apiserver.request.user import ANONYMOUS_USER, User
 
 Scope = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
-Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 MAX_BODY = 3 * 1024 * 1024
@@ -53,6 +54,8 @@ class Request:
     named: str = ""  # the name of the object in the body, after it was decoded
     trail: Any = None  # the audit Trail, if the request is recorded
     crashed: bool = False
+    malformed: StatusError | None = None  # the answer, if the path could not be parsed
+    status: int = 0  # of the answer, once it has started
 
     @property
     def method(self) -> str:
@@ -225,7 +228,6 @@ def warning_header(text: str) -> bytes:
     return f'299 - "{clean}"'.encode("ascii", "replace")
 
 
-NOT_CACHED = (b"cache-control", b"no-cache, private")
 WARNINGS, WARNING = 4096, 256
 
 
@@ -237,19 +239,3 @@ def bounded(warnings: list[str]) -> list[str]:
     out = [text[:WARNING] for text in out]
     sizes = accumulate(map(len, out))
     return [text for text, size in zip(out, sizes, strict=True) if size <= WARNINGS]
-
-
-def head_of(answer: Response | Stream, warnings: list[str]) -> list[tuple[bytes, bytes]]:
-    """The response headers in ASGI form."""
-    if isinstance(answer, Response) and not answer.headers and not warnings:
-        length = str(len(answer.body)).encode()
-        return [(b"content-type", answer.content_type.encode()), NOT_CACHED, (b"content-length", length)]
-    pairs = list(answer.headers.items()) if isinstance(answer.headers, dict) else answer.headers
-    out = [(b"content-type", answer.content_type.encode())] if answer.content_type else []
-    if "cache-control" not in dict(pairs):
-        out.append(NOT_CACHED)
-    if isinstance(answer, Response):
-        out.append((b"content-length", str(len(answer.body)).encode()))
-    out += [(name.lower().encode(), value.encode("latin-1")) for name, value in pairs]
-    out += [(b"warning", warning_header(text)) for text in bounded(warnings)]
-    return out

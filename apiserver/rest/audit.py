@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 
 import orjson
@@ -13,14 +14,17 @@ from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apiserver.auth.authorize import attributes_of
+from apiserver.flowcontrol.flow import is_long_running
 from apiserver.request import negotiate
-from apiserver.request.message import Answer, Request, Response, Stream, Taken
+from apiserver.request.message import STATE, App, Message, Receive, Request, Scope, Send
 from apiserver.request.user import User
 from apiserver.rest.auditbackends import Backend
 from apiserver.rest.auditpolicy import COMPLETE, PANIC, RECEIVED, STARTED, Policy, Record
 from componentbase import metrics
 
 NOBODY = User("")
+MAX_RECORDED = 16 << 20
+"""The event of an answer with more bytes has no `responseObject`."""
 EVENTS = metrics.counter("apiserver_audit_event", "Counter of audit events.")
 LEVELS = metrics.counter("apiserver_audit_level", "Counter of requests by their audit level.", ("level",))
 REJECTED = metrics.counter(
@@ -43,16 +47,21 @@ class Trail:
         """False if the request must be refused."""
         return await self._emit(RECEIVED, self._received, {})
 
-    async def started(self, answer: Answer | None) -> None:
+    async def started(self, status: int) -> None:
         """Record that a long-running answer has started."""
-        await self._emit(STARTED, self._now(), _answered(answer))
+        await self._emit(STARTED, self._now(), _answered(status))
 
-    async def complete(self, answer: Answer | None, *, panicked: bool = False) -> None:
-        found = _answered(answer)
-        if self._record.level == "RequestResponse" and isinstance(answer, Response):
-            body = answer.body if isinstance(answer.body, bytes) else b"".join(answer.body)
-            found |= self._object("responseObject", body, answer.content_type)
-        await self._emit(PANIC if panicked else COMPLETE, self._now(), found)
+    def needs_body(self, status: int) -> bool:
+        """True if the last event has the answer's body, or the Status in it."""
+        info = self._request.info
+        whole = self._record.level == "RequestResponse" and info.is_resource and not is_long_running(info)
+        return whole or status >= 400
+
+    async def complete(self, status: int, body: bytes, media: str) -> None:
+        found = _answered(status, body, media)
+        if self._record.level == "RequestResponse":
+            found |= self._object("responseObject", body, media)
+        await self._emit(PANIC if self._request.crashed else COMPLETE, self._now(), found)
 
     async def _emit(self, stage: str, moment: float, more: Object) -> bool:
         if stage in self._record.omitted:
@@ -120,12 +129,10 @@ class Audit:
             raise errors.internal_error("failed to store audit event")
         return trail
 
-    async def turned_away(self, request: Request, answer: Answer | None) -> None:
-        """Record a request whose authentication failed."""
+    def turned_away(self, request: Request) -> Trail | None:
+        """The trail of a request whose authentication failed."""
         request.user = NOBODY
-        trail = self._trail(request, NOBODY)
-        if trail is not None:
-            await trail.complete(answer)
+        return self._trail(request, NOBODY)
 
     def _trail(self, request: Request, user: User) -> Trail | None:
         record = self._policy.record(attributes_of(user, request.info))
@@ -133,17 +140,85 @@ class Audit:
         return None if record.level == "None" else Trail(request, record, self._backend, self._now)
 
 
-def _answered(answer: Answer | None) -> Object:
+@dataclass(slots=True)
+class AuditRequest:
+    """The step of the chain that begins the trail, when the caller is known."""
+
+    app: App
+    audit: Audit | None
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if self.audit is not None:
+            request: Request = scope[STATE]
+            request.trail = await self.audit.begin(request)
+        await self.app(scope, receive, send)
+
+
+@dataclass(slots=True)
+class AuditAnswer:
+    """The step of the chain that records the answer. It comes early, so that it sees all refusals."""
+
+    app: App
+    audit: Audit | None
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if self.audit is None:
+            return await self.app(scope, receive, send)
+        recorder = _Recorder(self.audit, scope[STATE], send)
+        try:
+            return await self.app(scope, receive, recorder.send)
+        finally:
+            await recorder.complete()
+
+
+class _Recorder:
+    """Follows one answer. Its last event is recorded before the client has the last byte."""
+
+    def __init__(self, audit: Audit, request: Request, send: Send) -> None:
+        self._audit, self._request, self._send = audit, request, send
+        self._media = ""
+        self._body: list[bytes] | None = None  # None: it is not recorded
+
+    async def send(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            await self._start(message["status"], dict(message["headers"]).get(b"content-type", b""))
+        else:
+            if self._body is not None:
+                self._body.append(message.get("body", b""))
+                if sum(map(len, self._body)) > MAX_RECORDED:
+                    self._body = None
+            if not message.get("more_body"):
+                await self.complete()
+        await self._send(message)
+
+    async def _start(self, status: int, media: bytes) -> None:
+        request = self._request
+        if request.trail is None and status == 401:
+            request.trail = self._audit.turned_away(request)
+        if request.trail is None:
+            return
+        self._media = media.decode("latin-1")
+        if request.trail.needs_body(status):
+            self._body = []
+        elif is_long_running(request.info):
+            await request.trail.started(status)
+
+    async def complete(self) -> None:
+        """Record the end of the request, once."""
+        request = self._request
+        trail, request.trail = request.trail, None
+        if trail is not None:
+            if request.status == 101:
+                await trail.started(request.status)
+            await trail.complete(request.status, b"".join(self._body or ()), self._media)
+
+
+def _answered(code: int, body: bytes = b"", media: str = "") -> Object:
     """The `responseStatus` of an event: the Status of an error, otherwise only the code."""
-    if isinstance(answer, Taken):
-        return {"responseStatus": {"metadata": {}, "code": 101}}
-    if answer is None:
-        return {"responseStatus": {"metadata": {}, "code": 200}}
-    status: Object = {"metadata": {}, "code": answer.status}
-    if isinstance(answer, Response) and answer.status >= 400:
-        found = _read(answer.body if isinstance(answer.body, bytes) else b"", answer.content_type)
-        if isinstance(found, dict) and found.get("kind") == "Status":
-            status = {key: value for key, value in found.items() if key not in ("kind", "apiVersion")}
+    status: Object = {"metadata": {}, "code": code}
+    found = _read(body, media) if code >= 400 else None
+    if isinstance(found, dict) and found.get("kind") == "Status":
+        status = {key: value for key, value in found.items() if key not in ("kind", "apiVersion")}
     return {"responseStatus": status}
 
 
@@ -186,10 +261,3 @@ def _sources(request: Request) -> list[str]:
 def _micros(seconds: float) -> str:
     moment = datetime.datetime.fromtimestamp(seconds, datetime.UTC)
     return moment.isoformat(timespec="microseconds").replace("+00:00", "Z")
-
-
-def long(answer: Answer | None) -> bool:
-    return isinstance(answer, Stream | Taken)
-
-
-__all__ = ["Audit", "Trail", "long"]

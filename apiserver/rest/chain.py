@@ -1,22 +1,23 @@
-"""The chain that every request passes, as a plain ASGI application.
+"""The chain that every request and every answer passes. Each step is plain ASGI middleware.
 
-Request info, authentication, audit, impersonation, flow control and authorization run in this order. Then the
-request goes to another API server, to the handler for resources, or to the shell. Around the chain are the
-deadline, the conversion of errors to a Status, and metrics.
+`chain` lists the steps. A step refuses a request by raising StatusError.
 """
 
 from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Awaitable, Callable, MutableMapping
-from typing import Any, Protocol
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from starlette.middleware import Middleware
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apiserver.auth.authenticate import Authenticates
 from apiserver.auth.authorize import Decision, Union, attributes_of, refusal
-from apiserver.auth.pending import decided, settled
+from apiserver.auth.pending import decided
 from apiserver.flowcontrol.flow import FlowControl, is_long_running
 from apiserver.request.ids import new_uid
 from apiserver.request.info import RequestInfo, parse
@@ -24,41 +25,30 @@ from apiserver.request.message import (
     STATE,
     Answer,
     App,
-    Joined,
+    Message,
     Receive,
     Request,
-    Response,
     Scope,
     Send,
-    Stream,
-    Taken,
-    failure,
-    head_of,
+    bounded,
     make_headers,
-    prettified,
-    wants_pretty,
+    warning_header,
 )
-from apiserver.rest.audit import Audit, Trail
-from apiserver.rest.impersonation import Acting
+from apiserver.rest.audit import Audit, AuditAnswer, AuditRequest
+from apiserver.rest.impersonation import Impersonation
 from apiserver.rest.meters import Meters
 from apiserver.rest.render import failed
+from apiserver.rest.sending import send_answer
 from apiserver.rest.websockets import take_token
-from componentbase import metrics
 from componentbase.deadlines import Limit, Timetable
 from componentbase.flags import parse_duration
-from componentbase.tasks import until_one_ends
 
 logger = logging.getLogger("apiserver.chain")
 
 REQUEST_SECONDS = 60.0
 SHORTEST = 1e-6
 """Seconds. No request ends within a shorter time, and no timer of the event loop is that exact."""
-
-Handler = Callable[[Request], Awaitable[Answer]]
-
-LONG = metrics.gauge(
-    "apiserver_longrunning_requests", "Long-running requests being served.", ("verb", "resource")
-)
+TIMED_OUT = "Timeout: request did not complete within requested timeout - context deadline exceeded"
 
 
 class Backend(Protocol):
@@ -67,153 +57,224 @@ class Backend(Protocol):
     async def handle(self, request: Request) -> Answer: ...
 
 
-class Chain:
-    """The chain. It passes requests for resources to `resources` and all others to the `shell`."""
+def chain(
+    *,
+    authenticator: Authenticates,
+    authorizer: Union,
+    flow: FlowControl,
+    audit: Audit | None,
+    elsewhere: Callable[[RequestInfo], Backend | None],
+    longest: float,
+) -> list[Middleware]:
+    """The steps in the order of the request. The answer passes them in the opposite order."""
+    return [
+        Middleware(Describe),
+        Middleware(AddHeaders),
+        Middleware(Measure),
+        Middleware(AuditAnswer, audit),
+        Middleware(AnswerErrors),
+        Middleware(LimitTime, longest),
+        Middleware(Authenticate, authenticator),
+        Middleware(AuditRequest, audit),
+        Middleware(Impersonate, Impersonation(authorizer)),
+        Middleware(TakeSeat, flow),
+        Middleware(Authorize, authorizer),
+        Middleware(Aggregate, elsewhere),
+    ]
 
-    def __init__(
-        self,
-        shell: App,
-        resources: Handler,
-        *,
-        authenticator: Authenticates,
-        authorizer: Union,
-        flow: FlowControl | None = None,
-        audit: Audit | None = None,
-        impersonate: Callable[[Request], Acting | None] | None = None,
-        elsewhere: Callable[[RequestInfo], Backend | None] | None = None,
-        longest: float = REQUEST_SECONDS,
-        answered: Callable[[bool], None] = lambda alone: None,
-    ) -> None:
-        """`elsewhere` returns the other API server that a request is for, None if it is for this one.
 
-        `answered` is called after each complete answer, with True if no other request is in progress.
-        """
-        self._shell = shell
-        self._resources = resources
-        self._authenticator = authenticator
-        self._authorizer = authorizer
-        self._flow = flow or FlowControl()
-        self._audit = audit
-        self._impersonate = impersonate
-        self._elsewhere = elsewhere
-        self._longest = longest
-        self._answered = answered
-        self._limits = Timetable(Limit.expire)
-        self._meters = Meters()
+@dataclass(slots=True)
+class Describe:
+    """Puts the `Request` into the scope, with the meaning of its path and method."""
+
+    app: App
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             raise ValueError(f"cannot serve scope type {scope['type']!r}")
-        started = time.perf_counter()
-        request, answer = await self._guarded(scope, receive, send)
-        if request is None:
-            return await _send_whole(send, failure(errors.bad_request("malformed request")))
-        status = 101 if isinstance(answer, Taken) else 200 if answer is None else answer.status
-        seconds = time.perf_counter() - started
-        trail = None if self._audit is None else await self._trail_of(request, answer)
-        if isinstance(answer, Response):
-            if request.method == "HEAD":
-                answer.body = b""
-            elif wants_pretty(request.info, request.headers.get("user-agent", "")):
-                answer = prettified(answer)
-            await _send_whole(send, answer, request)
-            self._answered(not self._limits)
-        if request.info.is_resource:  # after the answer: the client need not wait for this
-            metrics.later(self._meters.record, request.info, status, seconds)
-        if isinstance(answer, Stream):
-            try:
-                with LONG.labels(request.info.verb, request.info.resource).track_inprogress():
-                    await _send_stream(receive, send, answer, request)
-            finally:
-                if trail is not None:
-                    await trail.complete(answer)
-        return None
-
-    async def _trail_of(self, request: Request, answer: Answer | None) -> Trail | None:
-        """Record the answer for the audit log. Returns the trail; for a stream it is not complete yet."""
-        trail: Trail | None = request.trail
-        if trail is None:
-            if self._audit is not None and isinstance(answer, Response) and answer.status == 401:
-                await self._audit.turned_away(request, answer)
-            return None
-        if isinstance(answer, Stream | Taken):
-            await trail.started(answer)
-        if not isinstance(answer, Stream):
-            await trail.complete(answer, panicked=request.crashed)
-        return trail
-
-    async def _guarded(
-        self, scope: Scope, receive: Receive, send: Send
-    ) -> tuple[Request | None, Answer | None]:
-        """Run the chain. Every exception becomes a Status, without internal details."""
-        request: Request | None = None
+        malformed = None
         try:
             info = parse(scope["method"], scope["raw_path"].decode("latin-1"), scope["query_string"])
-            request = Request(scope, receive, info, make_headers(scope))
-            request.audit_id = request.headers.get("audit-id") or new_uid()
-            if is_long_running(info):
-                return request, await self._answer(request, send)
-            with Limit(self._limits, self._seconds(info) if info.query else self._longest):
-                return request, await self._answer(request, send)
         except StatusError as error:
-            request = request or _placeholder(scope, receive)
-            return request, failed(error, request.headers.get("accept", ""))
+            info, malformed = RequestInfo(scope["path"], scope["method"].lower()), error.with_traceback(None)
+        request = scope[STATE] = Request(scope, receive, info, make_headers(scope), malformed=malformed)
+        request.audit_id = request.headers.get("audit-id") or new_uid()
+        try:
+            await self.app(scope, receive, send)
+        finally:
+            del scope[STATE]  # each refers to the other, so only the garbage collector would free them
+
+
+@dataclass(slots=True)
+class AddHeaders:
+    """Adds the headers of every answer, and notes the answer's status in the request."""
+
+    app: App
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+
+        async def with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                request.status = message["status"]
+                message["headers"] = self._complete([*message["headers"]], request)
+            await send(message)
+
+        await self.app(scope, receive, with_headers)
+
+    @staticmethod
+    def _complete(headers: list[tuple[bytes, bytes]], request: Request) -> list[tuple[bytes, bytes]]:
+        if b"cache-control" not in dict(headers):
+            headers.append((b"cache-control", b"no-cache, private"))
+        if request.warnings:
+            headers += [(b"warning", warning_header(text)) for text in bounded(request.warnings)]
+        headers.append((b"audit-id", request.audit_id.encode("latin-1")))
+        return headers if request.place is None else headers + request.place.headers
+
+
+@dataclass(slots=True)
+class Measure:
+    """Counts and times the requests for resources."""
+
+    app: App
+    meters: Meters = field(default_factory=Meters)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        started = time.perf_counter()
+        await self.app(scope, receive, send)
+        if request.info.is_resource:
+            self.meters.record(request.info, request.status, time.perf_counter() - started)
+
+
+@dataclass(slots=True)
+class AnswerErrors:
+    """Turns every exception into a Status, without internal details."""
+
+    app: App
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        accepted = request.headers.get("accept", "")
+        try:
+            if request.malformed is None:
+                return await self.app(scope, receive, send)
+            answer = failed(request.malformed, accepted)
+        except StatusError as error:
+            answer = failed(error, accepted)
         except TimeoutError:
-            why = "Timeout: request did not complete within requested timeout - context deadline exceeded"
-            return request, failure(errors.timeout(why))
+            answer = failed(errors.timeout(TIMED_OUT), accepted)
         except Exception:
             logger.exception("request failed: %s %s", scope["method"], scope["path"])
-            if request is not None:
-                request.crashed = True
-            return request, failure(
-                errors.internal_error("the server could not handle the request; see its log")
-            )
+            request.crashed = True
+            why = "the server could not handle the request; see its log"
+            answer = failed(errors.internal_error(why), accepted)
+        if request.status:  # the server breaks off an answer that is not complete
+            logger.warning("%s %s: error %d during the answer", scope["method"], scope["path"], answer.status)
+            return None
+        return await send_answer(request, answer, send)
 
-    def _seconds(self, info: RequestInfo) -> float:
-        """The deadline of a request in seconds: as the client asks, up to this server's limit.
+
+@dataclass(slots=True)
+class LimitTime:
+    """Ends a request at its deadline, unless it is long-running."""
+
+    app: App
+    longest: float
+    limits: Timetable[Limit] = field(default_factory=lambda: Timetable(Limit.expire))
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        info: RequestInfo = scope[STATE].info
+        if is_long_running(info):
+            return await self.app(scope, receive, send)
+        with Limit(self.limits, self._seconds(info.first("timeout"))):
+            return await self.app(scope, receive, send)
+
+    def _seconds(self, asked: str) -> float:
+        """The time that the client asks for, up to this server's limit.
 
         Raises 400, or TimeoutError if the client gives it no time at all.
         """
-        asked = info.first("timeout")
         try:
             seconds = parse_duration(asked) if asked else 0.0
         except ValueError as error:
             raise errors.bad_request(f"invalid timeout specified in the request URL - {error}") from None
         if 0 < seconds < SHORTEST:
             raise TimeoutError
-        return min(seconds, self._longest) if seconds > 0 else self._longest
+        return min(seconds, self.longest) if seconds > 0 else self.longest
 
-    async def _answer(self, request: Request, send: Send) -> Answer | None:
-        info = request.info
+
+@dataclass(slots=True)
+class Authenticate:
+    """Finds the user. Raises 401."""
+
+    app: App
+    authenticator: Authenticates
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
         take_token(request.headers)
         tls = request.extensions.get("tls") or {}
         if tls.get("peer_cert_error") and "authorization" not in request.headers:
             raise errors.unauthorized()  # an invalid certificate is refused, not ignored
-        authenticate = self._authenticator.authenticate
-        request.user = await decided(authenticate, tls.get("peer_cert_der"), request.headers, info.path)
-        if self._audit is not None:
-            request.trail = await self._audit.begin(request)
-        acting = None if self._impersonate is None else await decided(self._impersonate, request)
+        authenticate = self.authenticator.authenticate
+        request.user = await decided(
+            authenticate, tls.get("peer_cert_der"), request.headers, request.info.path
+        )
+        await self.app(scope, receive, send)
+
+
+@dataclass(slots=True)
+class Impersonate:
+    """Changes the user as the `Impersonate-*` headers ask. Raises 403."""
+
+    app: App
+    impersonation: Impersonation
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        acting = await decided(self.impersonation, request)
         if acting is not None:
             request.caller, request.user = request.user, acting.user
             if request.trail is not None:
                 request.trail.constraint = acting.constraint
-        place = request.place = self._flow.place(request.user, info)
-        if is_long_running(info):
-            return await self._authorized(request, send)
-        ticket = await self._flow.start(place, request.user, info)
-        try:
-            return await self._authorized(request, send)
-        finally:
-            self._flow.finish(place, ticket)
+        await self.app(scope, receive, send)
 
-    async def _authorized(self, request: Request, send: Send) -> Answer | None:
+
+@dataclass(slots=True)
+class TakeSeat:
+    """Flow control: the request waits for a seat of its priority level. Raises 429."""
+
+    app: App
+    flow: FlowControl
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        place = request.place = self.flow.place(request.user, request.info)
+        if is_long_running(request.info):
+            return await self.app(scope, receive, send)
+        ticket = await self.flow.start(place, request.user, request.info)
+        try:
+            return await self.app(scope, receive, send)
+        finally:
+            self.flow.finish(place, ticket)
+
+
+@dataclass(slots=True)
+class Authorize:
+    """Checks that the user may make the request. Raises 403."""
+
+    app: App
+    authorizer: Union
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
         # The request keeps `check`. If that referred to the request, only the collector would free both.
         user, annotations = request.user, request.annotations
 
         def check(info: RequestInfo) -> None:
             wanted = attributes_of(user, info)
-            decision, reason = self._authorizer.authorize(wanted)
+            decision, reason = self.authorizer.authorize(wanted)
             may = decision is Decision.ALLOW
             annotations["authorization.k8s.io/decision"] = "allow" if may else "forbid"
             annotations["authorization.k8s.io/reason"] = reason
@@ -222,69 +283,19 @@ class Chain:
 
         await decided(check, request.info)
         request.authorize = check
-        if self._elsewhere is not None and (backend := self._elsewhere(request.info)) is not None:
-            return await backend.handle(request)
-        if request.info.is_resource:
-            return await settled(self._resources, request)
-        request.scope[STATE] = request
-        try:
-            await self._shell(request.scope, request.receive, send)
-        finally:
-            del request.scope[STATE]
-        return None
+        await self.app(scope, receive, send)
 
 
-def _placeholder(scope: Scope, receive: Receive) -> Request:
-    """A request with a path that could not be parsed."""
-    return Request(scope, receive, RequestInfo(scope.get("path", ""), scope["method"].lower()), {})
+@dataclass(slots=True)
+class Aggregate:
+    """Passes a request on to the extension API server that `elsewhere` names, if there is one."""
 
+    app: App
+    elsewhere: Callable[[RequestInfo], Backend | None]
 
-def _head(answer: Response | Stream, request: Request | None) -> list[tuple[bytes, bytes]]:
-    """The headers: those of the answer, warnings, audit id, and the flow schema and priority level."""
-    if request is None:
-        return head_of(answer, [])
-    head = head_of(answer, request.warnings)
-    if request.audit_id:
-        head.append((b"audit-id", request.audit_id.encode("latin-1")))
-    return head if request.place is None else [*head, *request.place.headers]
-
-
-async def _send_whole(send: Send, answer: Response, request: Request | None = None) -> None:
-    head = _head(answer, request)
-    await send({"type": "http.response.start", "status": answer.status, "headers": head})
-    if isinstance(answer.body, Joined):
-        for piece in answer.body:
-            await send({"type": "http.response.body", "body": piece, "more_body": True})
-    last = b"" if isinstance(answer.body, Joined) else answer.body
-    await send({"type": "http.response.body", "body": last, "more_body": False})
-
-
-async def _send_stream(receive: Receive, send: Send, answer: Stream, request: Request) -> None:
-    """Send the chunks until the end. If the client disconnects, the stream is cancelled at once."""
-
-    async def until_gone() -> None:
-        while (await receive())["type"] != "http.disconnect":
-            pass
-
-    async def body() -> None:
-        await send(
-            {"type": "http.response.start", "status": answer.status, "headers": _head(answer, request)}
-        )
-        # An empty chunk sends the headers at once. Clients wait for them before they
-        # treat the watch as established.
-        await send({"type": "http.response.body", "body": b"", "more_body": True})
-        async for chunk in answer.chunks:
-            await send({"type": "http.response.body", "body": chunk, "more_body": True})
-        await send({"type": "http.response.body", "body": b"", "more_body": False})
-
-    try:
-        await until_one_ends(body(), until_gone())
-    except* OSError as gone:
-        logger.debug("stream ended: %s", gone)
-    finally:
-        aclose = getattr(answer.chunks, "aclose", None)
-        if aclose is not None:
-            await aclose()
-
-
-Message = MutableMapping[str, Any]
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        backend = self.elsewhere(request.info)
+        if backend is None:
+            return await self.app(scope, receive, send)
+        return await send_answer(request, await backend.handle(request), send)

@@ -87,6 +87,21 @@ class Discovery:
         self._server_address = server_address
         self.elsewhere: Elsewhere = Nowhere()
 
+    def below(self, root: str, names: list[str]) -> Object | None:
+        """The document at `/api` or `/apis`, followed by these names. None if there is none."""
+        match root, names:
+            case "api", []:
+                return self.api_versions()
+            case "api", [version]:
+                return self.resources("", version)
+            case "apis", []:
+                return self.group_list()
+            case "apis", [group]:
+                return self.group(group)
+            case "apis", [group, version]:
+                return self.resources(group, version)
+        return None
+
     def api_versions(self) -> Object:
         addresses = [{"clientCIDR": "0.0.0.0/0", "serverAddress": self._server_address}]
         return {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": addresses}
@@ -217,3 +232,15 @@ def subresource_kind(kind: Kind, name: str) -> tuple[str, str, str, tuple[str, .
     """Group, version, kind ("": that of the parent) and verbs of a subresource."""
     group, version, shown, verbs = SUBRESOURCE_KINDS.get(name, ("", "", "", ("get",)))
     return group, version, f"{kind.kind}ProxyOptions" if name == "proxy" else shown, verbs
+
+
+def aggregated_version(accepted: str) -> str:
+    """The version of aggregated discovery that the client prefers; "" if it wants the old form."""
+    for part in accepted.split(","):
+        fields = dict(piece.strip().partition("=")[::2] for piece in part.split(";")[1:])
+        if fields.get("g") == AGGREGATED_GROUP and fields.get("as") == "APIGroupDiscoveryList":
+            if fields.get("v") in AGGREGATED_VERSIONS:
+                return fields["v"]
+        elif not fields:
+            return ""
+    return ""

@@ -36,6 +36,11 @@ def no_page() -> Response:
     return Response(404, b"404 page not found\n", TEXT, {"x-content-type-options": "nosniff"})
 
 
+def not_allowed() -> errors.StatusError:
+    why = "the server does not allow this method on the requested resource"
+    return errors.status(405, "MethodNotAllowed", why, details={})
+
+
 class Resources:
     """The handler. `virtual` resources are computed, never stored (access
     reviews); each has its own verbs.
@@ -95,12 +100,7 @@ class Resources:
         ):
             raise unknown_resource()
         if endpoint is None or info.verb not in kind.verbs or not _addressed(kind, info):
-            raise errors.status(
-                405,
-                "MethodNotAllowed",
-                "the server does not allow this method on the requested resource",
-                details={},
-            )
+            raise not_allowed()
         return await endpoint(request, kind)
 
     async def _find_new(self, info: RequestInfo) -> Kind | None:

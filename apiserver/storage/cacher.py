@@ -238,20 +238,9 @@ class Cacher:
         self._advance(revision)
         self.ready.set()
 
-    def apply_own(self) -> None:
-        """Apply this server's last write without its event, if it is the next revision of the store.
-
-        The store may send the event after the response. The client's next request should find the write in
-        the cache nevertheless.
-        """
-        own = self._store.last_write
-        if own is not None and own.revision == self.revision + 1 and not self._listing:
-            self._apply_one(own)
-            self._advance(own.revision)
-
     def _apply(self, batch: Batch) -> None:
         for change in batch.changes:
-            if change.revision > self.revision and change.key.startswith(PREFIX):
+            if change.key.startswith(PREFIX):
                 self._apply_one(change)
         self._advance(batch.revision)
 

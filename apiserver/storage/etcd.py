@@ -62,7 +62,6 @@ class EtcdStore:
         self._transformer_of = transformer_of
         self._clock = clock
         self._leases: dict[int, tuple[int, float]] = {}
-        self.last_write: Change | None = None
 
     async def current_revision(self) -> int:
         answer = await self._read(self._client.range(PREFIX.encode(), count_only=True))
@@ -180,8 +179,7 @@ class EtcdStore:
                     raise WriteOutcomeUnknown(f"the write of {key}: {error}") from None
                 raise translate(error) from error
             if answer.succeeded:
-                self.last_write = Change(key, value, answer.header.revision)
-                return self.last_write.revision
+                return int(answer.header.revision)
             kvs = answer.responses[0].response_range.kvs if answer.responses else ()
             found = kvs[0] if kvs else None
             if lost and _is_outcome(found, sealed, expected):

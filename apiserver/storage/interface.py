@@ -103,9 +103,6 @@ class Store(Protocol):
     FutureRevision. Writes raise WriteOutcomeUnknown.
     """
 
-    last_write: Change | None
-    """The last change that this object has made and that is known to be the only one of its revision."""
-
     async def current_revision(self) -> int:
         """A revision at least as new as any write acknowledged before this call."""
 

@@ -27,7 +27,6 @@ class MemoryStore:
     def __init__(self) -> None:
         self.revision = 1
         self.available = True
-        self.last_write: Change | None = None
         self._compacted = 0
         self._history: list[Change] = []
         self._now: SortedDict = SortedDict()
@@ -65,8 +64,7 @@ class MemoryStore:
         self._expect(key, expected)
         self.revision += 1
         del self._now[key]
-        self.last_write = Change(key, None, self.revision)
-        self._record(self.last_write)
+        self._record(Change(key, None, self.revision))
         return self.revision
 
     async def watch(self, start: int) -> AsyncIterator[Batch]:
@@ -105,8 +103,7 @@ class MemoryStore:
         self.revision += 1
         stored = Stored(key, value, self.revision)
         self._now[key] = stored
-        self.last_write = Change(key, value, self.revision)
-        self._record(self.last_write)
+        self._record(Change(key, value, self.revision))
         return stored
 
     def _record(self, change: Change) -> None:

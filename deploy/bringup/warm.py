@@ -18,7 +18,6 @@ from collections.abc import Iterable
 # a change of the sources, a daemon that is restarted must not mix old and new code.
 LATER = {
     "apiserver": (
-        "apiserver.rest.shell",
         "apiserver.auth.pb.externaljwt_pb2",
         "componentbase.streams.websocket",
         "httpx",

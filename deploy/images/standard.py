@@ -30,7 +30,7 @@ DAEMONS_PACKAGES = (
     *("apiserver", "cloudcontroller", "etcdlite", "metricsserver", "scheduler"),
 )
 DAEMONS_MODULES = (
-    *("apiserver.app", "apiserver.rest.shell", "cloudcontroller.app", "controllers.addons.app"),
+    *("apiserver.app", "cloudcontroller.app", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
 )
 # The cloud-controller-manager changes the lab's router with them.

@@ -20,7 +20,6 @@ from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import (
     Batch,
-    Change,
     Compacted,
     FutureRevision,
     KeyExists,
@@ -152,7 +151,6 @@ def test_a_creation_whose_answer_is_lost(request: pytest.FixtureRequest, kind: s
             else:
                 assert await store.create(KEY, b"ours") == (await store.get(KEY))[0]
             assert client.answers == 2
-            assert store.last_write is None, "the revision may have other changes"
 
     asyncio.run(main(request.getfixturevalue(kind)))
 
@@ -216,23 +214,6 @@ def test_watch_delivers_every_change_once_and_in_order(on: Runner) -> None:
         await stream.aclose()  # type: ignore[attr-defined]
         assert [value for value, _ in seen] == [b"1", b"2", None]
         assert [revision for _, revision in seen] == sorted({revision for _, revision in seen})
-
-    on(test)
-
-
-def test_the_last_write_is_the_change_that_the_watch_delivers(on: Runner) -> None:
-    async def test(store: Store) -> None:
-        stream = store.watch(await store.current_revision() + 1)
-        async with asyncio.timeout(10):
-            made = await store.create(KEY, b"1")
-            assert [store.last_write] == (await anext(stream)).changes == [Change(KEY, b"1", made.revision)]
-            changed = await store.update(KEY, b"2", made.revision)
-            with pytest.raises(RevisionMismatch):
-                await store.update(KEY, b"3", made.revision)
-            assert [store.last_write] == (await anext(stream)).changes
-            await store.delete(KEY, changed.revision)
-            assert [store.last_write] == (await anext(stream)).changes
-        await stream.aclose()  # type: ignore[attr-defined]
 
     on(test)
 

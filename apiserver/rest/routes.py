@@ -1,0 +1,211 @@
+"""The FastAPI application. Resources are one mounted handler; every other path is a route."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
+
+import orjson
+from fastapi import FastAPI
+from fastapi import Request as HttpRequest
+from fastapi import Response as HttpResponse
+from starlette.middleware import Middleware
+from starlette.routing import BaseRoute, Match
+
+from apimachinery import errors, yamldoc
+from apiserver.auth.pending import settled
+from apiserver.request import negotiate
+from apiserver.request.message import JSON, STATE, Answer, Receive, Request, Scope, Send, encode, wants_pretty
+from apiserver.rest import discovery, swagger
+from apiserver.rest.openapi import OpenApi
+from apiserver.rest.resources import OWN_GROUPS, no_page, not_allowed
+from apiserver.rest.sending import send_answer
+from apiserver.rest.verbs import unknown_resource
+from componentbase import zpages
+from componentbase.health import Health
+
+READS = ["GET", "HEAD"]
+METHODS = [*READS, "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
+CHECKS = ("/livez", "/readyz", "/healthz")
+LISTED = (*CHECKS, "/metrics", "/version", "/api", "/api/v1", "/apis", "/openapi/v2", "/openapi/v3")
+NO_SNIFFING = {"x-content-type-options": "nosniff"}
+BY_ACCEPT = {"vary": "Accept"}
+
+Handler = Callable[[Request], Awaitable[Answer]]
+KeyDocuments = Callable[[], tuple[Any, Any, int]]
+"""Returns the issuer's OpenID configuration and key set, and the seconds for which clients may keep them."""
+
+
+class ResourceMount(BaseRoute):
+    """All paths of resources. The chain has parsed them, so they need no patterns and no parameters."""
+
+    def __init__(self, handler: Handler) -> None:
+        self._handler = handler
+
+    def matches(self, scope: Scope) -> tuple[Match, Scope]:
+        return Match.FULL if scope[STATE].info.is_resource else Match.NONE, {}
+
+    async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        await send_answer(request, await settled(self._handler, request), send)
+
+
+def build(
+    chain: Sequence[Middleware],
+    resources: Handler,
+    *,
+    health: Health,
+    pages: zpages.Pages,
+    found: discovery.Discovery,
+    openapi: OpenApi,
+    keys: KeyDocuments | None,
+) -> FastAPI:
+    """The whole application. `keys` is None if the server has no issuer of tokens."""
+    app = FastAPI(
+        middleware=chain,
+        routes=[ResourceMount(resources)],
+        exception_handlers={404: _no_page, 405: _no_page},
+        openapi_url=None,
+        redirect_slashes=False,
+        telemetry={"tracing": False, "metrics": False, "logs": False},
+    )
+    _add_health(app, health)
+    _add_discovery(app, found)
+    _add_openapi(app, openapi)
+    _add_pages(app, pages)
+    _add_index(app, health, found)
+    if keys is not None:
+        _add_issuer(app, keys)
+    return app
+
+
+def _add_health(app: FastAPI, health: Health) -> None:
+    async def check(http: HttpRequest) -> HttpResponse:
+        status, body, media = await health.answer(http.scope["path"], http.scope["query_string"])
+        return HttpResponse(body, status, NO_SNIFFING, media)
+
+    for path in CHECKS:
+        app.add_api_route(path + "{name:path}", check, methods=METHODS)
+    app.add_api_route("/metrics{part:path}", check, methods=READS)
+
+    @app.api_route("/version", methods=READS)
+    @app.api_route("/version/", methods=READS)
+    async def version(http: HttpRequest) -> HttpResponse:
+        if not {"", "*/*", JSON} & {*_accepted(http)}:
+            raise errors.not_acceptable(f"only the following media types are accepted: {JSON}")
+        status, body, media = await health.answer("/version")
+        return HttpResponse(body, status, media_type=media)
+
+
+def _add_discovery(app: FastAPI, found: discovery.Discovery) -> None:
+    @app.api_route("/api", methods=METHODS)
+    @app.api_route("/apis", methods=METHODS)
+    @app.api_route("/api/{version:path}", methods=METHODS)
+    @app.api_route("/apis/{group:path}", methods=METHODS)
+    async def documents(http: HttpRequest) -> HttpResponse:
+        answer = _discovered(found, http.scope[STATE])
+        if http.method != "GET" and answer.status_code == 200:
+            raise not_allowed()
+        return answer
+
+
+def _discovered(found: discovery.Discovery, request: Request) -> HttpResponse:
+    """The document of discovery at the request's path. Raises 404 and 406."""
+    accepted = request.headers.get("accept", "")
+    pretty = wants_pretty(request.info, request.headers.get("user-agent", ""))
+    root, *names = (part for part in request.info.path.split("/") if part)
+    if not names and (version := discovery.aggregated_version(accepted)):
+        body = encode(found.aggregated(version, core=root == "api"), pretty=pretty)
+        media = f"{JSON};g={discovery.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList"
+        return HttpResponse(body, 200, BY_ACCEPT, media)
+    document = found.below(root, names)
+    if document is None:
+        if root == "api" or names[0] in OWN_GROUPS:
+            raise unknown_resource()
+        return _not_found()
+    if negotiate.accept(accepted.replace("application/*", "*/*"), shapes=()).yaml:
+        return HttpResponse(yamldoc.write(document), 200, BY_ACCEPT, "application/yaml")
+    return HttpResponse(encode(document, pretty=pretty), 200, BY_ACCEPT, JSON)
+
+
+def _add_openapi(app: FastAPI, openapi: OpenApi) -> None:
+    @app.get("/openapi/v2")
+    async def openapi_v2(http: HttpRequest) -> HttpResponse:
+        for media in _accepted(http):
+            if media in (swagger.PROTOBUF, swagger.PROTOBUF_ANSWER):
+                return _cached(http, *openapi.v2_protobuf(), swagger.PROTOBUF_ANSWER)
+            if media in ("", "*/*", "application/*", JSON):
+                return _cached(http, *openapi.v2())
+        raise errors.not_acceptable(
+            f"only the following media types are accepted: {JSON}, {swagger.PROTOBUF}"
+        )
+
+    @app.get("/openapi/v3")
+    async def openapi_v3() -> HttpResponse:
+        return HttpResponse(openapi.index(), media_type=JSON)
+
+    @app.get("/openapi/v3/{path:path}")
+    async def openapi_group(http: HttpRequest, path: str) -> HttpResponse:
+        document = openapi.v3(path)
+        if document is None:
+            raise unknown_resource()
+        return _cached(http, *document)
+
+
+def _add_pages(app: FastAPI, pages: zpages.Pages) -> None:
+    async def show(http: HttpRequest) -> HttpResponse:
+        page = pages.answer(http.scope["path"], http.scope[STATE].headers.get("accept", ""))
+        return HttpResponse(page.body, page.status, {**NO_SNIFFING, **page.headers}, page.media)
+
+    for path in zpages.KINDS:
+        app.add_api_route(path, show, methods=METHODS)
+
+
+def _add_index(app: FastAPI, health: Health, found: discovery.Discovery) -> None:
+    @app.get("/")
+    async def index() -> HttpResponse:
+        versions = [item for item in found.group_versions() if item[0]]
+        paths = {*LISTED, *zpages.KINDS, *health.paths()}
+        paths |= {f"/apis/{group}/{version}" for group, version in versions}
+        paths |= {f"/apis/{group}" for group, _ in versions}
+        return HttpResponse(encode({"paths": sorted(paths)}, pretty=True), media_type=JSON)
+
+
+def _add_issuer(app: FastAPI, keys: KeyDocuments) -> None:
+    def answer(document: Any, seconds: int, media: str) -> HttpResponse:
+        headers = {"cache-control": f"public, max-age={seconds}"}
+        return HttpResponse(orjson.dumps(document), media_type=media, headers=headers)
+
+    @app.get("/.well-known/openid-configuration")
+    async def openid_configuration() -> HttpResponse:
+        configuration, _, seconds = keys()
+        return answer(configuration, seconds, JSON)
+
+    @app.get("/openid/v1/jwks")
+    async def key_set() -> HttpResponse:
+        _, published, seconds = keys()
+        return answer(published, seconds, "application/jwk-set+json")
+
+
+def _accepted(http: HttpRequest) -> list[str]:
+    """The media types in the header `Accept`, without their parameters."""
+    return [part.partition(";")[0].strip() for part in http.scope[STATE].headers.get("accept", "").split(",")]
+
+
+def _cached(http: HttpRequest, body: bytes, etag: str, media: str = JSON) -> HttpResponse:
+    headers = {
+        "etag": f'"{etag}"',
+        "cache-control": "public, immutable" if http.query_params.get("hash") == etag else "no-cache",
+    }
+    if http.headers.get("if-none-match", "").strip('"') == etag:
+        return HttpResponse(status_code=304, headers=headers)
+    return HttpResponse(body, media_type=media, headers=headers)
+
+
+async def _no_page(http: HttpRequest, error: Exception) -> HttpResponse:
+    return _not_found()
+
+
+def _not_found() -> HttpResponse:
+    answer = no_page()
+    return HttpResponse(answer.body, answer.status, answer.headers, answer.content_type)

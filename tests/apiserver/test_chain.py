@@ -1,0 +1,72 @@
+"""Every answer passes the whole chain, whoever writes it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
+
+from apiserver.request.message import Answer, Request, Stream
+from apiserver.rest.resources import Resources
+from tests.apiserver.harness import CONFIG_MAPS, Harness, run
+
+FLOW = ("x-kubernetes-pf-flowschema-uid", "x-kubernetes-pf-prioritylevel-uid")
+ANSWERS = [
+    ("GET", CONFIG_MAPS, 200),
+    ("GET", f"{CONFIG_MAPS}/absent", 404),
+    ("GET", "/", 200),
+    ("GET", "/api", 200),
+    ("GET", "/apis/", 200),
+    ("GET", "/apis/apps/v1", 200),
+    ("POST", "/apis/apps/v1", 405),
+    ("GET", "/apis/apps/v9", 404),
+    ("GET", "/apis/no.such.group", 404),
+    ("GET", "/version", 200),
+    ("GET", "/version/", 200),
+    ("POST", "/version", 404),
+    ("GET", "/readyz", 200),
+    ("HEAD", "/livez/ping", 200),
+    ("GET", "/livezz", 404),
+    ("GET", "/metrics", 200),
+    ("GET", "/statusz", 200),
+    ("GET", "/openapi/v3/apis/policy/v1", 200),
+    ("GET", "/openapi/v3/apis/absent/v1", 404),
+    ("GET", "/docs", 404),
+    ("TRACE", "/readyz", 404),
+]
+
+
+def test_every_answer_has_the_headers_of_the_chain() -> None:
+    async def test(api: Harness) -> None:
+        for method, path, status in ANSWERS:
+            answer = await api.call(method, path, headers={"audit-id": "mine"})
+            assert (answer.status_code, answer.headers.get("audit-id")) == (status, "mine"), (method, path)
+            assert all(name in answer.headers for name in (*FLOW, "cache-control")), (method, path)
+        for path, user, status in [(f"{CONFIG_MAPS}/a%2Fb", "", 404), ("/metrics", "nobody", 403)]:
+            answer = await api.call("GET", path, user=user)
+            assert answer.status_code == answer.json()["code"] == status and answer.headers["audit-id"]
+
+    run(test)
+
+
+def test_an_answer_that_fails_after_its_start_is_not_completed(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def chunks() -> AsyncIterator[bytes]:
+        yield b"half"
+        raise RuntimeError("broken")
+
+    async def broken(self: Resources, request: Request) -> Answer:
+        return Stream(chunks())
+
+    async def test(api: Harness) -> None:
+        sent = []
+
+        async def send(message: object) -> None:
+            sent.append(message)
+
+        monkeypatch.setattr(Resources, "__call__", broken)
+        scope = {"type": "http", "method": "GET", "path": CONFIG_MAPS, "raw_path": CONFIG_MAPS.encode()}
+        await api.server.app({**scope, "query_string": b"", "headers": []}, asyncio.Queue().get, send)
+        assert sent[-1] == {"type": "http.response.body", "body": b"half", "more_body": True}
+
+    run(test)
