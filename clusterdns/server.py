@@ -134,7 +134,7 @@ class Resolver:
                 return self._reply(packed, self._zone, query.type, "kubernetes")
             found = await self._forwarder.ask(data, tcp=tcp)
         except (NoUpstream, wire.BadQuery) as error:
-            log.debug("not forwarded: %s", error, extra={"name": query.name})
+            log.debug("not forwarded: %s", error, extra={"query": query.name})
             return self._reply(wire.pack(wire.failure(query, "SERVFAIL")), ".", query.type, "forward")
         if self._cache.put(data, found, time.monotonic()):
             for kind, size in zip(("success", "denial"), self._cache.sizes, strict=True):

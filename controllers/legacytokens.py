@@ -117,7 +117,7 @@ class LegacyTokenCleaner(Periodic):
         tracking = await ignore_not_found(self.client.get(CONFIGMAPS, TRACKING, "kube-system"))
         since, now = counts_since(tracking), self.clock.now()
         if since is None:
-            self.log.warning("no ConfigMap says since when tokens are counted", extra={"name": TRACKING})
+            self.log.warning("no ConfigMap says since when tokens are counted", extra={"key": TRACKING})
             return
         counted_enough = now >= since + self.unused
         tokens = [each for each in self.secrets.store.list() if is_token(each)] if counted_enough else []

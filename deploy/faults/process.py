@@ -10,6 +10,7 @@ import os
 import select
 import signal
 
+from componentbase import linux
 from deploy.faults.fault import Fault, FaultError
 
 
@@ -19,11 +20,11 @@ def kill(pid: int, *, timeout: float = 10.0) -> None:
     Raises FaultError if it is still alive after `timeout` seconds.
     """
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = linux.open_process(pid)
     except ProcessLookupError:
         return
     try:
-        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+        linux.signal_process(descriptor, signal.SIGKILL)
         poll = select.poll()
         poll.register(descriptor, select.POLLIN)
         if not poll.poll(timeout * 1000):
@@ -39,14 +40,14 @@ def paused(pid: int) -> Fault:
     held: list[int] = []
 
     def stop() -> None:
-        held.append(os.pidfd_open(pid))
-        signal.pidfd_send_signal(held[0], signal.SIGSTOP)
+        held.append(linux.open_process(pid))
+        linux.signal_process(held[0], signal.SIGSTOP)
 
     def resume() -> None:
         while held:
             descriptor = held.pop()
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(descriptor, signal.SIGCONT)
+                linux.signal_process(descriptor, signal.SIGCONT)
             os.close(descriptor)
 
     return Fault(f"pause of process {pid}", stop, resume)

@@ -388,15 +388,15 @@ def end_hosts(state: State, names: Iterable[str], *, grace: float = END_GRACE) -
         try:
             pid = Control(name, state.socket(name)).pid()
             pids.append(pid)
-            descriptors[name] = os.pidfd_open(pid)
-            signal.pidfd_send_signal(descriptors[name], signal.SIGTERM)
+            descriptors[name] = linux.open_process(pid)
+            linux.signal_process(descriptors[name], signal.SIGTERM)
         except (HostDown, ProcessLookupError):
             continue
     deadline = time.monotonic() + grace
     for descriptor in descriptors.values():
         if not _wait_exit(descriptor, deadline):
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+                linux.signal_process(descriptor, signal.SIGKILL)
             cgroups.thaw(cgroups.find(), state.cgroup)
     deadline = time.monotonic() + grace
     for name, descriptor in descriptors.items():

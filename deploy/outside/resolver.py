@@ -71,7 +71,7 @@ class Resolver:
         try:
             found = await self.forwarder().ask(data, tcp=tcp)
         except NoUpstream as error:
-            log.info("not resolved: %s", error, extra={"name": query.name})
+            log.info("not resolved: %s", error, extra={"query": query.name})
             return wire.pack(wire.failure(query, "SERVFAIL"))
         return found if tcp or len(found) <= query.udp_size else wire.truncated(query)
 

@@ -8,6 +8,8 @@ import signal
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from componentbase import linux
+
 LIMIT = 4000  # bytes of a result or an error; they fit into a pipe that nobody reads yet
 
 
@@ -43,7 +45,7 @@ class Background:
         if self.pid == 0:
             return self.error
         if timeout:
-            child = os.pidfd_open(self.pid)
+            child = linux.open_process(self.pid)
             select.select([child], [], [], timeout)
             os.close(child)
         done, status = os.waitpid(self.pid, os.WNOHANG)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import functools
 import json
 import os
@@ -13,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from componentbase import linux
 from kubelet.cri.port import RuntimeFailure
 from kubelet.embedded import detach
 from kubelet.embedded.shim import SOCKET
@@ -31,15 +31,13 @@ def _interpreter() -> int:
     as its interpreter, and root in the container could then write to that file. So it must
     not be a file of the host.
     """
-    exec_allowed = 0x10  # MFD_EXEC; kernels before 6.3 reject it
     try:
-        copy = os.memfd_create("interpreter", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING | exec_allowed)
+        copy = linux.memory_file("interpreter", linux.MFD_ALLOW_SEALING | linux.MFD_EXEC)
     except OSError:
-        copy = os.memfd_create("interpreter", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+        copy = linux.memory_file("interpreter", linux.MFD_ALLOW_SEALING)
     with Path(sys.executable).open("rb") as original, os.fdopen(copy, "wb", closefd=False) as file:
         shutil.copyfileobj(original, file)
-    seals = fcntl.F_SEAL_SEAL | fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_GROW | fcntl.F_SEAL_WRITE
-    fcntl.fcntl(copy, fcntl.F_ADD_SEALS, seals)
+    linux.seal(copy)
     return copy
 
 
@@ -131,7 +129,7 @@ async def tell_shim(directory: Path, asked: dict[str, object]) -> None:
 
 def specification(document: dict[str, object]) -> int:
     """Write a specification to a file in memory. It may be long, and other processes must not read it."""
-    descriptor = os.memfd_create("specification", os.MFD_CLOEXEC)
+    descriptor = linux.memory_file("specification")
     os.write(descriptor, json.dumps(document).encode())
     os.lseek(descriptor, 0, os.SEEK_SET)
     return descriptor
