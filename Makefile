@@ -83,11 +83,20 @@ fix: $(CHECKS) ## Apply formatting and the linter's safe fixes
 bench: $(TESTS) ## Run the benchmarks, and compare with the real components
 	@$(BIN)/python -m bench
 
-clean: ## End the cluster, and remove its state and all generated files
+# Other clusters in .state may run from the environment, and it takes the environment to end them.
+clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## End the cluster, and remove its state and all generated files
 	@if [ -x $(BIN)/hardway ]; then $(BIN)/hardway clean; fi
-	@rm -rf $(VENV) .state build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
-	@find . -name '*_pb2*' -not -path './.venv/*' -delete
-	@rm -f apimachinery/schema/table.json
+	@if [ -d .state/labs ]; then $(BIN)/hardway --state .state/labs clean; fi
+	@rm -rf build dist hardway.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	@if [ -n "$$(ls -A .state 2> /dev/null)" ]; then \
+		echo "kept $(VENV), since .state still has:" $$(ls -A .state); \
+		echo "\`$(BIN)/hardway --state .state/NAME clean\` removes another cluster"; \
+	else \
+		rm -rf $(VENV) apimachinery/schema/table.json; \
+		for name in $(patsubst proto/%.proto,%,$(shell find proto -name '*.proto')); do \
+			rm -f $${name}_pb2.py $${name}_pb2.pyi $${name}_pb2_grpc.py; \
+		done; \
+	fi
 
 generate: $(READY) ## Generate code again (protobuf, API schema)
 	@$(BIN)/python hatch_build.py

@@ -124,12 +124,14 @@ def _down(context: Context) -> int:
 
 
 def _clean(context: Context) -> int:
+    down.refuse_foreign(context.state)
     code = _down(context)
     userconfig.forget(context.admin_kubeconfig, context.topology.name)
     with context.state.lock():
-        down.clean(context.state)
-        context.state.forget()
-    print(f"removed {context.state.root}")
+        try:
+            print(down.clean(context.state))
+        finally:
+            context.state.forget()
     return code
 
 
@@ -205,6 +207,7 @@ def _pki_status(context: Context) -> int:
 
 
 def _pki_generate(context: Context) -> int:
+    context.state.make()
     inventory = layout.generate(context.state.root, context.topology.cluster_names())
     print("\n".join(inventory.changed) or "nothing to do")
     return 0

@@ -16,8 +16,6 @@ from typing import Any
 
 from deploy.system import namespaces
 
-# On a host: its end of the supervisor's socket.
-INIT_SOCKET = "/run/hardway/init.sock"
 TIMEOUT = 5.0
 LIMIT = 1 << 20
 QUEUE_POLL = 0.01

@@ -12,7 +12,7 @@ from pathlib import Path
 import yaml
 
 from deploy import topology
-from deploy.plan import sizes
+from deploy.plan import folder, sizes
 from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import TOPOLOGIES, TopologyError
@@ -31,7 +31,7 @@ def read(path: Path) -> sizes.Document:
 def write(root: Path, document: sizes.Document) -> Path:
     """Save a topology in the state directory; return the file. Raises TopologyError, OSError."""
     topology.parse(document)
-    root.mkdir(mode=0o700, parents=True, exist_ok=True)
+    folder.claim(root)
     path = root / KEPT
     fresh = path.with_suffix(".new")
     fresh.write_text(

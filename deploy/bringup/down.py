@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -15,7 +14,7 @@ from pathlib import Path
 from deploy.access.control import Control, HostDown, Refused
 from deploy.hosts import network, staticpods
 from deploy.hosts import start as hosts
-from deploy.plan import configs
+from deploy.plan import configs, folder
 from deploy.plan.state import State
 from deploy.plan.units import static_units
 from deploy.system import cgroups
@@ -104,9 +103,25 @@ def end(state: State, topology: Topology) -> Ended:
     return Ended(tuple(ended), tuple(leftovers))
 
 
-def clean(state: State) -> None:
-    """Remove the state directory as well. The cluster must be down."""
-    shutil.rmtree(state.root, ignore_errors=False) if state.root.exists() else None
-    parent = state.root.parent
-    if parent.name == ".state" and parent.is_dir() and not os.listdir(parent):  # noqa: PTH208
-        parent.rmdir()
+def clean(state: State) -> str:
+    """Remove what the cluster has in its state directory, and say what became of that directory.
+
+    The cluster must be down. Raises ValueError if the directory is not the cluster's, OSError.
+    """
+    state.refuse_running()
+    left = folder.empty(state.root)
+    if state.root.parent.name == ".state":
+        with contextlib.suppress(OSError):
+            state.root.parent.rmdir()
+    if left:
+        return f"removed the cluster from {state.root}, and kept what may be yours: {', '.join(left)}"
+    return f"removed the cluster from {state.root}" if state.root.exists() else f"removed {state.root}"
+
+
+def refuse_foreign(state: State) -> None:
+    """Raise ValueError unless `clean` of a lab may remove this state directory."""
+    if folder.examine(state.root).machines:
+        raise ValueError(
+            f"{state.root} has the keys of a cluster on machines: give that cluster's --topology, so that "
+            "`clean` removes it there too"
+        )

@@ -33,16 +33,15 @@ from typing import NoReturn
 
 from componentbase import linux
 from deploy import ROOT, systemd
-from deploy.access.control import INIT_SOCKET, Control, HostDown
+from deploy.access.control import Control, HostDown
 from deploy.hosts import network
 from deploy.hosts.supervisor import Supervisor, say
-from deploy.plan.state import State
+from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.plan.units import ROUTER_NETNS, Unit
 from deploy.system import cgroups, namespaces
 from deploy.topology import Host, Topology
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc")
-IMAGES = "/run/hardway/images"
 POD_NETWORKS = "/etc/cni/net.d"
 START_TIMEOUT = 20.0
 END_GRACE = 7.0  # seconds for a host's units to end
@@ -234,7 +233,7 @@ def _pid_one(
     if plan.runs_pods:
         _hide_unified(groups)
     linux.sethostname(plan.host.name)
-    linux.set_process_name("hardway-init")
+    linux.set_process_name(INIT)
     if plan.own_network:
         network.set_sysctls(network.HOST_SYSCTLS)
     _raise_limits()

@@ -234,7 +234,7 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
     hosts = () if embedded else topology.nodes
     workers = [Control(host.name, state.socket(host.name)) for host in hosts]
     up = [worker for worker in workers if worker.is_up()]
-    state.root.mkdir(mode=0o700, parents=True, exist_ok=True)
+    state.make()
     code = Loader(state.images, up, embedded=embedded).run_command(arguments)
     if down := [worker.host for worker in workers if worker not in up]:
         print(f"{', '.join(down)}: not up; `hardway up` brings the images there")

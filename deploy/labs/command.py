@@ -53,8 +53,9 @@ def _numbers(words: Sequence[str], labs: Sequence[Lab]) -> list[Lab]:
 
 def folder(state: State) -> Path:
     """The directory of the cluster's keys and certificates, readable by its owner only."""
+    state.make()
     path = state.root / "pki"
-    path.mkdir(parents=True, exist_ok=True)
+    path.mkdir(exist_ok=True)
     path.chmod(0o700)
     return path
 

@@ -8,7 +8,6 @@ import fcntl
 import json
 import os
 import shlex
-import shutil
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -17,6 +16,7 @@ from pathlib import Path
 from componentbase.flags import parse_duration
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Goal, Reporter, pursue
+from deploy.bringup import down
 from deploy.bringup.up import DEFAULT_TIMEOUT, default_timeout
 from deploy.images import kept
 from deploy.images.load import Loader
@@ -101,8 +101,7 @@ def _down(context: Context, word: str = "stop") -> int:
 
 def _clean(context: Context) -> int:
     _down(context, "remove")
-    shutil.rmtree(context.state.root)
-    print(f"removed {context.state.root}")
+    print(down.clean(context.state))
     return 0
 
 

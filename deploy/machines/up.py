@@ -27,6 +27,7 @@ from deploy.machines import facts, members, plan
 from deploy.machines.package import INSTALLER, Package
 from deploy.machines.packing import Packing
 from deploy.machines.ssh import HostTrouble, Remote
+from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
@@ -50,6 +51,7 @@ class Up:
     def run(self) -> Sequence[Missed]:
         """Install all hosts. Returns the missed goals. Raises HostTrouble."""
         self.examine()
+        folder.claim(self.state.root, machines=True)
         packing = Packing(self.topology, self.state, self.report)
         packages = [packing.package(host) for host in self.topology.hosts]
         fresh = [

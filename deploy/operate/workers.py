@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import time
 from collections.abc import Callable
 
@@ -10,6 +9,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError
 from deploy.hosts import start as hosts
+from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.system import cgroups
 
@@ -126,5 +126,5 @@ def end(state: State, api: Api, name: str) -> None:
     hosts.end_hosts(state, [name])
     cgroups.remove(cgroups.find(), state.host_cgroup(name))
     forget(api, name)
-    shutil.rmtree(state.host(name), ignore_errors=True)
+    folder.remove(state.host(name))
     state.socket(name).unlink(missing_ok=True)

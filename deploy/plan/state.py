@@ -1,7 +1,7 @@
 """The paths of a cluster.
 
 `<state>/` survives a reboot. `/run/hardway/<id>/` does not: it has the sockets and the pinned network
-namespace. The lock file is beside it.
+namespace. The lock file is beside it. One folder is one cluster, by whatever path and name it is addressed.
 """
 
 from __future__ import annotations
@@ -12,10 +12,17 @@ import hashlib
 import os
 import shutil
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 
+from deploy.plan import folder, mounts
+
 RUN = Path("/run/hardway")
+# On a host: the folder of images, and the socket of its pid 1, which has the name INIT.
+IMAGES = "/run/hardway/images"
+INIT_SOCKET = "/run/hardway/init.sock"
+INIT = "hardway-init"
 # Overlayfs reads these as separators in its mount options.
 FORBIDDEN = frozenset(",:\\")
 
@@ -24,31 +31,74 @@ class Busy(Exception):
     """Another `up` or `down` is changing this cluster."""
 
 
+def _digest(path: Path) -> str:
+    return hashlib.sha256(os.fsencode(path)).hexdigest()[:8]
+
+
+def running_from(root: Path) -> str | None:
+    """The id of the cluster whose hosts run from this folder, as far as this process may see them.
+
+    The kernel knows it: each host has a mount of the folder's images, and one of a socket in `RUN/<id>`.
+    """
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            is_host = (process / "comm").read_bytes() == f"{INIT}\n".encode()
+            if is_host and (root / "images").samefile(f"{process}/root{IMAGES}"):
+                table = mounts.read(process / "mountinfo")
+                # The kernel appends "//deleted" to the path of a socket that was removed.
+                paths = (mount.root for mount in table if str(mount.place) == INIT_SOCKET)
+                return next((path.parts[-3 if path.name == "deleted" else -2] for path in paths), None)
+    return None
+
+
 @dataclass(frozen=True)
 class State:
-    """The paths of one cluster. `root` is absolute; its hash distinguishes clusters with the same name."""
+    """The paths of one cluster. `root` becomes absolute, and has no links."""
 
     name: str
     root: Path
+    given: Path = field(init=False, repr=False, compare=False)  # releases made the id from this path
 
     def __post_init__(self) -> None:
         bad = FORBIDDEN & set(str(self.root))
         if bad:
             raise ValueError(f"state directory {self.root}: must not contain {' '.join(sorted(bad))}")
+        object.__setattr__(self, "given", self.root)
+        object.__setattr__(self, "root", Path(os.path.realpath(self.root)))
 
-    @property
+    @cached_property
     def id(self) -> str:
-        """The name of this cluster in /run and in the cgroups, which all clusters of the machine share."""
-        return f"{self.name}-{hashlib.sha256(os.fsencode(self.root)).hexdigest()[:8]}"
+        """The name of this cluster in /run and in the cgroups, which all clusters of the machine share.
+
+        A cluster that runs keeps the id of its start, when its folder may have had another path.
+        """
+        known = (run.name for path in (self.root, self.given) for run in RUN.glob(f"*-{_digest(path)}"))
+        return next(known, None) or running_from(self.root) or f"{self.name}-{_digest(self.root)}"
 
     def make(self) -> None:
         """Make the directories that every cluster needs. Only the owner can enter.
 
-        They contain keys, the Secrets of pods, and all other files of the hosts.
+        They contain keys, the Secrets of pods, and all other files of the hosts. Raises ValueError if the
+        folder has foreign content, or if a cluster that this command cannot change runs from it.
         """
-        self.root.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self.root.chmod(0o700)
+        name = self.id.rpartition("-")[0]
+        if name != self.name and running_from(self.root):
+            raise ValueError(
+                f"{self.root} is in use by the cluster {name!r}, not {self.name!r}: give that cluster's "
+                "--topology, or end it with `hardway down`"
+            )
+        if not self.run.exists():
+            self.refuse_running()
+        folder.claim(self.root)
         self.images.mkdir(exist_ok=True)
+
+    def refuse_running(self) -> None:
+        """Raise ValueError if hosts run from this folder, such as those of a lab without root."""
+        if running_from(self.root):
+            raise ValueError(
+                f"{self.root} is in use by hosts that this command cannot reach: run `hardway down` as the "
+                "user who started them"
+            )
 
     @property
     def run(self) -> Path:
@@ -63,9 +113,10 @@ class State:
     def lock_file(self) -> Path:
         """The lock that lets only one process change the cluster.
 
-        It is beside `run`, not in it: `down` removes `run` while it holds the lock.
+        It is beside `run`, not in it: `down` removes `run` while it holds the lock. Its name has only the
+        folder's part of the id.
         """
-        return RUN / f"{self.id}.lock"
+        return RUN / f"{self.id.rpartition('-')[2]}.lock"
 
     def socket(self, host: str) -> Path:
         """The control socket of the host's supervisor."""

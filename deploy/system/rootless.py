@@ -31,6 +31,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
+from deploy.plan import folder
 from deploy.system import accounts
 
 LOCK = "rootless.lock"
@@ -185,7 +186,7 @@ class Handle:
 
         The last user of a lab without hosts ends it. Raises RootlessError.
         """
-        self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.claim(self.state)
         descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX if not self.holder() else fcntl.LOCK_SH)

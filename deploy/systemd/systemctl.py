@@ -14,7 +14,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from deploy.access.control import INIT_SOCKET, Control, HostDown, Refused
+from deploy.access.control import Control, HostDown, Refused
+from deploy.plan.state import INIT_SOCKET
 from deploy.systemd import DIRECTORY, WANTS, is_name
 
 STOP_TIMEOUT = 90.0
