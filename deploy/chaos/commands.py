@@ -21,11 +21,12 @@ from deploy.topology import Topology
 Commands = argparse._SubParsersAction
 
 
-def add_commands(commands: Commands[argparse.ArgumentParser]) -> argparse.ArgumentParser:
-    """Declare `chaos` and its subcommands. The caller sets `run` and calls `run(...)` of this module."""
-    chaos = commands.add_parser("chaos", help="inject faults, and check that no acknowledged write is lost")
+def options(chaos: argparse.ArgumentParser) -> None:
+    """Declare the actions of `chaos`, which `run` executes."""
     chaos.set_defaults(chaos_run=_run, scenarios=[], seed=None, report=None)
-    actions = chaos.add_subparsers(metavar="action", help="none: run all scenarios that come with Hardway")
+    actions = chaos.add_subparsers(
+        metavar="action", dest="action", help="none: run all scenarios that come with Hardway"
+    )
     run_ = actions.add_parser("run", help="run scenarios by name, or from files")
     run_.add_argument("scenarios", nargs="*", metavar="scenario")
     run_.add_argument("--seed", type=int, help="replay with this seed instead of the scenario's own")
@@ -41,7 +42,6 @@ def add_commands(commands: Commands[argparse.ArgumentParser]) -> argparse.Argume
     undo.set_defaults(chaos_run=_undo)
     for entry in FAULTS.values():
         _fault_command(actions, entry)
-    return chaos
 
 
 def _fault_command(actions: Commands[argparse.ArgumentParser], entry: Entry) -> None:

@@ -1,4 +1,4 @@
-"""`hardway backup` and `hardway restore` for a lab."""
+"""`hardway backup` and `hardway restore`."""
 
 from __future__ import annotations
 
@@ -7,30 +7,28 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
-from deploy.access.control import Control
+from deploy.access.goals import Reporter
 from deploy.commands.context import Context
+from deploy.machines import backup as on_machines
+from deploy.machines.up import Up
 from deploy.operate import backup
 from deploy.system import namespaces
 from deploy.topology import Host
 
 
-def add_commands(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Declare `backup` and `restore`."""
-    backup = commands.add_parser("backup", help="save the cluster's objects and keys in one file")
-    backup.set_defaults(run=save_lab)
-    restoring = commands.add_parser("restore", help="begin a new cluster with the content of a backup")
-    restoring.set_defaults(run=restore_lab)
+def save_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("file", type=Path)
+
+
+def restore_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("file", type=Path)
     for role in ("controllers", "workers"):
-        restoring.add_argument(f"--{role}", type=int, help=f"how many {role} (default: 3)")
-    for command in (backup, restoring):
-        command.add_argument("file", type=Path)
+        parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: 3)")
 
 
-def save_lab(context: Context) -> int:
-    """`hardway backup FILE`."""
-
+def save(context: Context) -> int:
     def way(host: Host, script: str) -> Sequence[str]:
-        pid = Control(host.name, context.state.socket(host.name)).pid()
+        pid = context.control(host).pid()
         return namespaces.inside(pid, ["sh", "-c", script])
 
     backup.save(context.topology, context.state, context.arguments.file, way)
@@ -38,8 +36,7 @@ def save_lab(context: Context) -> int:
     return 0
 
 
-def restore_lab(context: Context) -> int:
-    """`hardway restore FILE`."""
+def restore(context: Context) -> int:
     state, topology = context.state, context.topology
     with state.lock():
         backup.refuse_existing(topology, state)
@@ -53,5 +50,18 @@ def restore_lab(context: Context) -> int:
                 shutil.rmtree(state.root / "hosts", ignore_errors=True)
                 raise
             backup.write_keys(content, state.root / "pki")
+    print(backup.RESTORED)
+    return 0
+
+
+def save_on_machines(context: Context) -> int:
+    on_machines.save(context.topology, context.state, context.arguments.file)
+    print(backup.SAVED.format(file=context.arguments.file))
+    return 0
+
+
+def restore_on_machines(context: Context) -> int:
+    with context.lock():
+        on_machines.restore(Up(context.topology, context.state, Reporter()), context.arguments.file)
     print(backup.RESTORED)
     return 0

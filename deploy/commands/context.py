@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
+import contextlib
 from dataclasses import dataclass
 from pathlib import Path
 
 from deploy.access.control import Control
-from deploy.access.runtimes import Choice
+from deploy.machines import locking
 from deploy.outside.plan import router_host
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Host, Topology
@@ -16,12 +16,12 @@ from deploy.topology import ROUTER, Host, Topology
 
 @dataclass(frozen=True)
 class Context:
-    """The cluster and the arguments of one command."""
+    """The cluster and the arguments of one command. `arguments.topology` is the cluster's file."""
 
     topology: Topology
     state: State
     arguments: argparse.Namespace
-    chosen: Choice
+    notes: tuple[str, ...] = ()  # where this machine makes a lab differ from its topology, and why
     closed: str = ""  # the reason why the way out of the lab is closed although the topology wants one
 
     @property
@@ -29,15 +29,18 @@ class Context:
         """The administrator's kubeconfig of this cluster."""
         return self.state.root / "pki" / "admin.kubeconfig"
 
-    def control(self) -> Control:
-        """The control connection to the named host."""
-        host = self.host()
-        return Control(host.name, self.state.socket(host.name))
+    def control(self, host: Host | None = None) -> Control:
+        """The control connection to a host of a lab, or to the one that the arguments name."""
+        name = (host or self.host()).name
+        return Control(name, self.state.socket(name))
 
     def host(self) -> Host:
-        """The named host. The router counts as one, because it runs daemons too."""
+        """The named host. A lab's router counts as one, because it runs daemons too. Raises TopologyError."""
         name = self.arguments.host
-        return router_host(self.topology) if name == ROUTER else self.topology.host(name)
+        if name == ROUTER and not self.topology.on_machines:
+            return router_host(self.topology)
+        return self.topology.host(name)
 
-
-Command = Callable[[Context], int]
+    def lock(self) -> contextlib.AbstractContextManager[object]:
+        """Let only one command change the cluster. Raises Busy."""
+        return locking.lock(self.state) if self.topology.on_machines else self.state.lock()

@@ -6,13 +6,8 @@ import argparse
 from pathlib import Path
 
 
-def add_commands(
-    commands: argparse._SubParsersAction[argparse.ArgumentParser],
-) -> argparse.ArgumentParser:
+def options(etcd: argparse.ArgumentParser) -> None:
     """Declare `etcd snapshot restore`, `etcd dump-wal` and `etcd dump-db`, which `run` executes."""
-    etcd = commands.add_parser(
-        "etcd", help="restore a snapshot, or print the log or database of a stopped member"
-    )
     tools = etcd.add_subparsers(required=True, metavar="tool")
     snapshot = tools.add_parser("snapshot", help="snapshot files").add_subparsers(
         required=True, metavar="action"
@@ -20,7 +15,7 @@ def add_commands(
     restoring = snapshot.add_parser("restore", help="create the data directory for a member of a new cluster")
     restoring.add_argument("snapshot", type=Path)
     restoring.add_argument("--data-dir", type=Path, required=True)
-    restoring.add_argument("--name", default="default")
+    restoring.add_argument("--name", dest="member", default="default", help="the name of the member")
     restoring.add_argument("--initial-cluster", default="default=http://localhost:2380")
     restoring.add_argument("--initial-cluster-token", default="etcd-cluster")
     restoring.add_argument("--bump-revision", type=int, default=0, help="how much to add to the revision")
@@ -34,7 +29,6 @@ def add_commands(
     database.add_argument("--prefix", default="", help="only keys that begin so")
     database.add_argument("--values", action="store_true", help="values too, not only their length")
     database.set_defaults(tool="dump-db")
-    return etcd
 
 
 def run(given: argparse.Namespace) -> int:
@@ -47,5 +41,5 @@ def run(given: argparse.Namespace) -> int:
 def main(argv: list[str] | None = None) -> int:
     """`python -m deploy.etcdtools ...`, without the rest of the `hardway` command."""
     parser = argparse.ArgumentParser(prog="hardway")
-    add_commands(parser.add_subparsers(required=True, metavar="command"))
+    options(parser.add_subparsers(required=True, metavar="command").add_parser("etcd"))
     return run(parser.parse_args(argv))

@@ -22,7 +22,7 @@ def _restore(given: argparse.Namespace) -> None:
         Restore(
             snapshot=given.snapshot,
             data_dir=given.data_dir,
-            name=given.name,
+            name=given.member,
             initial_cluster=cluster,
             initial_cluster_token=given.initial_cluster_token,
             bump_revision=given.bump_revision,

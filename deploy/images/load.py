@@ -27,31 +27,6 @@ POLL = 0.1
 LATEST = "for this tag nodes ask a registry first, unless the pod has imagePullPolicy: IfNotPresent"
 
 
-def add_command(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> argparse.ArgumentParser:
-    """Declare the command line of `hardway load`."""
-    load = commands.add_parser("load", help="copy images to all workers")
-    load.add_argument(
-        "images",
-        nargs="+",
-        metavar="IMAGE",
-        help="a Docker or OCI archive (- : standard input), an OCI layout directory, or the name of an "
-        "image that docker, podman or containerd has on this machine; with --base, a plain folder",
-    )
-    load.add_argument(
-        "--as",
-        dest="name_as",
-        metavar="NAME",
-        help="a name for an image whose archive has none, or another one",
-    )
-    plain = load.add_argument_group("an image from a plain folder", f"hardway load ./site {folder.EXAMPLE}")
-    plain.add_argument(
-        "--base", metavar="NAME", help="nginx, busybox, hardway.internal/toolbox, or a loaded image"
-    )
-    plain.add_argument("--to", metavar="PATH", help="the place of the folder's files in the image")
-    plain.add_argument("--command", help="a command line that runs there, instead of that of the base")
-    return load
-
-
 class Progress:
     """Shows progress: a changing line on a terminal, and a permanent line for each completed step."""
 

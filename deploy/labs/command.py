@@ -20,21 +20,18 @@ from deploy.topology import Topology
 PREPARE_TIMEOUT = 180.0
 
 
-def add_command(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> argparse.ArgumentParser:
-    """Declare `lab`."""
-    lab = commands.add_parser(
-        "lab",
-        help="prepare, check or run the labs of docs/labs",
-        description="`lab 08` does the work of the labs before 08. `lab check 08` names the problems in your "
+def options(lab: argparse.ArgumentParser) -> None:
+    """Declare the actions of `lab`, which `run` executes."""
+    lab.description = (
+        "`lab 08` does the work of the labs before 08. `lab check 08` names the problems in your "
         "work on 08. `lab hosts` starts hosts without daemons. `lab folder` prints the directory for "
-        "certificates. `lab run [08 ...]` runs every command of the labs. `lab list` lists them.",
+        "certificates. `lab run [08 ...]` runs every command of the labs. `lab list` lists them."
     )
-    lab.add_argument("what", help="NN, check, hosts, folder, run or list")
+    lab.add_argument("action", help="NN, check, hosts, folder, run or list")
     lab.add_argument(
         "--patience", type=float, default=1.0, help="for run: multiplies every wait, on a busy machine"
     )
     lab.add_argument("numbers", nargs="*", help="labs: NN, or NN-MM")
-    return lab
 
 
 def _numbers(words: Sequence[str], labs: Sequence[Lab]) -> list[Lab]:
@@ -149,7 +146,7 @@ def run_labs(
 def run(topology: Topology, state: State, topology_file: Path, given: argparse.Namespace) -> int:
     """Run one `hardway lab` command; return the exit code."""
     labs = text.load()
-    what, words = given.what, given.numbers
+    what, words = given.action, given.numbers
     if what == "list":
         print("\n".join(f"{lab.number:02}  {lab.title:<46} {lab.path}" for lab in labs))
         return 0

@@ -38,6 +38,21 @@ ROLES = ("balancer", "controller", "worker")
 T = TypeVar("T")
 
 
+def each(hosts: Sequence[Host], work: Callable[[Host], T]) -> list[T]:
+    """Do something for all hosts at once. Raises one HostTrouble with the troubles of all."""
+    if not hosts:
+        return []
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        running = [pool.submit(work, host) for host in hosts]
+    troubles = [error for one in running if (error := one.exception()) is not None]
+    for error in troubles:
+        if not isinstance(error, HostTrouble):
+            raise error
+    if troubles:
+        raise HostTrouble("\n         ".join(map(str, troubles)))
+    return [one.result() for one in running]
+
+
 @dataclass
 class Up:
     """One run of `up`."""
@@ -59,7 +74,7 @@ class Up:
             for package in packages
             if not self.found[package.host.name]["active"]
         ]
-        self.each([package.host for package in fresh], lambda host: self.install(_of(fresh, host)))
+        each([package.host for package in fresh], lambda host: self.install(_of(fresh, host)))
         for package in sorted(packages, key=lambda package: ROLES.index(package.host.role)):
             if self.found[package.host.name]["active"]:
                 self.install(package)
@@ -67,25 +82,11 @@ class Up:
         timeout = max(self.timeout, self.report.elapsed)
         return pursue(self.goals(), timeout=timeout, on_reached=lambda goal: self.report.step(goal.name))
 
-    def each(self, hosts: Sequence[Host], work: Callable[[Host], T]) -> list[T]:
-        """Do something for all hosts at once. Raises one HostTrouble with the troubles of all."""
-        if not hosts:
-            return []
-        with ThreadPoolExecutor(len(hosts)) as pool:
-            running = [pool.submit(work, host) for host in hosts]
-        troubles = [error for one in running if (error := one.exception()) is not None]
-        for error in troubles:
-            if not isinstance(error, HostTrouble):
-                raise error
-        if troubles:
-            raise HostTrouble("\n         ".join(map(str, troubles)))
-        return [one.result() for one in running]
-
     # -- before anything is changed -----------------------------------------------------------------------
 
     def examine(self) -> None:
         """Look at all machines. Raises HostTrouble, which names everything that is wrong."""
-        for host, found in zip(self.topology.hosts, self.each(self.topology.hosts, self.look), strict=True):
+        for host, found in zip(self.topology.hosts, each(self.topology.hosts, self.look), strict=True):
             self.found[host.name] = found
         self.report.step(f"{len(self.found)} machines answer")
 

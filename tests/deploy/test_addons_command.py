@@ -9,9 +9,9 @@ import pytest
 from controllers.addons.plan import MODE_LABEL
 from deploy import cli
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.addons import editing as command
 from deploy.addons.folders import Folders
 from deploy.addons.presence import Presence
-from deploy.operate import addons as command
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.topology import TOPOLOGIES, load

@@ -10,8 +10,9 @@ import pytest
 
 from deploy import ROOT
 from deploy.access.api import APIError, Unreachable
-from deploy.cli import main, state_for
-from deploy.commands.hostcommands import signal_number
+from deploy.cli import main
+from deploy.commands.hosts import signal_number
+from deploy.commands.locating import state_for
 from deploy.operate.trace import TraceError
 from deploy.plan.state import State
 from deploy.system import packages
@@ -154,7 +155,7 @@ def test_who_may_not_install_is_only_stopped_by_what_a_lab_needs(
     absent = Package("extra", "/absent", "does more", optional=optional)
     useless = Package("containerd", "/absent", "runs containers", "containerd")
     monkeypatch.setattr(packages, "PACKAGES", (absent, useless))
-    monkeypatch.setattr("deploy.cli.os.geteuid", lambda: 12345)
+    monkeypatch.setattr("os.geteuid", lambda: 12345)
     monkeypatch.setattr("deploy.system.debs.download_wanted", lambda: "")
     assert run(tmp_path, "install-packages") == (0 if optional else 1)
     said = capsys.readouterr().err

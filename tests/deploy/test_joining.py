@@ -29,7 +29,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from deploy.access.api import APIError
-from deploy.machines import approval, commands, install, joined, joining, tokens
+from deploy.machines import approval, install, joined, joining, roster, tokens
 from deploy.machines.joining import Door, Refused
 from kubelet.config import file as kubelet_config
 from pki import layout
@@ -187,10 +187,10 @@ def test_only_undecided_requests_are_approved() -> None:
 
 
 def test_a_worker_that_joined_is_reached_as_the_others_are() -> None:
-    host = commands._joined(FAR, FakeApi(), "worker-9")  # type: ignore[arg-type]
+    host = roster.joined(FAR, FakeApi(), "worker-9")  # type: ignore[arg-type]
     assert (host.role, host.address, host.machine) == ("worker", "10.0.0.29", "ssh://admin@10.0.0.29")
     with pytest.raises(ValueError, match="no host and no node is called 'worker-7'"):
-        commands._joined(FAR, FakeApi(), "worker-7")  # type: ignore[arg-type]
+        roster.joined(FAR, FakeApi(), "worker-7")  # type: ignore[arg-type]
 
 
 def test_a_token_has_the_rights_to_join() -> None:

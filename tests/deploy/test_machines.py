@@ -25,7 +25,8 @@ import yaml
 
 from deploy import topology
 from deploy.access.goals import Reporter
-from deploy.machines import commands, facts, install, joined, members, plan, podnetwork, ssh, up
+from deploy.commands.table import COMMANDS
+from deploy.machines import facts, install, joined, members, plan, podnetwork, ssh, up
 from deploy.machines.package import Package
 from deploy.machines.ssh import HostTrouble, Remote
 from deploy.plan import configs
@@ -547,7 +548,6 @@ def test_a_command_that_machines_lack_is_refused_by_name(
 
     file = tmp_path / "far.yaml"
     file.write_text(yaml.safe_dump(DOCUMENT))
-    assert "lab" not in commands.COMMANDS
     assert cli.main(["--topology", str(file), "--state", str(tmp_path / "s"), "lab", "03"]) == 1
     assert "lab: not supported yet for a cluster on machines" in capsys.readouterr().err
 
@@ -564,11 +564,6 @@ def test_the_page_has_a_valid_topology_and_all_packages() -> None:
 
 
 def test_the_page_names_each_command_that_is_refused() -> None:
-    from deploy import cli
-
-    parser = cli.parser()
-    known = next(action.choices for action in parser._actions if action.dest == "verb")
-    assert known is not None
-    refused = set(known) - commands.COMMANDS.keys() - commands.SAME
+    refused = [name for name, command in COMMANDS.items() if not (command.machines or command.alone)]
     limits = PAGE.partition("## Limits")[2]
     assert {name for name in refused if f"`{name}`" not in limits} == set()

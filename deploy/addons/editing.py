@@ -1,8 +1,7 @@
-"""`hardway addons`: lists, adds and removes the manifests that the add-on managers keep in place."""
+"""Lists, adds and removes the manifests that the add-on managers keep in place."""
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -10,67 +9,12 @@ from apimachinery import yamldoc
 from apimachinery.objects import Object
 from controllers.addons import folder as files
 from controllers.addons.folder import BadManifest, described, identity
-from controllers.addons.plan import MODE_LABEL, MODES, RECONCILE
+from controllers.addons.plan import MODE_LABEL, RECONCILE
 from deploy import addons
-from deploy.access.api import Api
 from deploy.addons.folders import REMOVED, Folders
 from deploy.addons.presence import Presence
-from deploy.operate.status import table
-from deploy.plan.state import State
-from deploy.topology import Topology
 
 OPTIONAL = ("30-local-path", "30-metrics-server")  # a cluster also comes up without these
-HEADER = ("ADD-ON", "MODE", "OBJECTS", "STATE")
-
-
-def add_command(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> argparse.ArgumentParser:
-    """Declare the command line of `hardway addons`."""
-    command = commands.add_parser("addons", help="list, add and remove what the cluster keeps in place")
-    command.set_defaults(action="list")
-    actions = command.add_subparsers(metavar="command")
-    actions.add_parser("list", help="the same as no command")
-    add = actions.add_parser("add", help="keep the objects of manifests in place")
-    add.add_argument("files", nargs="+", metavar="FILE", help="YAML or JSON; its name is the add-on's name")
-    add.add_argument(
-        "--mode",
-        choices=MODES,
-        help="Reconcile: restore changed and deleted objects; EnsureExists: only create missing ones "
-        "(default: the label in the file, or Reconcile)",
-    )
-    add.set_defaults(action="add")
-    remove = actions.add_parser("remove", help="remove add-ons, and their objects with the mode Reconcile")
-    remove.add_argument("names", nargs="+", metavar="NAME")
-    remove.set_defaults(action="remove")
-    return command
-
-
-def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
-    """Run one command. Raises ValueError, OSError, Busy."""
-    folders = Folders(topology, state)
-    if arguments.action == "list":
-        show(folders)
-        return 0
-    if not any(state.host(host.name).exists() for host in topology.by_role("controller")):
-        raise ValueError("addons: there is no cluster yet: `hardway up` makes it")
-    with state.lock():
-        change(folders, arguments)
-    return 0
-
-
-def show(folders: Folders) -> None:
-    """Print the table of add-ons."""
-    admin = folders.state.root / "pki" / "admin.kubeconfig"
-    print(table(HEADER, rows(folders, Presence(lambda: Api.from_kubeconfig(admin)))))
-
-
-def change(folders: Folders, arguments: argparse.Namespace) -> None:
-    """Add or remove add-ons. Raises ValueError, OSError."""
-    if arguments.action == "add":
-        for file in arguments.files:
-            print(add(folders, file, arguments.mode))
-    else:
-        for name in arguments.names:
-            print(remove(folders, name))
 
 
 # -- list ----------------------------------------------------------------------------------------------------

@@ -4,17 +4,67 @@ from __future__ import annotations
 
 import argparse
 import os
+import shlex
 import signal
 import sys
 from collections.abc import Sequence
 
 from componentbase import linux
 from deploy.access.goals import tail
-from deploy.commands.context import Command, Context
+from deploy.commands.context import Context
 from deploy.hosts import staticpods
+from deploy.machines import plan
+from deploy.machines.ssh import command_line
 from deploy.plan.units import unit_names
 from deploy.system import namespaces
 from deploy.topology import ROUTER
+
+
+def host_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("host")
+
+
+def exec_options(parser: argparse.ArgumentParser) -> None:
+    host_options(parser)
+    parser.add_argument("command", nargs=argparse.REMAINDER)
+
+
+def _unit_options(parser: argparse.ArgumentParser) -> None:
+    host_options(parser)
+    parser.add_argument("unit")
+
+
+def logs_options(parser: argparse.ArgumentParser) -> None:
+    _unit_options(parser)
+    parser.add_argument("-n", "--lines", type=int, default=50, help="how many lines (%(default)s)")
+    parser.add_argument("-f", "--follow", action="store_true", help="also print lines that come later")
+
+
+def kill_options(parser: argparse.ArgumentParser) -> None:
+    _unit_options(parser)
+    parser.add_argument("--signal", default="KILL", help="KILL (default), STOP, CONT, ...")
+
+
+def stop_options(parser: argparse.ArgumentParser) -> None:
+    _unit_options(parser)
+    parser.add_argument("--signal", default="TERM", help="the signal that ends it (%(default)s)")
+
+
+def start_options(parser: argparse.ArgumentParser) -> None:
+    _unit_options(parser)
+    _fresh(parser)
+
+
+def restart_options(parser: argparse.ArgumentParser) -> None:
+    stop_options(parser)
+    _fresh(parser)
+
+
+def _fresh(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--fresh", action="store_true", help="from the source on disk, in a new interpreter")
+
+
+# -- in a lab ----------------------------------------------------------------------------------------------
 
 
 def _enter(context: Context, command: Sequence[str]) -> int:
@@ -39,12 +89,16 @@ def _enter(context: Context, command: Sequence[str]) -> int:
     return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) & 0xFF
 
 
-def execute(context: Context) -> int:
-    command = context.arguments.command
+def _command(context: Context) -> Sequence[str]:
+    command: Sequence[str] = context.arguments.command
     command = command[1:] if command[:1] == ["--"] else command
     if not command:
         raise ValueError("exec: a command is needed after `--`")
-    return _enter(context, command)
+    return command
+
+
+def execute(context: Context) -> int:
+    return _enter(context, _command(context))
 
 
 def shell(context: Context) -> int:
@@ -107,39 +161,43 @@ def restart(context: Context) -> int:
     return stop(context) or start(context)
 
 
-def _unit_command(
-    commands: argparse._SubParsersAction[argparse.ArgumentParser], name: str, help_: str, run: Command
-) -> argparse.ArgumentParser:
-    parser = commands.add_parser(name, help=help_)
-    parser.add_argument("host")
-    parser.add_argument("unit")
-    parser.set_defaults(run=run)
-    return parser
+# -- on machines -------------------------------------------------------------------------------------------
 
 
-def add_commands(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Add the commands to a parser."""
-    parser = commands.add_parser(
-        "exec", help="run a command on a host (or in `router`): exec <host> -- command"
-    )
-    parser.add_argument("host")
-    parser.add_argument("command", nargs=argparse.REMAINDER)
-    parser.set_defaults(run=execute)
-    parser = commands.add_parser("shell", help="open a shell on a host (or in `router`)")
-    parser.add_argument("host")
-    parser.set_defaults(run=shell)
-    parser = _unit_command(commands, "logs", "show the log of a unit", logs)
-    parser.add_argument("-n", "--lines", type=int, default=50)
-    parser.add_argument("-f", "--follow", action="store_true")
-    parser = _unit_command(commands, "kill", "send a signal to a unit", kill)
-    parser.add_argument("--signal", default="KILL", help="KILL (default), STOP, CONT, ...")
-    parser = _unit_command(commands, "stop", "end a unit and keep it down", stop)
-    parser.add_argument("--signal", default="TERM")
-    parser = _unit_command(commands, "restart", "stop and start a unit", restart)
-    parser.add_argument("--signal", default="TERM")
-    _fresh(parser)
-    _fresh(_unit_command(commands, "start", "start a stopped unit", start))
+def _over_ssh(context: Context, command: str, *, terminal: bool = False) -> int:
+    """Become `ssh`, so that input, output, signals and the exit code are those of the command."""
+    words = command_line(context.host(), command, terminal=terminal)
+    os.execvp(words[0], words)
 
 
-def _fresh(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--fresh", action="store_true", help="from the source on disk, in a new interpreter")
+def _unit(context: Context) -> str:
+    """The named unit. Raises ValueError if its host has none of this name."""
+    names = [unit.name for unit in plan.units(context.topology, context.host())]
+    if context.arguments.unit not in names:
+        raise ValueError(
+            f"{context.host().name} has no unit {context.arguments.unit!r} (there are {', '.join(names)})"
+        )
+    return str(context.arguments.unit)
+
+
+def execute_on_machines(context: Context) -> int:
+    return _over_ssh(context, shlex.join(_command(context)))
+
+
+def shell_on_machines(context: Context) -> int:
+    return _over_ssh(context, "exec ${SHELL:-/bin/sh}", terminal=True)
+
+
+def logs_on_machines(context: Context) -> int:
+    follow = "-F" if context.arguments.follow else ""
+    return _over_ssh(context, f"tail -n {context.arguments.lines} {follow} /var/log/{_unit(context)}.log")
+
+
+def systemctl(context: Context) -> int:
+    """`start`, `stop` and `restart`, which systemd knows by the same names."""
+    return _over_ssh(context, f"systemctl {context.arguments.verb} {_unit(context)}")
+
+
+def kill_on_machines(context: Context) -> int:
+    number = shlex.quote(context.arguments.signal)
+    return _over_ssh(context, f"systemctl kill --kill-who=main --signal={number} {_unit(context)}")

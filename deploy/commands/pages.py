@@ -1,0 +1,80 @@
+"""Commands that show something in a browser: open, console."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.chaos.lab import Lab
+from deploy.commands.context import Context
+from deploy.machines import opening
+from deploy.outside import reach
+
+
+def open_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("service", nargs="?", help="[svc/][namespace/]name (default: the cluster's objects)")
+    parser.add_argument("--kubeconfig", type=Path, help="act as this user, not as the administrator")
+    parser.add_argument(
+        "--port", type=int, default=0, help="port of 127.0.0.1 for the objects (default: any)"
+    )
+    parser.add_argument("--url", action="store_true", help="only print the URL")
+
+
+def open_page(context: Context) -> int:
+    arguments = context.arguments
+    if arguments.service is None:
+        from webui.app import page
+
+        shown = None if arguments.url else reach.show
+        return page(arguments.kubeconfig or context.admin_kubeconfig, arguments.port, shown)
+    url = _url(context, reach.parse_service(arguments.service))
+    print(url)
+    if not arguments.url and url.startswith("http"):
+        reach.show(url)
+    return 0
+
+
+def _url(context: Context, service: str) -> str:
+    if context.topology.on_machines:
+        return opening.find(Api.from_kubeconfig(context.admin_kubeconfig), service)
+    context.admin_kubeconfig.stat()  # without a cluster, no Service will ever open
+    return str(reach.find(context.state, service, lambda: _why_not_open(context, service))["url"])
+
+
+def _why_not_open(context: Context, service: str) -> str:
+    """The reason why a Service has no URL on this machine."""
+    namespace, _, name = service.partition("/")
+    api = Api.from_kubeconfig(context.admin_kubeconfig)
+    try:
+        kind = api.get(f"/api/v1/namespaces/{namespace}/services/{name}")["spec"].get("type")
+    except (Unreachable, APIError) as error:
+        return str(error)
+    if kind in ("LoadBalancer", "NodePort"):
+        return "it has no address yet; `hardway logs router gateway` may say why"
+    patch = f'kubectl -n {namespace} patch service {name} -p \'{{"spec": {{"type": "LoadBalancer"}}}}\''
+    return f"its type is {kind}, which is for pods. This opens it: {patch}"
+
+
+def console_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--port", type=int, default=8443, help="port of 127.0.0.1; 0: any (%(default)s)")
+
+
+def console(context: Context) -> int:
+    from deploy.console import command
+    from deploy.console.labfaults import LabFaults
+    from deploy.console.labhosts import LabHosts
+
+    topology = context.topology
+    faults = LabFaults(Lab(topology, context.state, context.arguments.topology))
+    watcher = LabHosts(topology, context.state)
+    return command.console(topology, context.admin_kubeconfig, watcher, faults, context.arguments.port)
+
+
+def console_on_machines(context: Context) -> int:
+    from deploy.console import command
+    from deploy.machines.console import MachineFaults, MachineHosts
+
+    topology = context.topology
+    watcher, faults = MachineHosts(topology), MachineFaults(topology)
+    return command.console(topology, context.admin_kubeconfig, watcher, faults, context.arguments.port)
