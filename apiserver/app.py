@@ -38,6 +38,7 @@ from apiserver.extensions.controller import CustomResources
 from apiserver.flowcontrol.controller import FlowConfiguration
 from apiserver.flowcontrol.flow import FlowControl
 from apiserver.kinds import SCHEME
+from apiserver.registry.hookconnections import HookConnections
 from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry, Settings
 from apiserver.request.message import App
@@ -93,6 +94,7 @@ class Server:
         self.scheme = Scheme(served)  # a copy, because custom resources are added and removed
         self.cacher = Cacher(store, self.scheme)
         self.watches = Watches()
+        self.hooks = HookConnections()
         self.rbac = RBAC(self.cacher, self.scheme)
         self.authorizer = Union(self._authorizers())
         self.settings = Settings(event_ttl=int(values.event_ttl))
@@ -128,6 +130,7 @@ class Server:
             self.scheme,
             self.authorizer,
             self.rbac,
+            self.hooks,
             self.values.allow_privileged,
             podsecurity.load(file) if file else NO_DEFAULTS,
         )
@@ -137,7 +140,9 @@ class Server:
             return [self._authorizer(mode) for mode in self.values.authorization_mode]
         found = configuration.load(self.values.authorization_config, "AuthorizationConfiguration")
         return [
-            configuration.webhook_of(each) if each["type"] == "Webhook" else self._authorizer(each["type"])
+            configuration.webhook_of(each, self.hooks)
+            if each["type"] == "Webhook"
+            else self._authorizer(each["type"])
             for each in found["authorizers"]
         ]
 
@@ -147,7 +152,7 @@ class Server:
         if mode == "Node":
             return NodeAuthorizer(self.cacher, self.scheme, self.rbac)
         if mode == "Webhook":
-            return flagged.authorizer(self.values)
+            return flagged.authorizer(self.values, self.hooks)
         return AlwaysAllow() if mode == "AlwaysAllow" else AlwaysDeny()
 
     def _authentication(self) -> dict[str, Any]:
@@ -226,7 +231,7 @@ class Server:
         if values.enable_bootstrap_token_auth:
             found.append(statictokens.BootstrapTokens(self._find, self.settings.now).user)
         found += [JwtIssuer(each).user for each in self.authentication.get("jwt") or ()]
-        elsewhere = (flagged.issuer(values), flagged.token_webhook(values))
+        elsewhere = (flagged.issuer(values), flagged.token_webhook(values, self.hooks))
         return [*found, *(each.user for each in elsewhere if each is not None)]
 
     def _components(self) -> ComponentStatuses:
@@ -290,7 +295,7 @@ class Server:
         self.aggregator = Aggregator(self.registry, self.scheme, found.group_versions(), identity)
         found.elsewhere = openapi.elsewhere = self.aggregator
         self.aggregator.changed = openapi.forget_elsewhere
-        self.custom_resources = CustomResources(self.registry, self.scheme, openapi.forget)
+        self.custom_resources = CustomResources(self.registry, self.scheme, openapi.forget, self.hooks)
         self.policy_statuses = PolicyStatuses(self.registry, self.scheme, self.custom_resources.settle)
         self.flow = FlowControl(values.max_requests_inflight, values.max_mutating_requests_inflight)
         self.flow_configuration = FlowConfiguration(self.registry, self.scheme, self.flow)
@@ -375,6 +380,7 @@ class Server:
                 group.create_task(self.aggregator.run(), name="aggregator"),
                 group.create_task(self.flow_configuration.run(), name="flow-configuration"),
                 group.create_task(self.auditing.run(), name="audit"),
+                group.create_task(self.hooks.run(), name="webhook-connections"),
                 group.create_task(self.policy_statuses.run(), name="policy-statuses"),
             ]
             if self.verifier is not None:

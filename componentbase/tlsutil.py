@@ -8,15 +8,19 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from componentbase import linux
 from componentbase.peerverify import LenientContext, lenient
 
 PemSource = str | Path | bytes
+
+_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[\w\s+/=]*-----END CERTIFICATE-----")
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,18 +73,35 @@ def peer(connection: ssl.SSLObject) -> dict[str, bytes | str | None]:
     return {"peer_cert_der": der}
 
 
+class _NamingContext(ssl.SSLContext):
+    """Asks every server for `server_name`, whichever library makes the connection."""
+
+    server_name = ""
+
+    def wrap_socket(self, *args: Any, **options: Any) -> ssl.SSLSocket:
+        return super().wrap_socket(*args[:4], **{**options, "server_hostname": self.server_name})
+
+    def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:
+        return super().wrap_bio(*args[:3], **{**options, "server_hostname": self.server_name})
+
+
 def client_context(
     ca: PemSource | None,
     cert: PemSource | None = None,
     key: PemSource | None = None,
     *,
     insecure: bool = False,
+    server_name: str = "",
 ) -> ssl.SSLContext:
-    """A context for a client.
+    """The context of every client. It verifies as Go does, with each version of Python.
 
-    Without `ca`, the system's CAs are trusted. With `insecure`, nothing is verified.
+    Without `ca`, the system's CAs are trusted. With `insecure`, nothing is verified. With `server_name`, the
+    certificate must be valid for that name instead of the host. Raises OSError; ssl.SSLError is one.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = (_NamingContext if server_name else ssl.SSLContext)(ssl.PROTOCOL_TLS_CLIENT)
+    if isinstance(context, _NamingContext):
+        context.server_name = server_name
+    context.hostname_checks_common_name = False  # only subject alternative names count
     _harden(context)
     if insecure:
         context.check_hostname = False
@@ -113,12 +134,18 @@ def identity(der: bytes) -> Identity:
 def _harden(context: ssl.SSLContext) -> None:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_COMPRESSION | ssl.OP_NO_RENEGOTIATION
+    # As in Go, a chain may end at any trusted certificate: an intermediate CA, or the peer's own one.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.set_alpn_protocols(["http/1.1"])
 
 
 def _load_ca(context: ssl.SSLContext, ca: PemSource) -> None:
     if isinstance(ca, bytes):
-        context.load_verify_locations(cadata=ca.decode("ascii"))
+        blocks = _CERTIFICATE.findall(ca)  # other text may stand around them
+        if not blocks:
+            raise ssl.SSLError(0, "unable to parse bytes as PEM block")
+        context.load_verify_locations(cadata=b"\n".join(blocks).decode("ascii"))
         return
     try:
         context.load_verify_locations(cafile=str(ca))

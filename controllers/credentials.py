@@ -10,12 +10,12 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from apimachinery import errors
 from apimachinery import objects as o
-from componentbase import tlsutil
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from controllers.runtime import gather_limited
@@ -23,7 +23,7 @@ from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT
 from kubeclient.resources import SERVICEACCOUNTS
 from kubeclient.rest import ConnectionFailed, RestClient
-from kubeclient.transport import Target, open_transport
+from kubeclient.transport import Target, open_transport, target_of
 from pki import kubeconfig
 
 NAMESPACE = "kube-system"
@@ -130,19 +130,16 @@ async def open_clients(
 
     Waits until the tokens are available, for example in a cluster that is still starting, and logs the wait.
     """
-    config = kubeconfig.load(config_file)
-    context = None
-    if config.server.startswith("https://"):
-        context = tlsutil.client_context(config.ca_pem, insecure=config.insecure)
+    server = target_of(replace(kubeconfig.load(config_file), cert_pem=None, key_pem=None, token=None))
     async with contextlib.AsyncExitStack() as stack:
         clients: dict[str, RestClient] = {}
         tokens = [AccountToken(root, account, clock) for account in sorted(accounts)]
         # A new cluster has none of the accounts, and each waits for the disk of the store.
         await gather_limited([partial(_first_token, token, clock) for token in tokens], AT_ONCE)
         # Only the tokens differ, so the clients share their connections. Each adds to the limit.
-        shared = transport(Target(config.server, context), LIMIT * len(tokens))
+        shared = transport(server, LIMIT * len(tokens))
         for token in tokens:
-            target = Target(config.server, context, token)
+            target = replace(server, token=token)
             agent = f"kube-controller-manager/{token.account}"
             client = RestClient(target, user_agent=agent, transport=shared)
             clients[token.account] = await stack.enter_async_context(client)

@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import ssl
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from componentbase import tlsutil
 from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT, Pool
+from pki import kubeconfig
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 TOKEN_REFRESH = 60.0
@@ -53,20 +54,30 @@ class Target:
     server: str
     context: ssl.SSLContext | None = None
     token: Callable[[], str] | None = None
+    proxy: str = field(default="", repr=False)  # its URL may have a password
 
 
 def from_kubeconfig(path: str | Path) -> Target:
     """The current context of a kubeconfig. Raises pki.kubeconfig.KubeconfigError, OSError, ssl.SSLError."""
-    from pki import kubeconfig
+    return target_of(kubeconfig.load(path))
 
-    config = kubeconfig.load(path)
-    context = None
-    if config.server.startswith("https://"):
-        context = tlsutil.client_context(
-            config.ca_pem, config.cert_pem, config.key_pem, insecure=config.insecure
-        )
+
+def target_of(config: kubeconfig.Kubeconfig) -> Target:
+    """The server of a kubeconfig, and the way to it. Raises OSError, ssl.SSLError."""
+    context = tls_context(config) if config.server.startswith("https://") else None
     token = config.token
-    return Target(config.server, context, (lambda: token) if token else None)
+    return Target(config.server, context, (lambda: token) if token else None, config.proxy)
+
+
+def tls_context(config: kubeconfig.Kubeconfig) -> ssl.SSLContext:
+    """The TLS context for the server of a kubeconfig. Raises OSError, ssl.SSLError."""
+    return tlsutil.client_context(
+        config.ca_pem,
+        config.cert_pem,
+        config.key_pem,
+        insecure=config.insecure,
+        server_name=config.server_name,
+    )
 
 
 def in_cluster(
@@ -92,4 +103,4 @@ def in_cluster(
 
 def open_transport(target: Target, limit: int = LIMIT) -> Transport:
     """A pool of connections to the target's server, opened when needed. Raises ValueError for a bad URL."""
-    return Pool(target.server, target.context, limit=limit)
+    return Pool(target.server, target.context, limit=limit, proxy=target.proxy)

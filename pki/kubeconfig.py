@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +25,8 @@ class Kubeconfig:
     key_pem: bytes | None = None
     token: str | None = None
     insecure: bool = False
+    server_name: str = ""  # tls-server-name
+    proxy: str = ""  # proxy-url
 
     def __repr__(self) -> str:
         """Shows the server and no secrets."""
@@ -99,6 +102,13 @@ def _refuse_unsupported(user: Mapping[str, Any]) -> None:
             raise KubeconfigError(f"users[].user.{field}: not supported")
 
 
+def _proxy(cluster: Mapping[str, Any]) -> str:
+    url = str(cluster.get("proxy-url") or "")
+    if url and not re.match(r"http://[^/]", url):
+        raise KubeconfigError("clusters[].cluster.proxy-url: only http:// proxies are supported")
+    return url
+
+
 def parse(document: Mapping[str, Any], base: Path) -> Kubeconfig:
     """The current context of `document`.
 
@@ -123,6 +133,8 @@ def parse(document: Mapping[str, Any], base: Path) -> Kubeconfig:
         key_pem=_data(user, "client-key", base),
         token=token,
         insecure=bool(cluster.get("insecure-skip-tls-verify", False)),
+        server_name=str(cluster.get("tls-server-name") or ""),
+        proxy=_proxy(cluster),
     )
 
 

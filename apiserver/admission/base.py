@@ -12,6 +12,7 @@ from apiserver.admission.podsecurity.policy import NO_DEFAULTS, Defaults
 from apiserver.auth.authorize import Union
 from apiserver.auth.rbac import RBAC
 from apiserver.registry.call import Call
+from apiserver.registry.hookconnections import HookConnections
 from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry
 from apiserver.storage.cacher import Cacher
@@ -25,6 +26,7 @@ class Context:
     scheme: Scheme
     authorizer: Union
     rbac: RBAC
+    hooks: HookConnections
     allow_privileged: bool = True
     pod_security: Defaults = NO_DEFAULTS
 

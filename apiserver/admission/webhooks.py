@@ -44,7 +44,7 @@ class Webhooks(Plugin):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._client = WebhookClient(Backends(context.cacher, context.scheme))
+        self._client = WebhookClient(context.hooks, Backends(context.cacher, context.scheme))
         self.configuration: ResourceCache = context.objects(GROUP, self.resource)
 
     def _hooks(self) -> list[Object]:

@@ -148,9 +148,9 @@ class Remote:
             answer = await self._send("GET", path, headers, b"", self.addresses())
             if answer.status_code != 200:
                 with contextlib.suppress(webhookanswers.Unusable):  # an unread body ends the connection
-                    await webhookanswers.document(answer, MAX_DOCUMENT)
+                    await webhookanswers.document_of(answer, MAX_DOCUMENT)
                 raise Failed(f"bad status from https://{self.host}{path}: {answer.status_code}")
-            return await webhookanswers.document(answer, MAX_DOCUMENT)
+            return await webhookanswers.document_of(answer, MAX_DOCUMENT)
         except webhookanswers.Unusable as error:
             raise Failed(f"https://{self.host}{path}: {error}") from error
         except (httpx.HTTPError, OSError) as error:

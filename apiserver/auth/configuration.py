@@ -15,6 +15,8 @@ from apimachinery import yamldoc
 from apimachinery.objects import Object
 from apiserver.auth import conditions
 from apiserver.auth.webhookauthorizer import Settings, WebhookAuthorizer, poster
+from apiserver.registry.hookconnections import HookConnections
+from componentbase import tlsutil
 from componentbase.flags import parse_duration
 from kubeclient.transport import from_kubeconfig
 from pki.kubeconfig import KubeconfigError
@@ -162,7 +164,7 @@ def _issuer_flaws(issuer: Mapping[str, Any], path: str, seen: set[str]) -> Itera
         yield f"{path}.audienceMatchPolicy must be MatchAny when there are several audiences"
     if authority := issuer.get("certificateAuthority"):
         try:
-            ssl.create_default_context(cadata=authority)
+            tlsutil.client_context(authority.encode())
         except (ssl.SSLError, ValueError, TypeError) as error:
             yield f"{path}.certificateAuthority: {error}"
 
@@ -252,7 +254,7 @@ def _webhook_flaws(webhook: Mapping[str, Any], path: str) -> Iterator[str]:
             yield f"{path}.matchConditions[{at}].expression: {wrong}"
 
 
-def webhook_of(entry: Mapping[str, Any]) -> WebhookAuthorizer:
+def webhook_of(entry: Mapping[str, Any], connections: HookConnections) -> WebhookAuthorizer:
     """The authorizer for one valid entry. Raises ConfigurationError for an invalid kubeconfig."""
     webhook = entry["webhook"]
     settings = Settings(
@@ -267,4 +269,4 @@ def webhook_of(entry: Mapping[str, Any]) -> WebhookAuthorizer:
         target = from_kubeconfig(file)
     except (KubeconfigError, OSError) as error:
         raise ConfigurationError(f"{file}: {error}") from error
-    return WebhookAuthorizer(settings, poster(target, parse_duration(str(webhook["timeout"]))))
+    return WebhookAuthorizer(settings, poster(connections, target, parse_duration(str(webhook["timeout"]))))

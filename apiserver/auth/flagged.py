@@ -9,6 +9,7 @@ from apimachinery.objects import Object
 from apiserver.auth.jwtissuers import JwtIssuer
 from apiserver.auth.webhookauthorizer import Settings, WebhookAuthorizer, poster
 from apiserver.auth.webhooktokens import WebhookTokens
+from apiserver.registry.hookconnections import HookConnections
 from kubeclient.transport import from_kubeconfig
 
 WEBHOOK_SECONDS = 30.0
@@ -38,20 +39,20 @@ def issuer_entry(values: Any) -> Object:
     }
 
 
-def token_webhook(values: Any) -> WebhookTokens | None:
+def token_webhook(values: Any, connections: HookConnections) -> WebhookTokens | None:
     """The server of `--authentication-token-webhook-*`, if there is one. Raises KubeconfigError, OSError."""
     file = values.authentication_token_webhook_config_file
     if not file:
         return None
     return WebhookTokens(
-        poster(from_kubeconfig(file), WEBHOOK_SECONDS),
+        poster(connections, from_kubeconfig(file), WEBHOOK_SECONDS),
         values.authentication_token_webhook_cache_ttl,
         values.authentication_token_webhook_version,
         values.api_audiences or values.service_account_issuer,
     )
 
 
-def authorizer(values: Any) -> WebhookAuthorizer:
+def authorizer(values: Any, connections: HookConnections) -> WebhookAuthorizer:
     """The server of `--authorization-webhook-*`. Raises KubeconfigError, OSError."""
     settings = Settings(
         "default",
@@ -60,4 +61,4 @@ def authorizer(values: Any) -> WebhookAuthorizer:
         version=values.authorization_webhook_version,
     )
     target = from_kubeconfig(values.authorization_webhook_config_file)
-    return WebhookAuthorizer(settings, poster(target, WEBHOOK_SECONDS))
+    return WebhookAuthorizer(settings, poster(connections, target, WEBHOOK_SECONDS))

@@ -113,7 +113,7 @@ def fetcher(authority: str) -> Fetch:
         ):
             if answer.status_code != 200:
                 raise webhookanswers.Unusable(f"{url} answered {answer.status_code}")
-            return await webhookanswers.document(answer, MAX_DOCUMENT)
+            return await webhookanswers.document_of(answer, MAX_DOCUMENT)
 
     return fetch
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable
@@ -16,6 +15,7 @@ from apiserver.auth import conditions
 from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.pending import Pending
 from apiserver.registry import webhookanswers
+from apiserver.registry.hookconnections import HookConnections
 from kubeclient.transport import Target
 
 logger = logging.getLogger("apiserver.auth")
@@ -121,27 +121,15 @@ def specification(wanted: Attributes) -> Object:
     return {**asked, **{key: value for key, value in who.items() if value}}
 
 
-def poster(target: Target, seconds: float) -> Post:
+def poster(connections: HookConnections, target: Target, seconds: float) -> Post:
     """Sends reviews to the server in a kubeconfig, with a timeout in seconds."""
-    import httpx
 
     async def post(review: Object) -> Object:
-        headers = {"content-type": "application/json", **webhookanswers.UNCOMPRESSED}
-        if target.token is not None:
-            headers["authorization"] = f"Bearer {target.token()}"
-        verify = target.context if target.context is not None else True
         try:
-            async with (
-                asyncio.timeout(seconds),
-                httpx.AsyncClient(verify=verify, trust_env=False, timeout=None) as client,
-                client.stream("POST", target.server, content=orjson.dumps(review), headers=headers) as answer,
-            ):
-                if answer.status_code not in (200, 201):
-                    raise Unusable(f"the server answered {answer.status_code}")
-                return await webhookanswers.document(answer, MAX_ANSWER)
+            return await connections.post(target, orjson.dumps(review), seconds=seconds, limit=MAX_ANSWER)
         except TimeoutError:
             raise Unusable(f"no answer within {seconds:g} s") from None
-        except (httpx.HTTPError, OSError, webhookanswers.Unusable) as error:
-            raise Unusable(str(error) or type(error).__name__) from error
+        except webhookanswers.Unusable as error:
+            raise Unusable(str(error)) from error
 
     return post

@@ -32,6 +32,7 @@ from apiserver.extensions.serving import (
 )
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
+from apiserver.registry.hookconnections import HookConnections
 from apiserver.registry.registry import Registry
 from apiserver.registry.webhookclient import WebhookClient
 from apiserver.request.options import DeleteOptions
@@ -59,7 +60,9 @@ class Installed:
 class CustomResources:
     """The controller. `run()` is its only task."""
 
-    def __init__(self, registry: Registry, scheme: Scheme, changed: Callable[[str, str], None]) -> None:
+    def __init__(
+        self, registry: Registry, scheme: Scheme, changed: Callable[[str, str], None], hooks: HookConnections
+    ) -> None:
         """`changed` is called for every group version whose kinds have changed."""
         kind = scheme.resource(GROUP, "v1", RESOURCE)
         assert kind is not None
@@ -68,7 +71,7 @@ class CustomResources:
         self._cacher = registry.cacher
         self._scheme = scheme
         self._changed = changed
-        self._webhooks = WebhookClient(Backends(registry.cacher, scheme), max_answer=MAX_CONVERTED)
+        self._webhooks = WebhookClient(hooks, Backends(registry.cacher, scheme), max_answer=MAX_CONVERTED)
         self._builtin = _names_by_group(scheme)
         self._installed: dict[str, Installed] = {}
         self._wake = asyncio.Event()

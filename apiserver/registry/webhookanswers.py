@@ -4,6 +4,7 @@ protect this server's memory.
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterable, Mapping
 from typing import TYPE_CHECKING
 
 import orjson
@@ -21,14 +22,17 @@ class Unusable(Exception):
     """The error for an answer that is not a JSON object. The text is the reason."""
 
 
-async def document(answer: httpx.Response, limit: int) -> Object:
-    """Read and close an answer, and return its JSON object.
-    Raises Unusable, and httpx.HTTPError if the connection breaks.
-    """
+async def document_of(answer: httpx.Response, limit: int) -> Object:
+    """Like `document`, and close the answer. Raises httpx.HTTPError if the connection breaks."""
     try:
-        body = await _read(answer, limit)
+        return await document(answer.headers, answer.aiter_raw(), limit)
     finally:
         await answer.aclose()
+
+
+async def document(headers: Mapping[str, str], chunks: AsyncIterable[bytes], limit: int) -> Object:
+    """Read an answer of at most `limit` bytes, and return its JSON object. Raises Unusable."""
+    body = await _read(headers, chunks, limit)
     try:
         found = orjson.loads(body)
     except orjson.JSONDecodeError as error:
@@ -38,12 +42,12 @@ async def document(answer: httpx.Response, limit: int) -> Object:
     return found
 
 
-async def _read(answer: httpx.Response, limit: int) -> bytes:
+async def _read(headers: Mapping[str, str], chunks: AsyncIterable[bytes], limit: int) -> bytes:
     """Read the body. It stops at the limit and does not receive the rest."""
-    if (encoding := answer.headers.get("content-encoding", "identity")) != "identity":
+    if (encoding := headers.get("content-encoding", "identity")) != "identity":
         raise Unusable(f"the answer is encoded as {encoding}, which was not asked for")
     body = bytearray()
-    async for chunk in answer.aiter_raw():
+    async for chunk in chunks:
         if len(body) + len(chunk) > limit:
             raise Unusable(f"the answer is larger than {limit} bytes")
         body += chunk

@@ -5,19 +5,21 @@ Error messages have the wording of client-go.
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import random
 import ssl
 from functools import lru_cache
-from typing import Any
+from urllib.parse import urlsplit
 
 from apimachinery.objects import Object
-from apiserver.registry import webhookanswers
 from apiserver.registry.backends import Backends, NoBackend, authority
+from apiserver.registry.hookconnections import HookConnections, cleaned
+from apiserver.registry.webhookanswers import Unusable
+from componentbase import tlsutil
+from kubeclient.transport import Target
 
 MAX_ANSWER = 3 << 20  # bytes
-CONCURRENT_CONTEXTS = 64
+CONTEXTS = 256
 
 
 class CallFailed(Exception):
@@ -29,72 +31,47 @@ class WebhookClient:
     A webhook behind a Service must present a certificate for `<name>.<namespace>.svc`, at every endpoint.
     """
 
-    def __init__(self, backends: Backends, *, max_answer: int = MAX_ANSWER) -> None:
-        self._backends = backends
+    def __init__(
+        self, connections: HookConnections, backends: Backends, *, max_answer: int = MAX_ANSWER
+    ) -> None:
+        self._connections, self._backends = connections, backends
         self._max_answer = max_answer
 
     async def post(self, config: Object, body: bytes, timeout: int) -> Object:
         """The object of the answer, within `timeout` seconds. Raises CallFailed."""
-        import httpx
-
-        shown, server_name = _shown(config)
-        failed = f'Post "{shown}?timeout={timeout}s"'
-        headers = {
-            "content-type": "application/json",
-            "accept": "application/json",
-            **webhookanswers.UNCOMPRESSED,
-        }
-        extensions: dict[str, Any] = {}
-        if server_name:
-            headers["host"], extensions["sni_hostname"] = server_name, server_name
-        limit = asyncio.timeout(timeout)
+        service, query = config.get("service"), f"?timeout={timeout}s"
+        if service is None:
+            parts = urlsplit(config["url"])
+            name, host, path = "", parts.netloc, cleaned(parts.path)
+        else:
+            name = f"{service['name']}.{service['namespace']}.svc"
+            host, path = f"{name}:{service.get('port', 443)}", cleaned(service.get("path") or "")
+        failed = f'Post "https://{host}{path}{query}"'
         try:
-            url = self._address(config) if server_name else shown
-            context = trust(config.get("caBundle") or "")
-            async with limit, httpx.AsyncClient(verify=context, trust_env=False, timeout=None) as client:
-                query = {"timeout": f"{timeout}s"}
-                sent = client.stream(
-                    "POST", url, params=query, content=body, headers=headers, extensions=extensions
-                )
-                async with sent as answer:
-                    if answer.status_code != 200:
-                        raise CallFailed(f"{failed}: the server answered {answer.status_code}")
-                    return await webhookanswers.document(answer, self._max_answer)
+            address = host if service is None else self._endpoint(service)
+            target = Target(f"https://{address}{path}{query}", trust(config.get("caBundle") or "", name))
+            return await self._connections.post(
+                target, body, seconds=timeout, limit=self._max_answer, host=host
+            )
         except NoBackend as error:
             raise CallFailed(f"{failed}: {error.dialling()}") from error
         except TimeoutError as error:
-            why = "context deadline exceeded" if limit.expired() else str(error)
-            raise CallFailed(f"{failed}: {why}") from error
-        except (httpx.HTTPError, OSError, webhookanswers.Unusable) as error:
+            raise CallFailed(f"{failed}: context deadline exceeded") from error
+        except Unusable as error:
             raise CallFailed(f"{failed}: {error}") from error
 
-    def _address(self, config: Object) -> str:
-        service = config["service"]
+    def _endpoint(self, service: Object) -> str:
         found = self._backends.addresses(service["namespace"], service["name"], service.get("port", 443))
-        return f"https://{authority(random.choice(found))}{_path(service)}"
+        return authority(random.choice(found))
 
 
-def _shown(config: Object) -> tuple[str, str]:
-    """The webhook's URL by name, and the name that its certificate must have ("": the host of the URL)."""
-    service = config.get("service")
-    if service is None:
-        return str(config["url"]), ""
-    host = f"{service['name']}.{service['namespace']}.svc"
-    return f"https://{host}:{service.get('port', 443)}{_path(service)}", host
+@lru_cache(CONTEXTS)
+def trust(bundle: str, server_name: str = "") -> ssl.SSLContext:
+    """A client context that trusts a CA bundle (base64 of PEM), or the system's CAs if the bundle is empty.
 
-
-def _path(service: Object) -> str:
-    return "/" + (service.get("path") or "").lstrip("/")
-
-
-@lru_cache(CONCURRENT_CONTEXTS)
-def trust(bundle: str) -> ssl.SSLContext:
-    """A client context that trusts a CA bundle (base64 of PEM), or the system's
-    CAs if the bundle is empty.
+    Connections are kept by their context, so a new bundle gets new connections.
     """
-    if not bundle:
-        return ssl.create_default_context()
     try:
-        return ssl.create_default_context(cadata=base64.b64decode(bundle).decode("ascii"))
+        return tlsutil.client_context(base64.b64decode(bundle) or None, server_name=server_name)
     except (ValueError, ssl.SSLError) as error:
         raise CallFailed(f"unable to load root certificates: {error}") from error

@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
 
+from componentbase import tlsutil
 from componentbase.http.stream import RawStream
 from componentbase.tasks import deadline
 
@@ -47,7 +48,7 @@ async def dial(
         raise ValueError(f"cannot dial {url!r}: need an http or https URL")
     secure = parts.scheme == "https"
     host, port = connect_to or (parts.hostname, parts.port or (443 if secure else 80))
-    context = (ssl_context or ssl.create_default_context()) if secure else None
+    context = (ssl_context or tlsutil.client_context(None)) if secure else None
     async with deadline(DIAL_TIMEOUT, f"dial {host}:{port}"):
         _, stream = await asyncio.get_running_loop().create_connection(
             RawStream, host, port, ssl=context, server_hostname=parts.hostname if secure else None

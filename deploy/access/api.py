@@ -7,15 +7,14 @@ from __future__ import annotations
 
 import http.client
 import json
-import os
 import ssl
-import tempfile
 import urllib.parse
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from kubeclient import transport
 from pki.kubeconfig import Kubeconfig, load
 
 TIMEOUT = 5.0
@@ -61,15 +60,7 @@ def collection_path(kind: str, namespace: str | None) -> str:
 
 def tls_context(config: Kubeconfig) -> ssl.SSLContext:
     """A TLS context with the kubeconfig's CA and client certificate."""
-    context = ssl.create_default_context(cadata=(config.ca_pem or b"").decode())
-    if config.cert_pem and config.key_pem:
-        # The ssl module loads keys from files only. This one is private and deleted at once.
-        with tempfile.NamedTemporaryFile(prefix="hardway-") as file:
-            os.fchmod(file.fileno(), 0o600)
-            file.write(config.key_pem + b"\n" + config.cert_pem)
-            file.flush()
-            context.load_cert_chain(file.name)
-    return context
+    return transport.tls_context(config)
 
 
 @dataclass

@@ -98,7 +98,8 @@ class Connection(asyncio.Protocol):
         """Close the connection in an orderly way; `abort` follows if the server does not answer."""
         self._usable = False
         if self._transport is not None:
-            self._transport.close()
+            if not self._transport.is_closing():  # after a second close, asyncio's TLS cannot abort
+                self._transport.close()
             self._loop.call_later(_GRACE, self.abort)
 
     def abort(self) -> None:

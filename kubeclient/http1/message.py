@@ -30,7 +30,8 @@ class Request:
 
     `timeout` is the limit in seconds for a place in the pool, and without a byte of the answer.
     `before_write` is called immediately before the request is written to the socket; if it raises, nothing is
-    sent. With `stream` the answer is returned as soon as its headers have arrived.
+    sent. With `stream` the answer is returned as soon as its headers have arrived. A `repeatable` request may
+    be sent twice, whatever its method.
     """
 
     method: str
@@ -40,6 +41,7 @@ class Request:
     timeout: float = 30.0
     stream: bool = False
     before_write: Callable[[], None] | None = None
+    repeatable: bool = False
 
     @property
     def path(self) -> str:

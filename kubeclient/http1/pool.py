@@ -13,10 +13,13 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import AsyncIterator
+from typing import Any
 from urllib.parse import urlsplit
 
+from componentbase import tlsutil
 from kubeclient.http1.connection import Broken, Connection
 from kubeclient.http1.message import IDEMPOTENT, Answer, NotSent, Request, Stream
+from kubeclient.http1.proxy import Proxy
 
 CONNECT_TIMEOUT = 5.0
 """Seconds to open a connection, including the handshake."""
@@ -42,16 +45,22 @@ _SOCKET_OPTIONS = [
 
 
 class Pool:
-    """A Transport over HTTP/1.1 to `server`, an http or https URL. Raises ValueError for any other URL."""
+    """A Transport over HTTP/1.1 to `server`, an http or https URL. Raises ValueError for any other URL.
 
-    def __init__(self, server: str, context: ssl.SSLContext | None = None, *, limit: int = LIMIT) -> None:
+    With `proxy`, an http URL, each connection is a tunnel through that proxy.
+    """
+
+    def __init__(
+        self, server: str, context: ssl.SSLContext | None = None, *, limit: int = LIMIT, proxy: str = ""
+    ) -> None:
         parts = urlsplit(server)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ValueError(f"not the URL of a server: {server!r}")
         self._host = parts.hostname
         self._secure = parts.scheme == "https"
         self._port = parts.port or (443 if self._secure else 80)
-        self._context = context or (ssl.create_default_context() if self._secure else None)
+        self._context = (context or tlsutil.client_context(None)) if self._secure else None
+        self._proxy = Proxy(proxy) if proxy else None
         self._limit = limit
         self._room = asyncio.Semaphore(limit)
         self._idle: deque[Connection] = deque()
@@ -90,24 +99,23 @@ class Pool:
         """Send the request on a kept or a new connection.
 
         The server may close a kept connection just when the request is written. If no byte came back,
-        an idempotent request is sent again on another connection. Any other request fails, because it
+        a repeatable request is sent once more, on a new connection. Any other request fails, because it
         may have been executed.
         """
+        connection = self._take()
         while True:
-            connection = self._take()
             kept = connection is not None
             if connection is None:
                 connection = await self._connect()
             try:
-                answer = await connection.exchange(request, data)
+                return connection, await connection.exchange(request, data)
             except Broken as error:
-                if kept and error.silent and request.method in IDEMPOTENT:
-                    continue
-                raise
+                if not (kept and error.silent and (request.repeatable or request.method in IDEMPOTENT)):
+                    raise
             finally:
                 if not request.stream:
                     self.give_back(connection)
-            return connection, answer
+            connection = None
 
     # -- connections -----------------------------------------------------------------------------------------
 
@@ -137,17 +145,9 @@ class Pool:
     async def _connect(self) -> Connection:
         if self._closed:
             raise NotSent("the client is closed")
-        loop = asyncio.get_running_loop()
-        name = self._host if self._secure else None
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                transport, connection = await loop.create_connection(
-                    lambda: Connection(self._lost),
-                    self._host,
-                    self._port,
-                    ssl=self._context if self._secure else None,
-                    server_hostname=name,
-                )
+                transport, connection = await self._dial()
         except TimeoutError:
             raise NotSent(f"no connection within {CONNECT_TIMEOUT:g}s") from None
         except OSError as error:
@@ -159,6 +159,17 @@ class Pool:
             for option in _SOCKET_OPTIONS:
                 transport.get_extra_info("socket").setsockopt(*option)
         return connection
+
+    async def _dial(self) -> tuple[asyncio.Transport, Connection]:
+        way: dict[str, Any] = {"host": self._host, "port": self._port}
+        if self._proxy is not None:
+            way = {"sock": await self._proxy.tunnel(self._host, self._port)}
+        return await asyncio.get_running_loop().create_connection(
+            lambda: Connection(self._lost),
+            ssl=self._context,
+            server_hostname=self._host if self._secure else None,
+            **way,
+        )
 
     def _lost(self, connection: Connection) -> None:
         self._open.discard(connection)

@@ -15,6 +15,7 @@ from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.pending import decided
 from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer
 from apiserver.auth.webhooktokens import WebhookTokens
+from apiserver.registry.hookconnections import HookConnections
 from apiserver.request.user import User
 
 OIDC = ["--oidc-issuer-url=https://a.test", "--oidc-client-id=hardway"]
@@ -104,4 +105,4 @@ def test_reviews_of_v1beta1_name_groups_otherwise() -> None:
 def test_a_server_that_cannot_be_used_is_named(tmp_path: Path) -> None:
     values = options.parse([*NEEDED, f"--authentication-token-webhook-config-file={tmp_path / 'none'}"])
     with pytest.raises(OSError, match="none"):
-        flagged.token_webhook(values)
+        flagged.token_webhook(values, HookConnections())

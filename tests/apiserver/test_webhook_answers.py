@@ -37,7 +37,7 @@ class Chunks(httpx.AsyncByteStream):
 
 
 def read(stream: Chunks, limit: int, **headers: str) -> Any:
-    return asyncio.run(webhookanswers.document(httpx.Response(200, headers=headers, stream=stream), limit))
+    return asyncio.run(webhookanswers.document_of(httpx.Response(200, headers=headers, stream=stream), limit))
 
 
 def test_a_document_of_just_the_bound_is_read_and_closed() -> None:
@@ -88,7 +88,7 @@ def test_a_webhook_that_never_stops_answering_is_left(tmp_path: Path) -> None:
         server = await asyncio.start_server(endless, "127.0.0.1", 0, ssl=context)
         async with server, asyncio.timeout(60):
             url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
-            client = WebhookClient(Backends(api.server.cacher, SCHEME), max_answer=10_000)
+            client = WebhookClient(api.server.hooks, Backends(api.server.cacher, SCHEME), max_answer=10_000)
             with pytest.raises(CallFailed, match="the answer is larger than 10000 bytes"):
                 await client.post({"url": url, "caBundle": bundle}, b"{}", 30)
             await left.wait()

@@ -1,0 +1,92 @@
+"""Clients and servers accept the certificates that Go accepts. The certificates are made by `openssl`."""
+
+from __future__ import annotations
+
+import contextlib
+import ssl
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from componentbase import tlsutil
+
+NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Two roots without a key usage, an intermediate CA, and leaves."""
+    folder = tmp_path_factory.mktemp("openssl")
+
+    def openssl(*words: str) -> None:
+        subprocess.run(["openssl", *words], cwd=folder, check=True, capture_output=True)
+
+    for name in ("root", "other"):
+        openssl("req", "-x509", *NEW_KEY, "-keyout", f"{name}.key", "-subj", f"/CN={name}", "-out", name)
+    for name, issuer, extension in (
+        ("middle", "root", "basicConstraints=CA:true"),
+        ("leaf", "root", "subjectAltName=DNS:hook.example"),
+        ("sibling", "root", "subjectAltName=DNS:hook.example"),
+        ("below", "middle", "subjectAltName=DNS:hook.example"),
+        ("hook.example", "root", "extendedKeyUsage=serverAuth"),
+    ):
+        (folder / "extension").write_text(extension)
+        openssl("req", *NEW_KEY, "-keyout", f"{name}.key", "-subj", f"/CN={name}", "-out", "request")
+        signer = ("-CA", issuer, "-CAkey", f"{issuer}.key", "-CAcreateserial")
+        openssl("x509", "-req", "-in", "request", *signer, "-extfile", "extension", "-out", name)
+    return folder
+
+
+def accepted(client: ssl.SSLContext, server: ssl.SSLContext, host: str = "hook.example") -> bool:
+    """True if a handshake in memory succeeds."""
+    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+    ends = client.wrap_bio(down, up, False, host), server.wrap_bio(up, down, server_side=True)
+    try:
+        for end in ends * 3:
+            with contextlib.suppress(ssl.SSLWantReadError):
+                end.do_handshake()
+    except ssl.SSLCertVerificationError:
+        return False
+    return all(end.version() for end in ends)
+
+
+CHAINS = [
+    ("root", "leaf", True),
+    ("leaf", "leaf", True),  # as envtest does it
+    ("middle", "below", True),
+    ("root", "below", False),  # the intermediate CA is not sent
+    ("other", "leaf", False),
+    ("sibling", "leaf", False),
+    ("middle", "leaf", False),
+]
+
+
+@pytest.mark.parametrize(("trusted", "shown", "right"), [*CHAINS, ("root", "hook.example", False)])
+def test_servers_that_a_client_trusts(made: Path, trusted: str, shown: str, right: bool) -> None:
+    server = tlsutil.server_context(made / shown, made / f"{shown}.key")
+    assert accepted(tlsutil.client_context(made / trusted), server) == right
+
+
+@pytest.mark.parametrize(("trusted", "shown", "right"), CHAINS)
+def test_clients_that_a_server_trusts(made: Path, trusted: str, shown: str, right: bool) -> None:
+    server = tlsutil.server_context(made / "leaf", made / "leaf.key", made / trusted, require_client=True)
+    client = tlsutil.client_context(None, made / shown, made / f"{shown}.key", insecure=True)
+    assert accepted(client, server) == right
+
+
+@pytest.mark.parametrize(
+    ("host", "name", "right"), [("127.0.0.1", "hook.example", True), ("hook.example", "another", False)]
+)
+def test_a_server_name_replaces_the_host(made: Path, host: str, name: str, right: bool) -> None:
+    server = tlsutil.server_context(made / "leaf", made / "leaf.key")
+    assert accepted(tlsutil.client_context(made / "root", server_name=name), server, host) == right
+
+
+def test_a_bundle_may_have_other_text(made: Path) -> None:
+    blocks = "".join((made / name).read_text() for name in ("other", "other.key", "root"))
+    bundle = f"\ufeff# Prüfstelle\n{blocks}end".replace("\n", "\r\n").encode()
+    server = tlsutil.server_context(made / "leaf", made / "leaf.key")
+    assert accepted(tlsutil.client_context(bundle), server)
+    with pytest.raises(ssl.SSLError, match="unable to parse bytes as PEM block"):
+        tlsutil.client_context(b"no certificate")
