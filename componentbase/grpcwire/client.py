@@ -13,12 +13,13 @@ from collections import deque
 from typing import Final, cast
 
 from componentbase.deadlines import Deadlines
-from componentbase.grpcwire import frames, rpc
+from componentbase.grpcwire import rpc
 from componentbase.grpcwire.connection import Limits, Stream
 from componentbase.grpcwire.dialling import ClientConnection
-from componentbase.grpcwire.hpack import Fields
 from componentbase.grpcwire.keepalive import TOO_MANY_PINGS, Keepalive, Watchdog
 from componentbase.grpcwire.status import Code, RpcError, encode_timeout
+from componentbase.http2 import frames
+from componentbase.http2.hpack import Fields
 
 _CONNECT_SECONDS: Final = 5.0
 _PATIENCE: Final = 4.0
@@ -71,7 +72,7 @@ class _Dialled(asyncio.Protocol):
         self._transport = None
         if self._timer is not None:
             self._timer.cancel()
-        self.core.reset_all(RpcError(Code.UNAVAILABLE, str(error or self._reason)))
+        self.core.reset_all(str(error or self._reason))
         self._wake_waiters()
         if not self.lost.done():
             self.lost.set_result(None)
@@ -117,7 +118,7 @@ class _Dialled(asyncio.Protocol):
     def resume_writing(self) -> None:
         self.writable = True
         for stream in list(self.core.streams.values()):
-            stream.receiver.on_writable()
+            stream.on_writable()
 
     def _wake_waiters(self) -> None:
         while self.freed and (not self.core.full or not self.usable):
@@ -308,13 +309,13 @@ class ClientStream:
             await self._room
         if self._ended:
             raise self._status or RpcError(Code.CANCELLED, "the server has ended the call")
-        self._connection.core.send_message(self._stream, message)
+        self._stream.send_message(message)
         self._connection.schedule()
 
     def done_writing(self) -> None:
         """Tell the server that no more messages follow."""
         if self._stream is not None:
-            self._connection.core.send_end(self._stream)
+            self._connection.core.send_data(self._stream, b"", end=True)
             self._connection.schedule()
 
     def cancel(self, status: RpcError | None = None) -> None:

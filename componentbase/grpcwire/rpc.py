@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from componentbase.grpcwire.hpack import Fields
 from componentbase.grpcwire.status import Code, decode_message, decode_timeout, from_http
+from componentbase.http2.fields import split, split_request
+from componentbase.http2.hpack import Fields
 
 CONTENT_TYPE: Final = "application/grpc"
 Metadata = tuple[tuple[str, str | bytes], ...]
@@ -31,14 +32,7 @@ _RESERVED: Final = frozenset(
         "grpc-message",
     }
 )
-_CONNECTION_SPECIFIC: Final = frozenset(
-    {"connection", "proxy-connection", "keep-alive", "transfer-encoding", "upgrade"}
-)
 _REMEMBERED: Final = 512
-
-
-class Malformed(ValueError):
-    """HTTP/2 itself forbids this header list (RFC 9113, section 8.1.1)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,11 +49,7 @@ class Request:
 @lru_cache(_REMEMBERED)
 def parse_request(fields: Fields) -> Request:
     """Parse the headers of a request. Raises Malformed."""
-    pseudo, plain = _split(fields)
-    if not {":method", ":path", ":scheme"} <= pseudo.keys() or not pseudo[":path"]:
-        raise Malformed("a request needs :method, :scheme and :path")
-    if not pseudo.keys() <= {":method", ":path", ":scheme", ":authority"}:
-        raise Malformed("unknown pseudo-header")
+    pseudo, plain = split_request(fields)
     named, path = dict(plain), pseudo[":path"]
     if pseudo[":method"] != "POST":
         return Request(path, http_status="405")
@@ -88,7 +78,7 @@ class Answer:
 @lru_cache(_REMEMBERED)
 def parse_answer(fields: Fields) -> Answer:
     """Parse the headers or trailers of a response. Raises Malformed."""
-    pseudo, plain = _split(fields)
+    pseudo, plain = split(fields)
     named, status = dict(plain), pseudo.get(":status", "200")
     if "grpc-status" in named:
         number = named["grpc-status"]
@@ -106,25 +96,6 @@ def parse_answer(fields: Fields) -> Answer:
         text = f"compression {named['grpc-encoding']!r} is not supported"
         return Answer(Code.INTERNAL, text)
     return Answer(None, metadata=_metadata(plain))
-
-
-def _split(fields: Fields) -> tuple[dict[str, str], Fields]:
-    pseudo: dict[str, str] = {}
-    for position, (name, value) in enumerate(fields):
-        if not name.startswith(":"):
-            plain = fields[position:]
-            break
-        if name in pseudo:
-            raise Malformed(f"{name} twice")
-        pseudo[name] = value
-    else:
-        plain = ()
-    for name, value in plain:
-        if not name or name.startswith(":") or name != name.lower() or name in _CONNECTION_SPECIFIC:
-            raise Malformed(f"header {name!r} may not be here")
-        if "\r" in value or "\n" in value or "\0" in value:
-            raise Malformed(f"header {name!r} holds a line break")
-    return pseudo, plain
 
 
 def _metadata(plain: Fields) -> Metadata:

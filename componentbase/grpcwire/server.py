@@ -16,28 +16,27 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Any, Final, Protocol, Self, cast
+from typing import Any, Final, Protocol, Self
 
 from componentbase import tlsutil
 from componentbase.deadlines import Timetable
-from componentbase.grpcwire import frames, rpc
+from componentbase.grpcwire import rpc
 from componentbase.grpcwire.accepting import ServerConnection
 from componentbase.grpcwire.connection import Limits, Stream
-from componentbase.grpcwire.frames import ErrorCode, H2Error
-from componentbase.grpcwire.hpack import Fields
 from componentbase.grpcwire.keepalive import TOO_MANY_PINGS, Keepalive, PingGuard, Watchdog
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.http2 import frames
+from componentbase.http2.frames import ErrorCode, H2Error
+from componentbase.http2.hpack import Fields
+from componentbase.http2.protocol import ServerProtocol
 
 log = logging.getLogger(__name__)
 
-_GREETING_SECONDS: Final = 20.0
 _CLOSING_SECONDS: Final = 0.5  # for the client to read the rest and close its end
 _DEADLINE_MARGIN: Final = 0.05  # seconds; the client has an exact timer of its own
 _TELLING: Final = 3  # bytes of the preface that tell HTTP/2 from HTTP/1.1
 _KEEPALIVE_STEP: Final = 5.0
-_HIGH_WATER: Final = 256 << 10  # unsent bytes of a connection above which nothing more is read from it
 _STREAM_HIGH_WATER: Final = 64 << 10
-_MAX_UNSENT: Final = 256 << 20  # a client with this many unread bytes is disconnected
 
 
 class Caller(Protocol):
@@ -233,7 +232,7 @@ class StreamCall(Call):
         core.spoke = True
         if not stream.headers_sent:
             core.respond_headers(stream)
-        core.send_message(stream, message)
+        stream.send_message(message)
         self.connection.schedule()
 
     async def write(self, message: bytes) -> None:
@@ -263,29 +262,24 @@ def _wake(waiter: asyncio.Future[None] | None) -> None:
         waiter.set_result(None)
 
 
-class _Accepted(asyncio.Protocol):
+class _Accepted(ServerProtocol):
     """One client's connection."""
 
+    core: ServerConnection
+
     def __init__(self, server: Server) -> None:
+        super().__init__(ServerConnection(server.limits, asyncio.get_running_loop().time, self._accept))
         self.server = server
-        self.loop = asyncio.get_running_loop()
-        self.core = ServerConnection(server.limits, self.loop.time, self._accept)
         self.core.on_pinged = self._pinged
-        self.core.on_pong = self._pong
-        self.writable = True
         self.watchdog = Watchdog(server.keepalive, self.loop.time())
-        self._transport: asyncio.Transport | None = None
         self._guard = PingGuard(server.keepalive.min_time)
-        self._scheduled = False
         self._name: str | None = None
         self._unknown: bytearray | None = None  # the first bytes, until they show the protocol
-        self._greeting = self.loop.call_later(_GREETING_SECONDS, self.abort)
 
     # -- asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)
-        self._transport.set_write_buffer_limits(_HIGH_WATER)
+        super().connection_made(transport)
         self.server.connections.add(self)
         if not self.server.serving:
             self.abort()
@@ -296,10 +290,8 @@ class _Accepted(asyncio.Protocol):
             self.flush()
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._greeting.cancel()
-        self._transport = None
         self.server.lost(self)
-        self.core.reset_all(RpcError(Code.UNAVAILABLE, "connection lost"))
+        super().connection_lost(error)
 
     def data_received(self, data: bytes) -> None:
         self.watchdog.heard(self.loop.time())
@@ -311,15 +303,12 @@ class _Accepted(asyncio.Protocol):
             if not data.startswith(frames.PREFACE[:_TELLING]):
                 self._hand_over(data)
                 return
-        self.core.receive(data)
-        if self.core.settled:
-            self._greeting.cancel()
-        self.flush()
+        super().data_received(data)
 
     def _hand_over(self, data: bytes) -> None:
         """Pass the connection to the other protocol, which its client speaks."""
-        assert self._transport is not None and self.server.other is not None
-        transport, self._transport = self._transport, None
+        assert self.transport is not None and self.server.other is not None
+        transport, self.transport = self.transport, None
         self._greeting.cancel()
         self.server.lost(self)
         other = self.server.other()
@@ -327,56 +316,12 @@ class _Accepted(asyncio.Protocol):
         other.connection_made(transport)
         other.data_received(data)
 
-    def pause_writing(self) -> None:
-        """Read nothing more from a client that does not read."""
-        self.writable = False
-        if self._transport is not None:
-            self._transport.pause_reading()
-
-    def resume_writing(self) -> None:
-        self.writable = True
-        if self._transport is not None:
-            self._transport.resume_reading()
-        for stream in list(self.core.streams.values()):
-            stream.receiver.on_writable()
-
-    # -- output
-
-    def schedule(self) -> None:
-        """Write the content of `core.out` at the end of this turn of the loop, in one write."""
-        if not self._scheduled:
-            self._scheduled = True
-            self.loop.call_soon(self.flush)
-
-    def flush(self) -> None:
-        """Write the content of `core.out` now."""
-        self._scheduled = False
-        core, transport = self.core, self._transport
-        if transport is None:
-            core.out.clear()
-            return
-        if core.out:
-            data = b"".join(core.out)
-            core.out.clear()
-            transport.write(data)
-        if core.failure is not None:
-            log.info("closing a client's connection: %s", core.failure)
-            transport.close()
-        elif core.unsent + transport.get_write_buffer_size() > _MAX_UNSENT:
-            log.warning("closing a client's connection: it asks and does not read")
-            self.abort()
+    # -- calls
 
     def end(self, stream: Stream, code: Code, text: str) -> None:
         """End a call with a status."""
         self.core.respond_status(stream, code, text)
         self.schedule()
-
-    def abort(self) -> None:
-        """Close the connection at once."""
-        if self._transport is not None:
-            self._transport.abort()
-
-    # -- calls
 
     def _accept(self, stream: Stream, request: rpc.Request) -> None:
         method = self.server.methods.get(request.path)
@@ -399,7 +344,7 @@ class _Accepted(asyncio.Protocol):
     def common_name(self) -> str:
         """Common name of the client's certificate, which TLS has verified."""
         if self._name is None:
-            connection = self._transport.get_extra_info("ssl_object") if self._transport else None
+            connection = self.transport.get_extra_info("ssl_object") if self.transport else None
             der = connection.getpeercert(binary_form=True) if connection is not None else None
             self._name = tlsutil.identity(der).common_name if der else ""
         return self._name
@@ -412,10 +357,6 @@ class _Accepted(asyncio.Protocol):
             core.fail(H2Error(ErrorCode.ENHANCE_YOUR_CALM, TOO_MANY_PINGS.decode()))
         core.spoke = False
 
-    def _pong(self, data: bytes) -> None:
-        if data == _DRAIN_PING and not self.core.draining:
-            self.core.drain(final=True)
-
     def check_alive(self) -> None:
         """Send a PING to a silent client. Disconnect it if an earlier PING was not answered."""
         try:
@@ -425,20 +366,6 @@ class _Accepted(asyncio.Protocol):
         except TimeoutError as error:
             log.info("closing a client's connection: %s", error)
             self.abort()
-
-    def drain(self) -> None:
-        """Announce the shutdown. Running calls may end."""
-        self.core.drain(final=False)
-        self.core.out.append(frames.ping(_DRAIN_PING))
-        self.flush()
-
-    def close(self) -> None:
-        """Close the connection after the written data has been sent."""
-        if self._transport is not None:
-            self._transport.close()
-
-
-_DRAIN_PING: Final = b"draining"
 
 
 class Server:
@@ -528,7 +455,7 @@ class Server:
         if running:
             await asyncio.wait(running, timeout=self._grace)
         for connection in list(self.connections):
-            connection.core.reset_all(RpcError(Code.UNAVAILABLE, "server is stopping"))
+            connection.core.reset_all("server is stopping")
             connection.close()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_CLOSING_SECONDS):

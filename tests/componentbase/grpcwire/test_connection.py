@@ -8,14 +8,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from componentbase.grpcwire import frames, messages, rpc
+from componentbase.grpcwire import messages, rpc
 from componentbase.grpcwire.accepting import ServerConnection
 from componentbase.grpcwire.client import _parse
-from componentbase.grpcwire.connection import Connection, Limits, Stream
+from componentbase.grpcwire.connection import Limits, Stream
 from componentbase.grpcwire.dialling import ClientConnection
-from componentbase.grpcwire.frames import ErrorCode, Setting
-from componentbase.grpcwire.hpack import Encoder, Fields
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.http2 import frames
+from componentbase.http2.connection import Connection
+from componentbase.http2.frames import ErrorCode, Setting
+from componentbase.http2.hpack import Encoder, Fields
 
 REQUEST: Fields = (
     (":method", "POST"),
@@ -82,7 +84,7 @@ class Pair:
         return heard, self.calls[-1]
 
 
-def ended(connection: Connection) -> ErrorCode | None:
+def ended(connection: Connection[Stream]) -> ErrorCode | None:
     return connection.failure.code if connection.failure is not None else None
 
 
@@ -107,7 +109,7 @@ def test_an_error_before_the_client_has_said_all() -> None:
     pair.server.respond_status(asked.stream, Code.NOT_FOUND, "nothing here")
     pair.talk()
     assert heard.status == [Code.NOT_FOUND]
-    pair.client.send_message(heard.stream, b"late")
+    heard.stream.send_message(b"late")
     pair.talk()
     assert pair.server.failure is None
     assert not pair.client.streams
@@ -121,9 +123,9 @@ def test_large_streams_both_ways_within_small_windows(wanted: list[bytes], piece
     pair = Pair(server=small, client=small)
     heard, asked = pair.open()
     for message in wanted:
-        pair.client.send_message(heard.stream, message)
-        pair.server.send_message(asked.stream, message)
-    pair.client.send_end(heard.stream)
+        heard.stream.send_message(message)
+        asked.stream.send_message(message)
+    pair.client.send_data(heard.stream, b"", end=True)
     pair.talk(piece)
     pair.server.respond_status(asked.stream, Code.OK, "")
     pair.talk(piece)
@@ -139,7 +141,7 @@ def test_who_is_not_read_from_is_held_up_alone() -> None:
     slow, asked = pair.open()
     asked.on_message = lambda message: pair.server.unread(asked.stream, len(message))  # type: ignore[method-assign]
     for _ in range(200):
-        pair.client.send_message(slow.stream, b"x" * 1000)
+        slow.stream.send_message(b"x" * 1000)
     pair.talk()
     assert pair.client.unsent > 100_000
     assert pair.server.buffered <= 65_535
@@ -315,7 +317,7 @@ def test_data_beyond_the_windows() -> None:
     assert server.failure is None
 
 
-Make = Callable[[], Connection]
+Make = Callable[[], Connection[Stream]]
 MAKES: list[Make] = [
     listening,
     lambda: ClientConnection(Limits(), lambda: 0.0),
@@ -345,7 +347,7 @@ def test_fuzz(make: Make, story: list[bytes], piece: int) -> None:
         connection.receive(data[start : start + piece])
     if connection.failure is not None:
         assert not connection.streams
-    held = sum(stream.reader.held + stream.unread for stream in connection.streams.values())
+    held = sum(stream.held + stream.unread for stream in connection.streams.values())
     assert connection.buffered == held
     assert connection.unsent == sum(stream.pending_bytes for stream in connection.streams.values())
 

@@ -475,7 +475,7 @@ def test_requests_under_way_are_bounded_together(pki: Path) -> None:
 def test_a_connection_without_calls_is_kept_and_one_without_a_greeting_is_not(
     pki: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("componentbase.grpcwire.server._GREETING_SECONDS", 0.5)
+    monkeypatch.setattr("componentbase.http2.protocol.GREETING_SECONDS", 0.5)
 
     async def main() -> None:
         async with ours(pki) as (server, port):

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from componentbase.grpcwire import messages, rpc, status
 from componentbase.grpcwire.keepalive import Keepalive, PingGuard, Watchdog
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.http2.fields import Malformed
 
 BASE = ((":method", "POST"), (":scheme", "https"), (":path", "/a.B/C"), ("content-type", "application/grpc"))
 
@@ -73,7 +74,7 @@ def test_requests_refused_by_name(extra: tuple[str, str], code: Code, text: str)
     ],
 )
 def test_what_http2_forbids(fields: tuple[tuple[str, str], ...]) -> None:
-    with pytest.raises(rpc.Malformed):
+    with pytest.raises(Malformed):
         rpc.parse_request(fields)
 
 

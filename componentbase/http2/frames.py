@@ -42,6 +42,11 @@ class ErrorCode(enum.IntEnum):
     HTTP_1_1_REQUIRED = 13
 
 
+def name_of(code: int) -> str:
+    """The name of an error code, or its number if it has none."""
+    return ErrorCode(code).name if code <= max(ErrorCode) else str(code)
+
+
 class Setting(enum.IntEnum):
     """Parameters of SETTINGS (section 6.5.2)."""
 

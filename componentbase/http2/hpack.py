@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from componentbase.grpcwire import huffman
+from componentbase.http2 import huffman
 
 Field = tuple[str, str]
 Fields = tuple[Field, ...]
@@ -17,6 +17,7 @@ Fields = tuple[Field, ...]
 DEFAULT_TABLE: Final = 4096
 _ENTRY_OVERHEAD: Final = 32  # section 4.1
 _REMEMBERED: Final = 256  # blocks
+_SHORT: Final = 2048  # bytes of a received block that is remembered
 _MAX_INTEGER: Final = 1 << 28
 
 # Appendix A, in its order; `name` alone has an empty value.
@@ -42,7 +43,9 @@ _STATIC_NAME: Final = {name: index for index, (name, _) in reversed(list(enumera
 
 # Fields that are not worth a place in the table, or too secret for it (section 7.1.3).
 _NEVER_INDEXED: Final = frozenset({"authorization", "token", "cookie"})
-_NOT_INDEXED: Final = frozenset({"grpc-timeout", "grpc-message", "content-length", "grpc-status-details-bin"})
+_NOT_INDEXED: Final = frozenset(
+    {"grpc-timeout", "grpc-message", "grpc-status-details-bin", "content-length", "audit-id"}
+)
 
 
 class HpackError(Exception):
@@ -106,7 +109,7 @@ class Decoder:
         finally:
             if self._changed:
                 self.known.clear()
-        if not self._changed and len(self.known) < _REMEMBERED:
+        if not self._changed and len(block) <= _SHORT and len(self.known) < _REMEMBERED:
             self.known[block] = fields
         return fields
 

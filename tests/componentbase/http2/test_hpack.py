@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from componentbase.grpcwire import huffman
-from componentbase.grpcwire.hpack import Decoder, Encoder, Fields, HeaderListTooLarge, HpackError
+from componentbase.http2 import huffman
+from componentbase.http2.hpack import Decoder, Encoder, Fields, HeaderListTooLarge, HpackError
 
 
 def block(text: str) -> bytes:
