@@ -6,9 +6,7 @@ imported, and be imported again.
 
 from __future__ import annotations
 
-import contextlib
-from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Sequence
 
 from prometheus_client import (
     CONTENT_TYPE_LATEST,
@@ -17,7 +15,6 @@ from prometheus_client import (
     Counter,
     Gauge,
     Histogram,
-    Metric,
     disable_created_metrics,
     generate_latest,
 )
@@ -29,34 +26,6 @@ LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2
 disable_created_metrics()  # type: ignore[no-untyped-call]
 
 _known: dict[str, Counter | Gauge | Histogram] = {}
-_BATCH = 256
-
-
-class _Later:
-    """Updates of metrics that wait for the next batch, or for the next reader of the registry.
-
-    A process that wakes for one request has cold caches. There, one update costs as much as many in a batch.
-    """
-
-    def __init__(self) -> None:
-        self._waiting: deque[tuple[Callable[..., None], tuple[object, ...]]] = deque()
-        REGISTRY.register(self)  # before any metric, so it is collected first
-
-    def __call__(self, update: Callable[..., None], *arguments: object) -> None:
-        self._waiting.append((update, arguments))
-        if len(self._waiting) >= _BATCH:
-            self.collect()
-
-    def collect(self) -> Iterable[Metric]:
-        """Make the updates that wait. This collector has no metrics of its own."""
-        with contextlib.suppress(IndexError):  # none is left
-            while True:
-                update, arguments = self._waiting.popleft()
-                update(*arguments)
-        return ()
-
-
-later = _Later()
 
 
 def counter(name: str, help: str, labels: Sequence[str] = ()) -> Counter:

@@ -350,15 +350,3 @@ def test_a_callback_starts_no_task_in_a_group_that_ends() -> None:
 
     assert asyncio.run(main()) == [None, inspect.CORO_CLOSED]
     assert tasks.spawn(None, work(), "without a group") is None
-
-
-def test_a_reader_sees_updates_of_metrics_that_were_left_for_later() -> None:
-    counter = metrics.counter("test_later", "Counted later.")
-    metrics.later(counter.inc, 2)
-    assert b"test_later_total 2.0" in metrics.render()
-    made: list[int] = []
-    for number in range(1000):
-        metrics.later(made.append, number)
-    assert len(made) > 500, "they do not pile up without a reader"
-    metrics.render()
-    assert made == list(range(1000))
