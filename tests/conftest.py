@@ -1,8 +1,107 @@
-"""Settings for all tests. Test clusters have no way out of the machine.
+"""Rules for all tests: their part, their needs, their logs, and the event loop (CONTRIBUTING.md).
 
-Tests of the way out build a simulated outside world, and pass another value to their commands.
+Test clusters have no way out of the machine. Tests of the way out build a simulated outside world, and pass
+another value to their commands.
 """
 
+from __future__ import annotations
+
+import collections
+import logging
 import os
+from collections.abc import Iterator
+
+import pytest
+from hypothesis import HealthCheck, settings
+
+from tests import blocking, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
+os.environ["PATH"] += ":/usr/sbin:/sbin"  # an ordinary user's lacks haproxy and nft
+
+PARTS = {
+    "slow": "needs no cluster, and takes more than 2 s",
+    "serial": "needs no cluster, but the whole machine: it races daemons or compares the machine",
+    "e2e": "drives real clients against a cluster",
+    "chaos": "breaks a cluster",
+    "rootless": "runs a cluster without root",
+    "embedded": "runs a cluster without containerd",
+    "world": "runs a cluster in a simulated outside world",
+    "machines": "runs a cluster on test machines, over ssh",
+    "etcd": "runs a cluster on the real etcd",
+    "labs": "runs the commands of the labs",
+    "browser": "drives a real browser",
+    "released": "checks today's code against released versions",
+}
+"""`make test-NAME` runs a part. A test is in the part of its nearest mark, and without one it is `quick`."""
+
+# No example has a deadline, and every run has the same examples. `make test-random` draws new ones.
+settings.register_profile(
+    "random", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True
+)
+settings.register_profile("fixed", settings.get_profile("random"), derandomize=True, database=None)
+settings.load_profile("fixed")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", choices=["quick", *PARTS], help="run only the tests of this part")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for name, meaning in PARTS.items():
+        config.addinivalue_line("markers", f"{name}: {meaning}")
+    config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
+    config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/needs.py)")
+
+
+def part_of(item: pytest.Item) -> str:
+    return next((mark.name for mark in item.iter_markers() if mark.name in PARTS), "quick")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if part := config.getoption("part"):
+        config.hook.pytest_deselected(items=[item for item in items if part_of(item) != part])
+        items[:] = [item for item in items if part_of(item) == part]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    needs.require(*(need for mark in item.iter_markers("needs") for need in mark.args))
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """List what was skipped, by reason."""
+    skipped: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
+    for report in terminalreporter.stats.get("skipped", ()):
+        skipped[report.longrepr[2].removeprefix("Skipped: ")][report.nodeid.partition("::")[0]] += 1
+    for reason, files in sorted(skipped.items()):
+        listed = ", ".join(f"{file} ({count})" for file, count in sorted(files.items()))
+        terminalreporter.write_line(f"skipped, {reason}: {listed}", yellow=True)
+
+
+@pytest.fixture(autouse=True)
+def _debug_logs() -> Iterator[None]:
+    """Every log call builds and formats its record. A daemon's own set-up of logging ends with its test."""
+    root = logging.getLogger()
+    handlers = list(root.handlers)
+    root.setLevel(logging.DEBUG)
+    yield
+    root.handlers[:] = [handler for handler in root.handlers if handler in handlers]
+
+
+@pytest.fixture(scope="session")
+def _blocking_calls() -> Iterator[list[str]]:
+    found: list[str] = []
+    with pytest.MonkeyPatch.context() as patch:
+        blocking.watch(patch, found)
+        yield found
+
+
+@pytest.fixture(autouse=True)
+def _free_loop(_blocking_calls: list[str]) -> Iterator[None]:
+    """A test fails if the product blocks an event loop in it."""
+    yield
+    places = sorted(set(_blocking_calls))
+    _blocking_calls.clear()
+    assert not places, "the event loop was blocked"

@@ -54,7 +54,7 @@ def written(draw: st.DrawFn, depth: int = 3) -> str:
 
 
 @given(written())
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=500)
 def test_every_key_given_twice_is_found_however_it_is_written(text: str) -> None:
     found: list[str] = []
 
@@ -129,7 +129,7 @@ def test_yaml_as_editors_save_it() -> None:
         st.lists,
     )
 )
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 def test_what_is_written_as_yaml_is_read_as_it_was(value: Any) -> None:
     assert codec.parse_yaml(yamldoc.write({"a": value, "b": value})) == ({"a": value, "b": value}, ())
 

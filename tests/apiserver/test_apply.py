@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -415,9 +414,7 @@ spec:
     metadata: {labels: {app: web}}
     spec: {containers: [{name: c, image: busybox, ports: [{containerPort: 80}]}]}
 """
-needs_kubectl = pytest.mark.skipif(
-    shutil.which("etcd") is None or shutil.which("kubectl") is None, reason="needs etcd and kubectl"
-)
+needs_kubectl = pytest.mark.needs("etcd", "kubectl")
 
 
 @pytest.fixture(scope="module")

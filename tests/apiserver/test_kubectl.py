@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 import time
 from collections.abc import Iterator
@@ -15,9 +14,7 @@ import pytest
 from componentbase import tlsutil
 from tests.apiserver.devserver import Running, running
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("etcd") is None or shutil.which("kubectl") is None, reason="needs etcd and kubectl"
-)
+pytestmark = pytest.mark.needs("etcd", "kubectl")
 
 MANIFEST = """
 apiVersion: apps/v1

@@ -6,7 +6,6 @@ import asyncio
 import base64
 import contextlib
 import gc
-import shutil
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -32,6 +31,7 @@ from apiserver.storage.watchcache import Entry, ResourceCache
 from etcdlite.client import EtcdClient, OutcomeUnknown
 from tests.apiserver.devserver import ROOT, end
 from tests.apiserver.harness import harness
+from tests.needs import require
 from tests.ports import free_port
 
 Test = Callable[[Store], Awaitable[None]]
@@ -68,8 +68,7 @@ async def _serving(url: str) -> None:
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    if shutil.which("etcd") is None:
-        pytest.skip("etcd is not installed")
+    require("etcd")
     with member(["etcd"], tmp_path_factory.mktemp("etcd")) as url:
         yield url
 

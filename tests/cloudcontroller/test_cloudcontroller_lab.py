@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import subprocess
 from collections.abc import Iterator
 from ipaddress import IPv4Network
@@ -19,8 +18,7 @@ from cloudcontroller.lab.router import Router, listener_rules, route_words
 from componentbase.clock import FakeClock
 from tests.netns import namespace
 
-can_enter = os.geteuid() == 0 and shutil.which("ip") is not None
-needs_root = pytest.mark.skipif(not can_enter, reason="needs root and iproute2")
+needs_root = pytest.mark.needs("root", "ip")
 FILE = """
 cluster: t
 router: {{netns: {netns}}}
@@ -40,7 +38,6 @@ def netns() -> Iterator[str]:
         yield path
 
 
-@pytest.mark.root
 @needs_root
 def test_routes_are_made_replaced_listed_and_removed(netns: str) -> None:
     async def scenario() -> None:
@@ -74,7 +71,6 @@ def routed(netns: str) -> str:
     return inside(netns, "ip route show proto 202")
 
 
-@pytest.mark.root
 @needs_root
 def test_a_balancer_is_announced_for_the_nodes_that_answer(netns: str, tmp_path: Path) -> None:
     """Two nodes, then one, then none, then the address is withdrawn. Pod routes never change."""
@@ -114,7 +110,6 @@ def test_a_balancer_is_announced_for_the_nodes_that_answer(netns: str, tmp_path:
     asyncio.run(scenario())
 
 
-@pytest.mark.root
 @needs_root
 def test_an_instance_is_off_when_its_cable_is_out_and_gone_when_the_file_says_so(
     netns: str, tmp_path: Path

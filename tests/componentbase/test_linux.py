@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
 import select
 import signal
@@ -22,7 +21,7 @@ def resident() -> int:
     return int(Path("/proc/self/statm").read_text().split()[1]) * PAGE
 
 
-@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "malloc_trim"), reason="this libc is not glibc")
+@pytest.mark.needs("glibc")
 def test_free_memory_between_used_pieces_is_given_back() -> None:
     pieces: list[bytes | None] = [bytes(3000) for _ in range(20_000)]
     for at in range(len(pieces)):

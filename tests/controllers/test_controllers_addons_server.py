@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,7 +18,7 @@ from tests.apiserver import devserver
 from tests.controllers.processes import Manager, until
 from tests.deploy.test_addons import VALUES
 
-pytestmark = pytest.mark.skipif(shutil.which("etcd") is None, reason="package etcd-server is not installed")
+pytestmark = pytest.mark.needs("etcd")
 
 
 @pytest.fixture(scope="module")

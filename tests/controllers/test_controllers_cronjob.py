@@ -96,7 +96,7 @@ def matching(fields: cron.Schedule, at: float, zone: dt.tzinfo) -> bool:
     return fields.matches_date(local.date()) and local.hour in fields.hours and local.minute in fields.minutes
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150)
 @given(
     minute=part(0, 59),
     hour=part(0, 23),
@@ -174,7 +174,6 @@ def test_what_is_due(
     assert (due.at, due.many) == (None if at is None else CREATED + at, many)
 
 
-@settings(deadline=None)
 @given(minute=part(0, 59), hour=part(0, 23), ago=st.integers(0, 10 * 86400), zone=st.sampled_from(ZONES))
 def test_the_latest_missed_time_is_found_without_counting(
     minute: str, hour: str, ago: int, zone: str

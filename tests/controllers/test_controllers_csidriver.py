@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -130,8 +129,7 @@ def place(tmp_path: Path) -> Iterator[Path]:
         unmount(Path(each))
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+@pytest.mark.needs("root")
 def test_the_node_mounts_a_volume_and_unmounts_it(place: Path) -> None:
     disk = Store(place / "disk")
     node, staging, target = Local(Node(disk, "n1")), place / "staging", place / "target"
@@ -162,8 +160,7 @@ def test_the_node_mounts_a_volume_and_unmounts_it(place: Path) -> None:
     assert (disk.data("v") / "file").read_text() == "hello"
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+@pytest.mark.needs("root")
 def test_an_inline_volume_is_deleted_when_it_is_unpublished(place: Path) -> None:
     disk = Store(place / "disk")
     node, target = Local(Node(disk, "n1")), str(place / "target")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,7 +17,7 @@ from tests.controllers import make
 from tests.controllers.hollow import HollowNodes
 from tests.controllers.processes import Manager, controller_manager, until
 
-pytestmark = pytest.mark.skipif(shutil.which("etcd") is None, reason="package etcd-server is not installed")
+pytestmark = pytest.mark.needs("etcd")
 NODES = ("n1", "n2", "n3")
 
 

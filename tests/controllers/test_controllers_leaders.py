@@ -6,7 +6,6 @@ No object is made twice.
 from __future__ import annotations
 
 import asyncio
-import shutil
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,7 +22,7 @@ from tests.controllers.hollow import HollowNodes
 from tests.controllers.processes import Manager, controller_manager, until
 from tests.controllers.test_controllers_devserver import manifest
 
-pytestmark = pytest.mark.skipif(shutil.which("etcd") is None, reason="package etcd-server is not installed")
+pytestmark = pytest.mark.needs("etcd")
 LEASE = "kube-controller-manager"
 ROUNDS, PODS, COMPLETIONS = 2, 80, 10
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import shutil
 from collections.abc import Iterator
 
 import pytest
@@ -15,6 +14,7 @@ from deploy.access.api import Api, collection_path
 from deploy.addons import applying
 from tests.apiserver import devserver
 from tests.deploy.test_addons import VALUES
+from tests.needs import require
 
 
 def entry(manager: str, operation: str, fields: str, **more: str) -> Object:
@@ -42,8 +42,7 @@ def test_the_fields_of_an_earlier_version_change_hands(found: list[Object], take
 
 @pytest.fixture(scope="module")
 def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
-    if shutil.which("etcd") is None:
-        pytest.skip("package etcd-server is not installed")
+    require("etcd")
     with devserver.running(tmp_path_factory.mktemp("addons"), quiet=True) as running:
         client = Api.from_kubeconfig(running.admin)
         yield client

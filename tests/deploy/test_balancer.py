@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import shutil
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field, replace
@@ -23,9 +22,7 @@ LAB = load(TOPOLOGIES / "lab.yaml")
 PATIENCE = 60.0
 SYSTEM_PATH = "/usr/sbin:/usr/bin"
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("haproxy", path=SYSTEM_PATH) is None, reason="haproxy is not installed"
-)
+pytestmark = pytest.mark.needs("haproxy")
 
 
 @dataclass

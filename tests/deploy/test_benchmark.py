@@ -48,7 +48,7 @@ def test_flags_and_configuration(made: Raise, host: Host) -> None:
     assert list(read) == []
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="files must belong to root")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("host", LAB.hosts, ids=lambda host: host.name)
 def test_owners_and_modes(made: Raise, host: Host, tmp_path: Path) -> None:
     base = made.state.host(host.name)

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, remove
+from tests.needs import require
 
 V1 = """\
 tmpfs /sys/fs/cgroup tmpfs rw,relatime,mode=755 0 0
@@ -40,10 +41,9 @@ def test_layouts(mounts: str, found: Hierarchies) -> None:
 @pytest.fixture
 def frozen() -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
     """A process in a frozen cgroup below ours, as a container runtime may leave one."""
+    require("root", "freezer-v1")
     found = find()
-    freezer = next((root for root in found.roots if root.name == "freezer"), None)
-    if os.geteuid() != 0 or freezer is None:
-        pytest.skip("needs root and the freezer of version 1")
+    freezer = next(root for root in found.roots if root.name == "freezer")
     path = f"/hardway-test-{os.getpid()}/host"
     inner = freezer / path.lstrip("/") / "kubepods"
     inner.mkdir(parents=True)

@@ -93,7 +93,7 @@ def test_troubles_are_one_line(
     assert error.count("\n") == 1
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="without root, the lock is inside the lab")
+@pytest.mark.needs("root")
 def test_the_second_of_two_that_run_at_once_is_told_so(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

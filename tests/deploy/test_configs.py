@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import subprocess
 import tomllib
 from dataclasses import replace
@@ -79,9 +78,7 @@ def test_hosts_know_each_other() -> None:
     assert len(lines) == 1 + len(LAB.hosts)
 
 
-@pytest.mark.skipif(
-    shutil.which("haproxy", path="/usr/sbin:/usr/bin") is None, reason="haproxy is not installed"
-)
+@pytest.mark.needs("haproxy")
 def test_haproxy_accepts_its_configuration(tmp_path: Path) -> None:
     inventory = layout.generate(tmp_path, LAB.cluster_names())
     text = configs.haproxy_config(LAB, LAB.host("balancer"))

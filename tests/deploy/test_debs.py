@@ -13,7 +13,7 @@ import pytest
 from deploy.system import debs
 from deploy.system.debs import DebError
 
-pytestmark = pytest.mark.skipif(shutil.which("apt-get") is None, reason="needs apt-get")
+pytestmark = pytest.mark.needs("apt")
 
 DEPENDS = {"web": "libweb1 (>= 1), helper", "libweb1": "libdeep1", "libdeep1": "", "helper": "", "other": ""}
 

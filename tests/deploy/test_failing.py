@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from collections.abc import Callable
@@ -108,8 +107,7 @@ def test_default_routes_and_own_addresses_are_no_overlap() -> None:
     assert doctor.overlaps(load(TOPOLOGIES / "lab.yaml"), [*routes, {"dst": "172.17.0.0/16"}]) == []
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a network of its own")
+@pytest.mark.needs("root")
 def test_doctor_names_a_range_that_a_vpn_uses(tmp_path: Path) -> None:
     script = """ip link add vpn0 type veth peer name far; ip link set vpn0 up
     ip route add 10.200.8.0/22 dev vpn0 table 52; exec "$@" doctor"""

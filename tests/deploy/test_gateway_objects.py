@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,12 +15,12 @@ from kubeclient.events import EventRecorder
 from kubeclient.resources import CONFIGMAPS, EVENTS, PODS, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
 from tests.apiserver import devserver
+from tests.needs import require
 
 
 @pytest.fixture(scope="module")
 def admin(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    if shutil.which("etcd") is None:
-        pytest.skip("package etcd-server is not installed")
+    require("etcd")
     with devserver.running(tmp_path_factory.mktemp("gateway"), quiet=True) as running:
         yield running.admin
 

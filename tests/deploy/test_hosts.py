@@ -27,15 +27,12 @@ from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.plan.state import State
 from deploy.plan.units import Unit
-from deploy.system import cgroups, namespaces, packages
+from deploy.system import cgroups, namespaces
 from deploy.topology import TOPOLOGIES, Topology, load
 
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.serial,  # compares the machine before and after
-    pytest.mark.skipif(
-        os.geteuid() != 0 or not packages.PACKAGES[0].present(), reason="needs root and iproute2"
-    ),
+    pytest.mark.needs("root", "ip"),
 ]
 LAB = load(TOPOLOGIES / "lab.yaml")
 DEADLINE = 15.0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -30,8 +29,7 @@ def test_a_misspelt_tag_is_unknown(name: str, tags: str, unknown: str) -> None:
     assert [tag for tag in f"{tags} {unknown}".split() if lessons.has(name, tag)] == tags.split()
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for chroot")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(
     ("name", "script", "words"),
     [

@@ -325,8 +325,7 @@ def test_a_node_needs_what_it_has_not_or_has_otherwise() -> None:
     assert nodes.explain("unpacking\nctr: write /x: no space left on device: unknown\n") == "its disk is full"
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be somebody else")
+@pytest.mark.needs("root")
 def test_a_user_without_root_loads_as_well(tmp_path: Path) -> None:
     home = tmp_path / "home"
     home.mkdir()

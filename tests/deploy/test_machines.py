@@ -475,8 +475,7 @@ for nodes in json.loads(sys.argv[1]):
 """
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.needs("root")
 def test_a_machine_gets_its_routes_and_its_cni_configuration(tmp_path: Path) -> None:
     """A second change replaces the routes of the first. Routes of others stay."""
     own, other = _node("a", "10.200.0.0/24", "10.0.0.20"), _node("b", "10.200.1.0/24", "10.0.0.21")
@@ -502,8 +501,7 @@ def test_a_machine_gets_its_routes_and_its_cni_configuration(tmp_path: Path) -> 
     assert json.loads(file.read_text())["plugins"][0]["ipam"]["ranges"] == [[{"subnet": "10.200.0.0/24"}]]
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.needs("root")
 def test_with_tunnels_their_agent_sets_the_routes(tmp_path: Path) -> None:
     file = tmp_path / "10-bridge.conflist"
     code = SETTLE.replace("Path(sys.argv[2])", 'Path(sys.argv[2]), "vxlan0"')

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from deploy.images.oci import Entry, Image, with_parents, write_archive
-from deploy.images.standard import BUSYBOX, WGET, busybox_image, pause_image
+from deploy.images.standard import WGET, busybox_image, pause_image
 
 
 def example(tmp_path: Path) -> Image:
@@ -115,7 +115,7 @@ def test_parents_come_first_and_once() -> None:
     assert paths == ["a", "a/b", "a/b/c", "a/d"]
 
 
-@pytest.mark.skipif(not BUSYBOX.exists(), reason="busybox-static is not installed")
+@pytest.mark.needs("busybox")
 def test_busybox_has_its_applets_and_pause_waits_for_ever() -> None:
     entries = {entry.path: entry for entry in busybox_image().entries}
     assert entries["bin/httpd"].link == "busybox" and entries["bin/ash"].link == "sh"

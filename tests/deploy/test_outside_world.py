@@ -16,18 +16,14 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy.outside import router
 from deploy.topology import TOPOLOGIES
 from tests import elsewhere
 from tests.world import LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.serial,
     pytest.mark.timeout(300),
-    pytest.mark.skipif(
-        os.geteuid() != 0 or router.lacking() is not None, reason="needs root and slirp4netns"
-    ),
+    pytest.mark.needs("root", "slirp4netns", "tun"),
 ]
 
 LISTEN = """

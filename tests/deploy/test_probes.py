@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 import struct
 import threading
@@ -12,7 +11,7 @@ import pytest
 
 from deploy.access import probes
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="setns needs root")]
+pytestmark = [pytest.mark.needs("root")]
 HERE = "/proc/self/ns/net"
 
 

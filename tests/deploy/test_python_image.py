@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib.util
-import os
 import subprocess
 from pathlib import Path
 
@@ -70,8 +69,7 @@ def test_the_fingerprint_follows_the_sources(tmp_path: Path) -> None:
     assert python.fingerprint(["room"], tmp_path) != before
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
+@pytest.mark.needs("root")
 def test_the_packed_interpreter_needs_nothing_of_the_machine(tmp_path: Path) -> None:
     entries = python.python_entries(["pki.layout"], ["pki"], ROOT)
     compiled = {entry.path for entry in entries if entry.path.endswith(".pyc")}

@@ -11,16 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from deploy.system import packages
 from deploy.topology import TOPOLOGIES
 from tests import elsewhere
 
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.serial,
-    pytest.mark.skipif(
-        os.geteuid() != 0 or not packages.PACKAGES[0].present(), reason="needs root and iproute2"
-    ),
+    pytest.mark.needs("root", "ip"),
 ]
 # Root's own folder, as containerd's package makes it, with a network of the machine.
 CLOSED = """

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import stat
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -105,7 +104,7 @@ def test_a_size_is_kept_with_the_state(tmp_path: Path) -> None:
         clusters.settle_up(None, None, root, None, 1)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="without root, the lock is inside the lab")
+@pytest.mark.needs("root")
 def test_the_size_stays_while_another_command_changes_the_cluster(tmp_path: Path) -> None:
     kept = clusters.settle_up(None, None, tmp_path, 1, 2)
     with State("lab", tmp_path).lock():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import http.server
-import shutil
 import socket
 import subprocess
 import threading
@@ -14,7 +13,7 @@ import pytest
 
 from deploy.images.standard import BUSYBOX, WGET, busybox_image
 
-pytestmark = pytest.mark.skipif(shutil.which("busybox") is None, reason="needs busybox")
+pytestmark = pytest.mark.needs("busybox")
 
 
 class Hello(http.server.BaseHTTPRequestHandler):

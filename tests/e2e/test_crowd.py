@@ -6,7 +6,6 @@ This takes minutes and gigabytes, so it runs only with HARDWAY_LONG=1.
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterator
 
 import pytest
@@ -16,7 +15,7 @@ from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
 
 pytestmark = [
-    pytest.mark.skipif(os.environ.get("HARDWAY_LONG") != "1", reason="HARDWAY_LONG=1 runs it"),
+    pytest.mark.needs("HARDWAY_LONG=1"),
     pytest.mark.timeout(3600),
 ]
 NAMESPACE, CONFIG = "e2e-crowd", "/etc/kubernetes/kubelet-config.yaml"

@@ -12,7 +12,6 @@ import os
 import pty
 import re
 import select
-import shutil
 import signal
 import subprocess
 import termios
@@ -24,6 +23,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.lab import Lab, eventually, run
+from tests.needs import require
 
 NAMESPACE = "e2e-kubectl"
 MINE = "kubernetes.io/service-name=metrics-server"
@@ -142,14 +142,12 @@ def kubectl(
     if request.param == "current":
         return Kubectl("kubectl", namespace)
     folder = tmp_path_factory.mktemp("kubectl")
-    if shutil.which("apt-get") is None:
-        pytest.skip("kubectl 1.20 is unpacked from a Debian package")
+    require("apt")
     got = subprocess.run(
         ["apt-get", "download", "kubernetes-client"], cwd=folder, capture_output=True, text=True, check=False
     )
     packages = list(folder.glob("*.deb"))
-    if not packages:
-        pytest.skip(f"package kubernetes-client cannot be had: {got.stderr.strip()[-200:]}")
+    assert packages, f"package kubernetes-client cannot be had: {got.stderr.strip()[-200:]}"
     run(["dpkg", "-x", str(packages[0]), str(folder)])
     return Kubectl(str(folder / "usr" / "bin" / "kubectl"), namespace)
 
@@ -240,9 +238,9 @@ def test_attach_speaks_to_the_container_and_logs_follow_it_into_its_next_life(ku
     assert kubectl("logs", "talker", "-c", "main", "--tail=1", "--timestamps").startswith("20")
 
 
+@pytest.mark.parametrize("kubectl", ["current"], indirect=True)  # 1.20 has another API for it
 def test_debug_in_the_pod_in_a_copy_and_on_the_node(kubectl: Kubectl) -> None:
-    if kubectl.minor < 25:
-        pytest.skip("ephemeral containers had another API in that version")
+    require("kubectl>=1.25")
     shared = ("debug", "talker", "--image=busybox:1.35", "--target=web", "--profile=general", "-c", "look")
     kubectl(*shared, "--", "sh", "-c", "cat /proc/1/root/w/index.html; ps | grep httpd")
     eventually("ephemeral", lambda: "hello" in kubectl("logs", "talker", "-c", "look"), 90)
@@ -309,9 +307,9 @@ def test_top_goes_on_when_the_metrics_server_that_leads_is_stopped(namespace: La
         namespace.hardway("start", before, "metricsserver")
 
 
+@pytest.mark.parametrize("kubectl", ["current"], indirect=True)  # 1.20 evicts by policy/v1beta1
 def test_drain_moves_what_it_may_and_respects_budgets(kubectl: Kubectl) -> None:
-    if kubectl.minor < 25:
-        pytest.skip("the eviction of that version is policy/v1beta1, which is gone since 1.22")
+    require("kubectl>=1.25")
     kubectl("create", "deployment", "moved", "--image=busybox:1.35", "--replicas=2", "--", "sleep", "3600")
     kubectl("rollout", "status", "deployment/moved", "--timeout=120s")
     kubectl("create", "poddisruptionbudget", "moved", "--selector=app=moved", "--min-available=1")

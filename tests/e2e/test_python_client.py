@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+import kubernetes
 import pytest
 
 from tests.e2e.lab import Lab, eventually
 from tests.e2e.manifests import template
 from tests.e2e.space import Space, space
-
-kubernetes = pytest.importorskip("kubernetes")
 
 
 @pytest.fixture(scope="module")

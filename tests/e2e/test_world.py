@@ -20,7 +20,6 @@ import pytest
 import yaml
 
 from deploy.images import oci, standard
-from deploy.outside import router
 from deploy.plan import sizes
 from deploy.system import debs
 from deploy.topology import TOPOLOGIES
@@ -29,7 +28,7 @@ from tests.e2e import applications
 from tests.e2e.lab import eventually
 from tests.world import DNS, LINK_LOCAL, MACHINE, World, world
 
-pytestmark = pytest.mark.skipif(router.lacking() is not None, reason="needs slirp4netns")
+pytestmark = pytest.mark.needs("slirp4netns", "tun")
 PAGE = Path(__file__).parents[2] / "docs" / "applications.md"
 BLOCKS = dict(re.findall(r"<!-- run: (\w+) -->\n```sh\n(.*?)```", PAGE.read_text(), re.S))
 PATIENCE = 600

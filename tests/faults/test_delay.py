@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import struct
 import sys
 
@@ -13,7 +12,7 @@ from deploy.faults.delay import delayed
 from deploy.faults.fault import FaultError
 from tests.faults.conftest import Host
 
-NEEDS_ROOT = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+NEEDS_ROOT = [pytest.mark.needs("root")]
 Hosts = tuple[Host, Host]
 
 # The fastest of a few round trips, in milliseconds: a busy machine only ever makes one slower.

@@ -15,7 +15,7 @@ from deploy.faults import disk, fsync, process
 from deploy.faults.fault import Fault, FaultError
 from tests.faults.conftest import Host
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+pytestmark = [pytest.mark.needs("root")]
 
 SYNCS = """
 import os, sys, time

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 
@@ -12,7 +11,7 @@ from deploy.faults import network
 from deploy.faults.fault import Fault, FaultError
 from tests.faults.conftest import Host, sleeper
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+pytestmark = [pytest.mark.needs("root")]
 
 Hosts = tuple[Host, Host]
 

@@ -23,7 +23,7 @@ from deploy.judge.violation import Violation
 from tests.judge import store
 
 SEEDS = st.integers(0, 10**9)
-EXAMPLES = settings(max_examples=60, deadline=None)
+EXAMPLES = settings(max_examples=60)
 
 
 @EXAMPLES

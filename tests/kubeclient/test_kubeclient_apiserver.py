@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shutil
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,7 +19,7 @@ from kubeclient.resources import CONFIGMAPS, EVENTS, LEASES, NAMESPACES, PODS
 from kubeclient.rest import APPLY, JSON_PATCH, RestClient, retry_on_conflict
 from tests.kubeclient.loops import eventually, on_loop
 
-pytestmark = pytest.mark.skipif(shutil.which("etcd") is None, reason="needs etcd (package etcd-server)")
+pytestmark = pytest.mark.needs("etcd")
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,6 @@ from __future__ import annotations
 import hashlib
 import io
 import json
-import shutil
 import signal
 import subprocess
 import tarfile
@@ -22,7 +21,7 @@ from kubelet.linux.cgroups import hierarchies
 BUSYBOX = Path("/bin/busybox")
 IMAGE = "docker.io/library/busybox:1.36"
 PAUSE = "registry.k8s.io/pause:3.6"
-TOOLS = ("containerd", "runc", "ctr", "unshare", "nsenter", "ip")
+NEEDS = ("containerd", "runc", "ctr", "unshare", "nsenter", "ip", "busybox", "/usr/lib/cni/bridge")
 
 CONFIG = """version = 2
 root = "{root}/root"
@@ -36,16 +35,6 @@ state = "{root}/state"
     bin_dir = "/usr/lib/cni"
     conf_dir = "{root}/cni"
 """
-
-
-def missing() -> str:
-    """The programs and permissions that this machine lacks, or "" if containerd can run."""
-    absent = [tool for tool in TOOLS if shutil.which(tool) is None]
-    if not BUSYBOX.exists():
-        absent.append(str(BUSYBOX))
-    if not Path("/usr/lib/cni/bridge").exists():
-        absent.append("containernetworking-plugins")
-    return ", ".join(absent)
 
 
 def oci_image(name: str, command: list[str]) -> bytes:

@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import json
 import os
-import shutil
 import traceback
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -23,16 +22,8 @@ from kubelet.linux.cgroups import hierarchies
 from tests import elsewhere
 from tests.kubelet import containerd
 
-TOOLS = ("ip", "nsenter")
+NEEDS = ("ip", "nsenter", "busybox")
 Scenario = Callable[[EmbeddedRuntime], Awaitable[None]]
-
-
-def missing() -> str:
-    """The programs and permissions that this machine lacks, or "" if the runtime can run."""
-    absent = [tool for tool in TOOLS if shutil.which(tool) is None]
-    if not containerd.BUSYBOX.exists():
-        absent.append(str(containerd.BUSYBOX))
-    return ", ".join(absent)
 
 
 @dataclass(frozen=True)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import tempfile
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -273,8 +272,7 @@ def test_usage_is_in_the_summary(play_csi: Callable[..., None]) -> None:
     play_csi(scenario)
 
 
-@pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+@pytest.mark.needs("root")
 def test_the_driver_of_the_lab_mounts_a_directory(often: None) -> None:
     """A running pod needs the driver neither after a restart of the kubelet nor after one of the driver."""
 

@@ -15,20 +15,18 @@ import pytest
 
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure
-from kubelet.embedded import isolation
 from kubelet.embedded.runtime import EmbeddedRuntime
 from tests.kubelet import containerd, embedded
 from tests.kubelet.test_kubelet_runtime import CGROUP, container_config, sandbox_config, until_exited
+from tests.needs import require
 
 Scenario = Callable[[EmbeddedRuntime], Awaitable[None]]
 
 
 @pytest.fixture(params=["embedded", "embedded-rootless"])
 def live(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[Scenario], None]:
-    if os.geteuid() != 0:
-        pytest.skip("needs root, also to be without it in an orderly way")
-    if lacking := embedded.missing():
-        pytest.skip(f"needs {lacking}")
+    require("root")
+    require(*embedded.NEEDS)
     rootless = request.param == "embedded-rootless"
     return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP)
 
@@ -63,7 +61,7 @@ def alone(*command: str) -> pb.ContainerConfig:
     return made
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_kubelet_that_starts_anew_finds_everything(
     live: Callable[[Scenario], None], tmp_path: Path
 ) -> None:
@@ -85,7 +83,7 @@ def test_a_kubelet_that_starts_anew_finds_everything(
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_the_default_seccomp_profile_is_applied(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         config = alone("sleep", "1000")
@@ -99,7 +97,7 @@ def test_the_default_seccomp_profile_is_applied(live: Callable[[Scenario], None]
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_pod_with_users_of_its_own_owns_nothing_outside(
     live: Callable[[Scenario], None], tmp_path: Path
 ) -> None:
@@ -139,7 +137,7 @@ def test_a_pod_with_users_of_its_own_owns_nothing_outside(
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_an_image_is_a_read_only_volume(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         config, image = alone("sleep", "1000"), pb.ImageSpec(image=containerd.IMAGE)
@@ -154,7 +152,7 @@ def test_an_image_is_a_read_only_volume(live: Callable[[Scenario], None], tmp_pa
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_without_its_shim_a_container_is_over(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         _, container = await running(runtime, tmp_path, alone("sh", "-c", "sleep 1000"))
@@ -169,7 +167,7 @@ def test_without_its_shim_a_container_is_over(live: Callable[[Scenario], None], 
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_container_is_not_started_by_a_file_of_the_machine(
     live: Callable[[Scenario], None], tmp_path: Path
 ) -> None:
@@ -188,7 +186,7 @@ def test_a_container_is_not_started_by_a_file_of_the_machine(
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_mounts_stay_in_the_containers_tree(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     """Another container of the pod could create links in the places of the next container's mounts."""
 
@@ -211,7 +209,7 @@ def test_mounts_stay_in_the_containers_tree(live: Callable[[Scenario], None], tm
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_what_a_container_sees(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         config = alone("sh", "-c", "sleep 1000")
@@ -246,7 +244,7 @@ def test_what_a_container_sees(live: Callable[[Scenario], None], tmp_path: Path)
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_program_that_is_not_there_says_so(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         with pytest.raises(RuntimeFailure, match='exec: "no-such": executable file not found'):
@@ -258,7 +256,7 @@ def test_a_program_that_is_not_there_says_so(live: Callable[[Scenario], None], t
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_log_that_was_moved_is_opened_anew(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         config = alone("sh", "-c", "echo first; while [ ! -e /go ]; do sleep 0.05; done; echo second; exit 0")
@@ -276,7 +274,7 @@ def test_a_log_that_was_moved_is_opened_anew(live: Callable[[Scenario], None], t
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_stopped_container_had_its_time(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         obeys = "trap 'echo bye; exit 5' TERM; echo up; while :; do sleep 0.05; done"
@@ -291,13 +289,11 @@ def test_a_stopped_container_had_its_time(live: Callable[[Scenario], None], tmp_
     live(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_more_memory_than_allowed_is_an_end(tmp_path: Path) -> None:
     """This needs cgroups. Without them, the runtime reports that limits are not enforced."""
-    if os.geteuid() != 0:
-        pytest.skip("needs root")
-    if not isolation.examine().limits:
-        pytest.skip("needs control groups")
+    require("root")
+    require("cgroup-limits")
 
     async def scenario(runtime: EmbeddedRuntime) -> None:
         config = alone("sh", "-c", "x=aaaaaaaaaaaaaaaa; while :; do x=$x$x; done")
@@ -309,10 +305,9 @@ def test_more_memory_than_allowed_is_an_end(tmp_path: Path) -> None:
     embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_a_limit_that_cannot_be_set_is_refused(tmp_path: Path) -> None:
-    if os.geteuid() != 0:
-        pytest.skip("needs root, to be without it")
+    require("root")
 
     async def scenario(runtime: EmbeddedRuntime) -> None:
         _, container = await running(runtime, tmp_path, alone("sh", "-c", "sleep 1000"))

@@ -213,7 +213,7 @@ def in_child(work: Callable[[], None]) -> None:
     assert os.waitpid(pid, 0)[1] == 0, "see what the child said"
 
 
-@pytest.mark.skipif(not seccomp.known(), reason="no profile for this kind of machine")
+@pytest.mark.needs("seccomp-profile")
 def test_the_default_profile_closes_the_way_out_and_nothing_else() -> None:
     def confined() -> None:
         seccomp.install(())

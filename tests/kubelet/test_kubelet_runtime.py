@@ -20,6 +20,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, Runtime, RuntimeFailure, TimedOut, Unavailable
 from kubelet.sync.hooks import Outcome, act
 from tests.kubelet import containerd, embedded
+from tests.needs import require
 
 Scenario = Callable[[Runtime], Awaitable[None]]
 Play = Callable[[Scenario], None]
@@ -29,17 +30,18 @@ CGROUP = f"kubelet-test-{os.getpid()}"
 
 @pytest.fixture(scope="module")
 def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[containerd.Containerd]:
-    if os.geteuid() != 0:
-        pytest.skip("needs root")
-    if lacking := containerd.missing():
-        pytest.skip(f"needs {lacking}")
+    require("root")
+    require(*containerd.NEEDS)
     made = containerd.start(tmp_path_factory.mktemp("ctd"), CGROUP)
     yield made
     made.stop()
 
 
 @pytest.fixture(
-    params=["fake", *(pytest.param(name, marks=pytest.mark.root) for name in ("containerd", *EMBEDDED))]
+    params=[
+        "fake",
+        *(pytest.param(name, marks=pytest.mark.needs("root")) for name in ("containerd", *EMBEDDED)),
+    ]
 )
 def play(request: pytest.FixtureRequest, tmp_path: Path) -> Play:
     """Run a scenario with one of the runtimes. No sandbox may be left."""
@@ -69,10 +71,8 @@ def play(request: pytest.FixtureRequest, tmp_path: Path) -> Play:
 
 
 def play_embedded(tmp_path: Path, *, rootless: bool) -> Play:
-    if os.geteuid() != 0:
-        pytest.skip("needs root, also to be without it in an orderly way")
-    if lacking := embedded.missing():
-        pytest.skip(f"needs {lacking}")
+    require("root")
+    require(*embedded.NEEDS)
     return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP)
 
 
@@ -129,7 +129,7 @@ def test_a_sandbox_from_its_creation_to_its_removal(play: Play, tmp_path: Path) 
     play(scenario)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("play", ["containerd"], indirect=True)
 def test_containerd_announces_the_end_of_a_container(play: Play, tmp_path: Path) -> None:
     async def scenario(runtime: Runtime) -> None:
@@ -306,7 +306,7 @@ def check_streams(front: Sequence[str], endpoint: str, tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_an_image_is_a_volume_of_a_real_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
     program = [sys.executable, "-m", "tests.kubelet.images_check", daemon.endpoint, str(tmp_path), CGROUP]
     root = Path(__file__).resolve().parents[2]
@@ -323,12 +323,12 @@ def test_an_image_is_a_volume_of_a_real_container(daemon: containerd.Containerd,
     assert "image-volume" not in views
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_streams_reach_a_real_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
     check_streams(daemon.inside(), daemon.endpoint, tmp_path)
 
 
-@pytest.mark.root
+@pytest.mark.needs("root")
 def test_streams_reach_an_embedded_container(tmp_path: Path) -> None:
     ground = embedded.Ground(tmp_path / "embedded")
     ground.prepare()

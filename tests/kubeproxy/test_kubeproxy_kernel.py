@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
-import os
-import shutil
 import subprocess
 import sys
 import time
@@ -23,9 +21,8 @@ from tests.kubeproxy.objects import endpoint, service, slice_of
 from tests.netns import namespace
 
 pytestmark = [
-    pytest.mark.root,
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
-    pytest.mark.skipif(shutil.which("nft") is None, reason="needs nft (package nftables)"),
+    pytest.mark.needs("root"),
+    pytest.mark.needs("nft"),
 ]
 
 NODE_IP, CLIENT_IP, POD_ONE, POD_TWO = "10.240.0.20", "10.240.0.99", "10.200.0.5", "10.200.0.6"

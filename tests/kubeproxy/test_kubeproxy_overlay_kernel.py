@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
-import shutil
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -19,9 +17,8 @@ from tests.kubeproxy.test_kubeproxy_kernel import Lab
 from tests.kubeproxy.test_kubeproxy_overlay import node
 
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.timeout(300),
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
+    pytest.mark.needs("root"),
 ]
 
 ONE, TWO = "10.240.0.20", "10.240.0.21"
@@ -129,7 +126,7 @@ def test_packets_go_through_the_tunnel_as_long_as_there_are_nodes(pair: Pair) ->
     assert pair.ask("one", POD, 8080) == ["OSError"]
 
 
-@pytest.mark.skipif(shutil.which("nft") is None, reason="needs nft (package nftables)")
+@pytest.mark.needs("nft")
 def test_pods_cannot_send_into_the_tunnels(pair: Pair) -> None:
     one, two, router = pair.device("one", ONE), pair.device("two", TWO), pair.device("router", "10.240.0.1")
     for device in (one, two, router):

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import os
-import shutil
 from typing import Any
 
 import pytest
@@ -16,9 +14,8 @@ from tests.kubeproxy.test_kubeproxy_policy import app, policy
 
 __all__ = ["lab"]
 pytestmark = [
-    pytest.mark.root,
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
-    pytest.mark.skipif(shutil.which("nft") is None, reason="needs nft (package nftables)"),
+    pytest.mark.needs("root"),
+    pytest.mark.needs("nft"),
     pytest.mark.parametrize("lab", ["nftables"], indirect=True),
 ]
 

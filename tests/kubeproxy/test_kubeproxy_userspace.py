@@ -21,6 +21,7 @@ from kubeproxy.userspace.compiler import (
     Route,
 )
 from tests.kubeclient.loops import eventually, on_loop
+from tests.ports import free_port
 
 SETTINGS = Settings(cluster_cidrs=("10.200.0.0/16",))
 
@@ -62,20 +63,12 @@ class Time:
 SERVED = "127.77.0.1"
 
 
-def free_port(kind: int) -> int:
-    with socket.socket(socket.AF_INET, kind) as probe:
-        probe.bind((SERVED, 0))
-        number: int = probe.getsockname()[1]
-        return number
-
-
 class World:
     """A back end with one service at `front`, and servers as possible endpoints."""
 
     def __init__(self, backend: Userspace, addresses: FakeAddresses, clock: Time, protocol: str) -> None:
         self.backend, self.addresses, self.clock = backend, addresses, clock
-        kind = socket.SOCK_STREAM if protocol == "tcp" else socket.SOCK_DGRAM
-        self.front = Front(SERVED, protocol, free_port(kind))
+        self.front = Front(SERVED, protocol, free_port())
 
     async def lead(self, *ends: Endpoint, **more: Any) -> bool:
         route = Route("default/web/x", ends, ends, **more)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -24,8 +23,7 @@ from tests.kubeproxy.test_kubeproxy_kernel import (
 )
 
 pytestmark = [
-    pytest.mark.root,
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
+    pytest.mark.needs("root"),
 ]
 
 # Reads what is to be served line by line: a Service and its EndpointSlices.

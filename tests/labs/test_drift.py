@@ -24,6 +24,7 @@ from deploy.topology import TOPOLOGIES, load
 from pki import encryption, layout
 from pki.ca import load_certificate
 from pki.layout import Inventory
+from tests.needs import require
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 NAMES = LAB.cluster_names()
@@ -73,8 +74,7 @@ class Made:
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
-    if shutil.which("openssl") is None:
-        pytest.skip("no openssl")
+    require("openssl")
     folder = tmp_path_factory.mktemp("labs")
     made = Made(folder)
     made.run(folder)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -65,7 +64,7 @@ def test_the_labs_have_the_reader_write_exactly_these_files() -> None:
     assert sorted(name for name, _ in found) == SERVICES
 
 
-@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="no systemd-analyze")
+@pytest.mark.needs("systemd")
 def test_systemd_takes_them(tmp_path: Path) -> None:
     for path in systemd.HERE.glob("*.service"):
         (tmp_path / path.name).write_text(path.read_text())

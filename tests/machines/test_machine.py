@@ -13,10 +13,9 @@ from tests.machines import keeper, tree, world
 from tests.machines.world import machines
 
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
-    pytest.mark.skipif(bool(tree.available()), reason=tree.available()),
+    pytest.mark.needs("root"),
+    pytest.mark.needs("systemd", tree.SSHD, "ssh"),
 ]
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sys
 from collections.abc import Iterator
@@ -15,11 +14,10 @@ from tests.machines import tree
 from tests.machines.world import World, machines
 
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.serial,
     pytest.mark.timeout(1800),
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
-    pytest.mark.skipif(bool(tree.available()), reason=tree.available()),
+    pytest.mark.needs("root"),
+    pytest.mark.needs("systemd", tree.SSHD, "ssh"),
 ]
 PAGE = (Path(__file__).parents[2] / "docs/machines.md").read_text()
 TOPOLOGY = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)[0])

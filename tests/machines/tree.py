@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import uuid
 from pathlib import Path
@@ -151,15 +150,3 @@ def _kernel(root: Path, groups: cgroups.Hierarchies) -> None:
                 if word not in ("rw", "relatime", "nosuid", "nodev", "noexec")
             ]
             linux.mount("cgroup", place, "cgroup", data=",".join(names))
-
-
-def available() -> str:
-    """The reason why this machine cannot have test machines, or empty."""
-    absent = [path for path in (SYSTEMD, SSHD) if not Path(path).exists()]
-    return (
-        f"not installed: {', '.join(absent)}"
-        if absent
-        else ""
-        if shutil.which("ssh")
-        else "not installed: ssh"
-    )

@@ -125,11 +125,14 @@ def certificates(folder: Path, count: int) -> Certificates:
     return Certificates(*(folder / name for name in names))
 
 
+TOOLS = ("ip", "iptables", "nft", "nsenter", "setpriv", "unshare")
+
+
 def check_tools() -> str | None:
     """The name of a missing tool, or None."""
     if os.geteuid() != 0:
         return "needs root"
-    for tool in ("ip", "iptables", "nft", "nsenter", "setpriv", "unshare"):
+    for tool in TOOLS:
         if not any(Path(folder, tool).exists() for folder in os.get_exec_path()):
             return f"needs {tool}"
     return None

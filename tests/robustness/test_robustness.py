@@ -15,12 +15,10 @@ from tests.robustness import lab
 from tests.robustness.broken import BROKEN
 from tests.robustness.members import ROOT
 
-LACKING = lab.check_tools()
 pytestmark = [
-    pytest.mark.root,
     pytest.mark.serial,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(LACKING is not None, reason=str(LACKING)),
+    pytest.mark.needs("root", *lab.TOOLS),
 ]
 
 

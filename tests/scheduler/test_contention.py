@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -27,7 +26,7 @@ NODE_COUNT, PER_NODE, PODS_PER_WAVE = 10, 12, 30
 WAVES = 4
 pytestmark = [
     pytest.mark.serial,
-    pytest.mark.skipif(shutil.which("etcd") is None, reason="etcd is not installed (package etcd-server)"),
+    pytest.mark.needs("etcd"),
 ]
 
 

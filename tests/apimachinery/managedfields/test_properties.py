@@ -101,7 +101,7 @@ def owned_keys(obj: Object) -> dict[tuple[str, str], set[str]]:
     return {who: keys for who, keys in found.items() if keys}
 
 
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=400)
 @given(STEPS)
 def test_any_sequence_of_writes_agrees_with_the_model(
     steps: list[tuple[str, str, dict[str, str], bool]],
@@ -120,7 +120,6 @@ def test_any_sequence_of_writes_agrees_with_the_model(
         assert owned_keys(live) == model.owned
 
 
-@settings(deadline=None)
 @given(STEPS, NAMES, DATA)
 def test_an_apply_twice_is_an_apply_once(
     steps: list[tuple[str, str, dict[str, str], bool]], name: str, data: dict[str, str]
@@ -133,7 +132,6 @@ def test_an_apply_twice_is_an_apply_once(
     assert twice == once
 
 
-@settings(deadline=None)
 @given(DATA, DATA)
 def test_appliers_of_disjoint_fields_never_conflict(one: dict[str, str], other: dict[str, str]) -> None:
     apart = {f"other-{key}": value for key, value in other.items()}
@@ -144,7 +142,6 @@ def test_appliers_of_disjoint_fields_never_conflict(one: dict[str, str], other: 
     assert again.get("data") == live.get("data")
 
 
-@settings(deadline=None)
 @given(STEPS, NAMES, DATA)
 def test_a_forced_apply_is_what_it_says_and_owns_it(
     steps: list[tuple[str, str, dict[str, str], bool]], name: str, data: dict[str, str]
@@ -170,7 +167,6 @@ OBJECTS = st.dictionaries(st.sampled_from("abc"), VALUES, max_size=3).map(
 )
 
 
-@settings(deadline=None)
 @given(OBJECTS, OBJECTS)
 def test_a_comparison_says_nothing_exactly_when_two_objects_are_equal(old: Object, new: Object) -> None:
     found = walk.compare(types.custom(None), old, new)
@@ -180,7 +176,6 @@ def test_a_comparison_says_nothing_exactly_when_two_objects_are_equal(old: Objec
     assert back.modified == found.modified
 
 
-@settings(deadline=None)
 @given(OBJECTS, OBJECTS)
 def test_a_merge_holds_the_configuration_and_repeats_itself(live: Object, config: Object) -> None:
     kind = types.custom(None)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -11,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.apiserver.devserver import Running, running
+from tests.needs import require
 
 Kubectl = Callable[..., str]
 
@@ -61,8 +61,7 @@ WIDGETS: dict[str, Any] = {
 
 @pytest.fixture(scope="session")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
-    if shutil.which("etcd") is None or shutil.which("kubectl") is None:
-        pytest.skip("needs etcd and kubectl")
+    require("etcd", "kubectl")
     with running(tmp_path_factory.mktemp("clients"), quiet=True) as started:
         yield started
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+import kubernetes
 import pytest
 
 from tests.apiserver.devserver import Running
 
-kubernetes = pytest.importorskip("kubernetes")
 # A watch that is left early leaves its socket to the garbage collector.
 pytestmark = pytest.mark.filterwarnings(
     "ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning"

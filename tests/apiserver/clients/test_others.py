@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import importlib
 import json
 import os
 import subprocess
@@ -23,7 +24,7 @@ pytestmark = pytest.mark.filterwarnings(
 
 
 def test_kubernetes_asyncio(server: Running) -> None:
-    library: Any = pytest.importorskip("kubernetes_asyncio")
+    library: Any = importlib.import_module("kubernetes_asyncio")
 
     async def body() -> None:
         configuration = library.client.Configuration()
@@ -52,7 +53,7 @@ def test_kubernetes_asyncio(server: Running) -> None:
 
 
 def test_lightkube(server: Running, widgets: str) -> None:
-    library: Any = pytest.importorskip("lightkube")
+    library: Any = importlib.import_module("lightkube")
     from lightkube.generic_resource import create_namespaced_resource
     from lightkube.models.meta_v1 import ObjectMeta
     from lightkube.resources.core_v1 import ConfigMap
@@ -81,9 +82,9 @@ def test_lightkube(server: Running, widgets: str) -> None:
 # The package warns about every version that is newer than itself.
 @pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported:UserWarning")
 def test_kr8s(server: Running, widgets: str) -> None:
-    library: Any = pytest.importorskip("kr8s")
+    library: Any = importlib.import_module("kr8s")
     api = library.api(kubeconfig=str(server.admin))
-    objects: Any = pytest.importorskip("kr8s.objects")
+    objects: Any = importlib.import_module("kr8s.objects")
     found = objects.ConfigMap(
         {
             "apiVersion": "v1",
@@ -119,7 +120,6 @@ def deleted(name, logger, **_):
 
 
 def test_a_kopf_operator(server: Running, widgets: str, kubectl: Kubectl, tmp_path: Path) -> None:
-    pytest.importorskip("kopf")
     script = tmp_path / "widget_operator.py"
     script.write_text(OPERATOR)
     log = tmp_path / "kopf.log"

@@ -116,7 +116,6 @@ def test_an_error_before_the_client_has_said_all() -> None:
     assert not pair.server.streams
 
 
-@settings(deadline=None)
 @given(st.lists(st.binary(max_size=40_000), min_size=1, max_size=6), st.integers(1, 30_000))
 def test_large_streams_both_ways_within_small_windows(wanted: list[bytes], piece: int) -> None:
     small = Limits(stream_window=65_535, connection_window=70_000)
@@ -332,7 +331,7 @@ FRAME = st.builds(
 
 
 @pytest.mark.parametrize("make", MAKES, ids=["server", "client"])
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(st.lists(FRAME, max_size=25), st.integers(1, 50))
 def test_fuzz(make: Make, story: list[bytes], piece: int) -> None:
     """Random frames in random pieces raise nothing, and flow control still counts correctly."""
@@ -352,7 +351,7 @@ def test_fuzz(make: Make, story: list[bytes], piece: int) -> None:
     assert connection.unsent == sum(stream.pending_bytes for stream in connection.streams.values())
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(st.binary(max_size=200))
 def test_fuzz_of_bytes(data: bytes) -> None:
     for make in MAKES:

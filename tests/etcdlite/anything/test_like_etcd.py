@@ -31,7 +31,7 @@ KINDS = (
 WEIGHTS = (8, 8, 2, 8, 8, 2, 1, 0.3)
 
 
-@pytest.mark.skipif(not members.installed("etcd"), reason="etcd is not installed")
+@pytest.mark.needs("etcd")
 @pytest.mark.timeout(3600)
 def test_any_request_has_the_answer_of_the_real_etcd(tmp_path: Path) -> None:
     rng = random.Random(1)

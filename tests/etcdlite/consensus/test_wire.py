@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from etcdlite.consensus import wire
@@ -57,7 +57,6 @@ def test_an_entry_is_encoded_once() -> None:
     assert entry.encoded is not None and received.entries[0].encoded == entry.encoded
 
 
-@settings(deadline=None)
 @given(st.sampled_from(MESSAGES), st.data())
 def test_damaged_messages_raise_only_what_is_promised(message: m.Message, data: st.DataObject) -> None:
     encoded = bytearray(wire.encode_message(message))
@@ -86,7 +85,6 @@ def test_memberships_and_changes_come_back() -> None:
     assert wire.decode_change(wire.encode_change(change)) == change
 
 
-@settings(deadline=None)
 @given(st.lists(st.binary(max_size=50), max_size=8), st.data())
 def test_frames_survive_any_cutting(payloads: list[bytes], data: st.DataObject) -> None:
     stream = b"".join(map(frame, payloads))

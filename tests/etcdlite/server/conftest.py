@@ -7,13 +7,13 @@ from collections.abc import Iterator
 import pytest
 
 from tests.etcdlite.server import members
+from tests.needs import require
 
 
 @pytest.fixture(scope="module", params=members.KINDS)
 def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The client URL of a member. Tests run with etcdlite and with the real etcd."""
-    if not members.installed(request.param):
-        pytest.skip("etcd is not installed")
+    require(*members.NEEDS[request.param])
     folder = tmp_path_factory.mktemp(request.param)
     with members.running(request.param, folder) as member:
         yield member.client_url
@@ -22,8 +22,7 @@ def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, str]]:
     """The client URLs of an etcdlite member and of a real etcd member."""
-    if not members.installed("etcd"):
-        pytest.skip("etcd is not installed")
+    require("etcd")
     folder = tmp_path_factory.mktemp("both")
     (folder / "ours").mkdir()
     (folder / "real").mkdir()

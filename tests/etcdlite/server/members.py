@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
 import signal
 import socket
 import subprocess
@@ -18,11 +17,7 @@ from tests.ports import free_port
 ROOT = Path(__file__).parents[3]
 START_SECONDS = 30.0
 KINDS = ("etcdlite", "etcd")
-
-
-def installed(kind: str) -> bool:
-    """True if members of this kind can run on this machine."""
-    return kind == "etcdlite" or shutil.which("etcd") is not None
+NEEDS = {"etcdlite": (), "etcd": ("etcd",)}
 
 
 @dataclass

@@ -17,6 +17,7 @@ from tests.etcdlite.server import members
 from tests.etcdlite.server.members import running, running_cluster
 from tests.etcdlite.server.test_tls import make_pki, server_flags
 from tests.etcdlite.server.test_walk import Walker
+from tests.needs import require
 
 
 class Call:
@@ -103,8 +104,7 @@ def test_a_token_is_good_at_every_member_until_its_user_changes(tmp_path: Path, 
 
 @pytest.mark.parametrize("kind", members.KINDS)
 def test_a_certificate_speaks_for_its_common_name(tmp_path: Path, kind: str) -> None:
-    if not members.installed(kind):
-        pytest.skip("etcd is not installed")
+    require(*members.NEEDS[kind])
     pki = make_pki(tmp_path)
     with running(kind, tmp_path, extra=[*server_flags(pki), "--client-cert-auth"], scheme="https") as one:
         files = [f"--cacert={pki}/ca.pem", f"--cert={pki}/client.pem", f"--key={pki}/client-key.pem"]

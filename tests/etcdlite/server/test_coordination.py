@@ -17,6 +17,7 @@ from etcdlite.pb import v3election_pb2 as election
 from etcdlite.pb import v3lock_pb2 as locking
 from tests.etcdlite.server import members
 from tests.etcdlite.server.members import running
+from tests.needs import require
 
 
 class Stub:
@@ -67,8 +68,7 @@ class Stub:
 
 @pytest.fixture(scope="module", params=members.KINDS)
 def stub(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stub]:
-    if not members.installed(request.param):
-        pytest.skip("etcd is not installed")
+    require(*members.NEEDS[request.param])
     with running(request.param, tmp_path_factory.mktemp(request.param)) as one:
         made = Stub(one.client_url)
         yield made

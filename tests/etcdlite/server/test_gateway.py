@@ -21,6 +21,7 @@ from etcdlite.server.gateway import PATHS, _types
 from tests.etcdlite.server import members
 from tests.etcdlite.server.members import running
 from tests.etcdlite.server.test_tls import make_pki, server_flags
+from tests.needs import require
 
 SECONDS = 30.0
 
@@ -176,8 +177,7 @@ def test_a_lock_is_not_waited_for_by_who_has_left(client: Client) -> None:
 
 @pytest.mark.parametrize("kind", members.KINDS)
 def test_a_token_names_the_user(tmp_path: Path, kind: str) -> None:
-    if not members.installed(kind):
-        pytest.skip("etcd is not installed")
+    require(*members.NEEDS[kind])
     with running(kind, tmp_path) as one, Client(one.client_url).http as http:
         client = Client(one.client_url)
         client("auth/user/add", name="root", password="secret")

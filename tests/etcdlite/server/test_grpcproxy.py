@@ -7,7 +7,6 @@ its requests differ from those of etcdctl.
 from __future__ import annotations
 
 import os
-import shutil
 import socket
 import subprocess
 import time
@@ -19,9 +18,7 @@ import pytest
 from tests.etcdlite.server.test_etcdctl import Ctl
 from tests.ports import free_port
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("etcd") is None or shutil.which("etcdctl") is None, reason="etcd is not installed"
-)
+pytestmark = pytest.mark.needs("etcd", "etcdctl")
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.transform import PLAIN
 from etcdlite.client import EtcdClient, Unavailable
 from tests.etcdlite.server import members
+from tests.needs import require
 
 
 async def leader_last(cluster: list[members.MemberProcess]) -> list[members.MemberProcess]:
@@ -66,7 +67,6 @@ def test_a_client_follows_the_leader_and_its_watch_misses_nothing(kind: str, tmp
                     if status.leader == status.header.member_id != written.header.member_id:
                         return
 
-    if not members.installed(kind):
-        pytest.skip("etcd is not installed")
+    require(*members.NEEDS[kind])
     with members.running_cluster(tmp_path, kind=kind) as up:
         asyncio.run(test(up))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.client
 import os
 import re
-import shutil
 import subprocess
 import time
 from collections.abc import Iterator, Mapping
@@ -15,8 +14,9 @@ from urllib.parse import urlencode, urlsplit
 import pytest
 
 from tests.etcdlite.server import members
+from tests.needs import require
 
-pytestmark = pytest.mark.skipif(shutil.which("etcdctl") is None, reason="etcdctl is not installed")
+pytestmark = pytest.mark.needs("etcdctl")
 
 _TIMES = re.compile(r'"expiration":"[^"]+",|"ttl":-?\d+,|TTL: \d+')
 _PATIENT = ("--timeout", "60s", "--total-timeout", "60s")
@@ -122,8 +122,7 @@ def ask(url: str, method: str, path: str, form: Form) -> tuple[int, str | None, 
 @pytest.fixture(scope="module")
 def two(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[members.MemberProcess]]:
     """An etcdlite member and a real etcd member with equal v2 indexes."""
-    if not members.installed("etcd"):
-        pytest.skip("etcd is not installed")
+    require("etcd")
     folders = [tmp_path_factory.mktemp(kind) for kind in members.KINDS]
     extra = ["--enable-v2"]
     with (

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import time
 from collections.abc import Callable, Sequence
@@ -20,9 +19,7 @@ from tests.etcdlite.server import members
 from tests.etcdlite.server.members import MemberProcess, running, running_cluster
 from tests.ports import free_port
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("etcdctl") is None or not members.installed("etcd"), reason="etcd is not installed"
-)
+pytestmark = pytest.mark.needs("etcd", "etcdctl")
 
 _REPLACED: Sequence[tuple[str, str]] = (
     (r"https?://[\w.:-]+", "URL"),
@@ -322,7 +319,7 @@ def test_make_mirror(tmp_path: Path) -> None:
                 mirror.communicate()
 
 
-@pytest.mark.skipif(os.environ.get("HARDWAY_LONG") != "1", reason="a minute for each; HARDWAY_LONG=1 runs it")
+@pytest.mark.needs("HARDWAY_LONG=1")
 @pytest.mark.serial
 @pytest.mark.parametrize("kind", members.KINDS)
 def test_check_perf(tmp_path: Path, kind: str) -> None:

@@ -164,7 +164,7 @@ def three_segments() -> tuple[MemoryDisk, list[Entry]]:
     return disk, written
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(st.data())
 def test_damage_anywhere_is_cut_or_named_never_read(data: st.DataObject) -> None:
     disk, written = three_segments()
@@ -185,7 +185,7 @@ def test_damage_anywhere_is_cut_or_named_never_read(data: st.DataObject) -> None
         assert path.endswith(names[-1]), "only the last segment can have a torn tail"
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(st.integers(0, 200), st.integers(0, 2**32))
 def test_a_crash_at_any_operation_keeps_what_was_acknowledged(crash_after: int, seed: int) -> None:
     rng, disk = random.Random(seed), MemoryDisk()
@@ -209,7 +209,7 @@ def test_a_crash_at_any_operation_keeps_what_was_acknowledged(crash_after: int, 
     assert recovered.hard_state.commit <= last
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(st.integers(0, 60), st.booleans(), st.integers(0, 2**32))
 def test_what_a_start_has_read_survives_a_loss_of_power(crash_after: int, failing: bool, seed: int) -> None:
     """Also if the data comes from a process that died between a write and its sync, or whose sync failed."""

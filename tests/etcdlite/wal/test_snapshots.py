@@ -56,7 +56,7 @@ def test_purge_keeps_newer_ones_and_what_is_not_a_snapshot(disk: Disk) -> None:
     assert disk.list("snap") == ["db"]
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(st.data())
 def test_any_damage_is_refused(data: st.DataObject) -> None:
     disk = MemoryDisk()

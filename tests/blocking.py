@@ -1,0 +1,76 @@
+"""Notices product code that blocks an event loop.
+
+It looks at calls, not at the clock, so a busy machine cannot set it off. Tests themselves may block.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+from types import FrameType
+from typing import Any
+
+import pytest
+
+ROOT = f"{Path(__file__).resolve().parents[1]}/"
+NOT_PRODUCT = (f"{ROOT}tests/", f"{ROOT}bench/")
+
+
+def _always(*_: Any, **__: Any) -> bool:
+    return True
+
+
+def _socket_waits(sock: socket.socket, *arguments: Any, **__: Any) -> bool:
+    """Sockets to the kernel answer at once, and a datagram socket connects without a packet."""
+    return sock.gettimeout() != 0 and sock.family != socket.AF_NETLINK and sock.type == socket.SOCK_STREAM
+
+
+def _asks_dns(host: Any, port: Any, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0) -> bool:
+    return bool(host) and not flags & socket.AI_NUMERICHOST
+
+
+WAITS: tuple[tuple[Any, str, Callable[..., bool]], ...] = (
+    (time, "sleep", lambda seconds: seconds > 0),
+    (subprocess.Popen, "communicate", _always),
+    (subprocess.Popen, "wait", lambda process, *_, **__: process.poll() is None),
+    (threading.Thread, "join", lambda thread, *_, **__: thread.is_alive()),
+    (socket, "getaddrinfo", _asks_dns),
+    *((socket.socket, name, _socket_waits) for name in ("accept", "connect", "recv", "recv_into")),
+)
+"""Functions that can wait, each with the test whether a call does."""
+
+
+def _caller(frame: FrameType | None) -> str | None:
+    """The place in the product that made a call, if the nearest code of ours on this loop is product."""
+    while frame is not None and frame.f_code.co_name != "_run_once":
+        file = frame.f_code.co_filename
+        if file.startswith(NOT_PRODUCT):
+            return None
+        if file.startswith(ROOT) and "/site-packages/" not in file:
+            return f"{file.removeprefix(ROOT)}:{frame.f_lineno}"
+        frame = frame.f_back
+    return None
+
+
+def watch(patch: pytest.MonkeyPatch, found: list[str]) -> None:
+    """From now on, each blocking call of the product on an event loop adds a line to `found`."""
+
+    def watched(name: str, original: Callable[..., Any], waits: Callable[..., bool]) -> Callable[..., Any]:
+        @functools.wraps(original)
+        def call(*arguments: Any, **options: Any) -> Any:
+            on_loop = asyncio._get_running_loop() is not None
+            if on_loop and waits(*arguments, **options) and (place := _caller(sys._getframe(1))):
+                found.append(f"{place} calls {name}")
+            return original(*arguments, **options)
+
+        return call
+
+    for owner, name, waits in WAITS:
+        patch.setattr(owner, name, watched(name, getattr(owner, name), waits))
