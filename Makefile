@@ -12,12 +12,16 @@ READY  := $(VENV)/.ready
 
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver pki scheduler webui
 
+# The parts of `make test-all`; tests/conftest.py says what is in them.
+PLAIN := $(addprefix test-,serial e2e chaos rootless embedded world machines etcd browser released)
+PARTS := test-slow test-random $(PLAIN) test-labs
+
 # Tests and measurements need nothing of the world, so their clusters have no way out.
-test unit beside e2e labs robustness bench: export HARDWAY_OUTSIDE := none
+labs robustness bench: export HARDWAY_OUTSIDE := none
 # A cluster starts many Python programs, which must not compile the same modules each time.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help up down status smoke labs chaos test unit beside e2e simulate robustness verify fix bench clean generate environment
+.PHONY: help up down status smoke labs chaos test test-all $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -41,28 +45,34 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 	@$(BIN)/hardway --state .state/labs clean > /dev/null
 	@$(BIN)/hardway --state .state/labs lab run; code=$$?; $(BIN)/hardway --state .state/labs clean > /dev/null; exit $$code
 
-# End-to-end tests mostly wait, so `make test` runs these unit tests meanwhile. They make no namespaces or mounts.
-BESIDE := tests/apimachinery tests/apiserver tests/controllers tests/scheduler tests/judge \
-	$(addprefix tests/etcdlite/,mvcc raft simulation)
-PLAIN  := -m "not e2e and not serial"
-SERIAL := $(BIN)/pytest -q -m "serial and not e2e" $$(grep -rl --include='test_*.py' 'mark\.serial' tests)
+PYTEST := $(BIN)/pytest -q
+TWO    := -n 2 --dist loadfile
 
-test: verify $(TESTS) ## Run all checks of CI: static checks, unit tests, end-to-end tests
-	@$(BIN)/pytest -q -n 2 $(PLAIN) tests $(addprefix --ignore=,$(BESIDE))
-	@$(SERIAL)
-	@$(MAKE) --no-print-directory --jobs=2 e2e beside
+test: verify $(TESTS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
+	@$(PYTEST) $(TWO) --part quick
+	@$(PYTEST) -m core tests/e2e
+
+test-all: $(TESTS) ## Run `test`, then every part; `make test-PART` runs one (CONTRIBUTING.md)
+	@$(MAKE) --no-print-directory --jobs=1 --keep-going test $(PARTS)
+
+test-slow: $(TESTS)
+	@$(PYTEST) $(TWO) --part slow
+
+test-random: $(TESTS)
+	@$(PYTEST) $(TWO) -m hypothesis --hypothesis-profile=random
+
+test-labs: $(TESTS)
+	@$(PYTEST) --part labs
+	@$(MAKE) --no-print-directory labs
+
+$(PLAIN): test-%: $(TESTS)
+	@$(PYTEST) --part $*
 
 unit: $(TESTS) ## Run the tests that need no cluster
-	@$(BIN)/pytest -q -n 2 $(PLAIN) tests
-	@$(SERIAL)
+	@$(PYTEST) $(TWO) --part quick
+	@$(MAKE) --no-print-directory --jobs=1 test-slow test-serial
 
-# `test_down` looks for processes that were left, so it waits for this lock.
-beside: $(TESTS)
-	@said=$$(flock --close $(VENV)/.beside $(BIN)/pytest -q $(PLAIN) $(BESIDE)); code=$$?; printf '\n%s\n' "$$said"; exit $$code
-
-e2e: $(TESTS) ## Run the end-to-end tests on a cluster of their own
-	@$(BIN)/pytest -q -m e2e tests/e2e
-	@$(BIN)/pytest -q -m e2e tests/labs
+e2e: test-e2e ## Run the end-to-end tests on a cluster of their own
 
 simulate: $(CHECKS) ## Run 10,000 seeds of the consensus simulation
 	@$(BIN)/python -m tests.etcdlite.simulation --seeds 10000

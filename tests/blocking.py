@@ -48,8 +48,8 @@ WAITS: tuple[tuple[Any, str, Callable[..., bool]], ...] = (
 
 
 def _caller(frame: FrameType | None) -> str | None:
-    """The place in the product that made a call, if the nearest code of ours on this loop is product."""
-    while frame is not None and frame.f_code.co_name != "_run_once":
+    """The place in the product that made a call, if the nearest code of ours is product."""
+    while frame is not None:
         file = frame.f_code.co_filename
         if file.startswith(NOT_PRODUCT):
             return None

@@ -145,7 +145,7 @@ def test_ranges_of_a_user(text: str, expected: rootless.Ranges | None) -> None:
 SCRIPT = """
 import os, sys
 from pathlib import Path
-from deploy import rootless
+from deploy.system import rootless
 state = Path(sys.argv[1])
 handle = rootless.Handle(state)
 def inside():
@@ -178,7 +178,7 @@ def test_a_kernel_that_forbids_it_is_believed(tmp_path: Path) -> None:
 
     Administrators forbid them in this way.
     """
-    script = "from deploy import rootless; print(rootless.forbidden())"
+    script = "from deploy.system import rootless; print(rootless.forbidden())"
     limit = 'echo 0 > /proc/sys/user/max_user_namespaces && exec "$@"'
     command = ["unshare", "--user", "--map-root-user", "sh", "-c", limit, "sh"]
     with elsewhere.machine() as front:

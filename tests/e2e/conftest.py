@@ -1,11 +1,11 @@
-"""One cluster for all end-to-end tests, made with the command that users type.
+"""The cluster of the end-to-end tests, made with the command that users type.
 
-The state of the machine is recorded before the cluster starts.
+Files share one cluster, in any order. A file that breaks it is marked `own_cluster`, and gets a new one.
 """
 
 from __future__ import annotations
 
-import os
+import contextlib
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,45 +14,13 @@ import pytest
 import yaml
 
 from deploy.topology import TOPOLOGIES
-from tests.e2e.lab import OUTSIDE, CommandFailed, Lab
-from tests.e2e.machine import Machine
-
-# The other files run between these, by name. From `test_down` on, the shared cluster is gone.
-FIRST = ("test_stands", "test_smoke")
-LAST = ("test_chaos", "test_readme", "test_console", "test_down", "test_without", "test_world")
+from tests.e2e.lab import OUTSIDE, Lab
+from tests.needs import require
 
 
-def _turn(item: pytest.Item) -> int:
-    """The position of a test in the run: negative for the first files, positive for the last ones."""
-    name = item.path.stem
-    if item.path.parent != Path(__file__).parent:
-        return 0
-    return FIRST.index(name) - len(FIRST) if name in FIRST else LAST.index(name) + 1 if name in LAST else 0
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Sort the tests, and mark those of this folder. Each may take minutes."""
-    items.sort(key=_turn)
-    here = Path(__file__).parent
-    for item in items:
-        if here in item.path.parents:
-            item.add_marker(pytest.mark.e2e)
-            item.add_marker(pytest.mark.timeout(900))
-
-
-@pytest.fixture(scope="session")
-def machine_before() -> Machine:
-    if os.geteuid() != 0:
-        pytest.fail("end-to-end tests need root: they make network namespaces")
-    return Machine.look()
-
-
-@pytest.fixture(scope="session")
-def lab(machine_before: Machine) -> Iterator[Lab]:
-    """Three controllers and three workers.
-
-    Name, state and outside port are its own, so other clusters can run, too.
-    """
+@contextlib.contextmanager
+def _running() -> Iterator[Lab]:
+    """Three controllers and three workers. Name, state and port are its own, so other clusters can run."""
     with tempfile.TemporaryDirectory(prefix="hardway-e2e-") as folder:
         document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
         document["name"], document["outside"] = "e2e", OUTSIDE
@@ -65,7 +33,45 @@ def lab(machine_before: Machine) -> Iterator[Lab]:
             print(made.hardway("up", timeout=300))
             yield made
         finally:
-            try:
-                made.hardway("clean", timeout=120)
-            except CommandFailed as error:
-                print(f"the cluster could not be removed: {error}")
+            made.hardway("clean", timeout=120)
+
+
+class Clusters:
+    """At most one cluster at a time."""
+
+    def __init__(self) -> None:
+        self._stack = contextlib.ExitStack()
+        self._lab: Lab | None = None
+
+    def current(self) -> Lab:
+        self._lab = self._lab or self._stack.enter_context(_running())
+        return self._lab
+
+    def close(self) -> None:
+        self._lab = None
+        self._stack.close()
+
+
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    """A test of this folder may take minutes. It is in the part `e2e`, unless it names another one."""
+    if isinstance(collector, pytest.Package):
+        collector.add_marker(pytest.mark.e2e)
+        collector.add_marker(pytest.mark.timeout(900))
+        collector.add_marker(pytest.mark.needs("root", "kubectl"))
+
+
+@pytest.fixture(scope="session")
+def _clusters() -> Iterator[Clusters]:
+    with contextlib.closing(Clusters()) as clusters:
+        yield clusters
+
+
+@pytest.fixture(scope="module")
+def lab(request: pytest.FixtureRequest, _clusters: Clusters) -> Iterator[Lab]:
+    require("containerd")
+    if request.node.get_closest_marker("own_cluster") is None:
+        yield _clusters.current()
+        return
+    _clusters.close()
+    with contextlib.closing(_clusters):
+        yield _clusters.current()

@@ -11,15 +11,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+import yaml
+
 from apimachinery.objects import Object
 from deploy.access.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.system import namespaces
+from deploy.topology import TOPOLOGIES
 from tests.ports import free_port
 
 # Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.
 OUTSIDE = f"127.0.0.1:{free_port()}"
 
+SMALL = ("controller-0", "worker-0", "worker-1", "balancer")
 LOG_LINE = re.compile(r"^[EW]\d{4} \d\d:\d\d:\d\d\.\d+ .*\n?", re.MULTILINE)
 
 
@@ -72,6 +76,21 @@ class Lab:
         return self.on_host(
             host, "env", "ETCDCTL_API=3", "etcdctl", *tls, *arguments, code=code, timeout=timeout
         )
+
+
+def small_topology(folder: Path, name: str) -> Path:
+    """One controller and two workers, since the smoke test needs traffic between hosts.
+
+    No runtime is configured.
+    """
+    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    document["name"], document["outside"] = name, f"127.0.0.1:{free_port()}"
+    document["hosts"] = [host for host in document["hosts"] if host["name"] in SMALL]
+    assert document["runtime"] == "auto"
+    topology = folder / f"{name}.yaml"
+    topology.write_text(yaml.safe_dump(document))
+    topology.chmod(0o644)
+    return topology
 
 
 def run(

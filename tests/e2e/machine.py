@@ -1,74 +1,45 @@
-"""The traces that a cluster could leave on the machine, as values that can be compared."""
+"""A machine on which nothing but one test runs, so that all of it can be compared before and after."""
 
 from __future__ import annotations
 
-import os
 import subprocess
-from dataclasses import dataclass
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
+from tests.e2e.lab import run
 
-def _run(*argv: str) -> str:
-    return subprocess.run(argv, capture_output=True, text=True, check=True, timeout=30).stdout
+INIT = "import signal; signal.signal(signal.SIGCHLD, signal.SIG_IGN); print(flush=True); signal.pause()"
+TRACES = {
+    "namespaces": "ip netns list",
+    "links": "ip -o link",
+    "routes": "ip route show table all",
+    "mounts": "cut -d ' ' -f 2,3 /proc/self/mounts",
+    "processes": "cat /proc/[0-9]*/comm",
+    "packet filter": "nft list ruleset",
+    "listeners": "ss -Htuln",
+}
 
 
-def _daemons() -> frozenset[str]:
-    """Command lines of processes that belong to a lab.
-
-    They have a known name or other namespaces than this process.
-    """
-    own = {kind: str(Path(f"/proc/self/ns/{kind}").readlink()) for kind in ("net", "pid", "mnt")}
-    found: set[str] = set()
-    for entry in Path("/proc").iterdir():
-        if not entry.name.isdigit():
-            continue
+@contextmanager
+def private() -> Iterator[tuple[str, ...]]:
+    """New network, mount and PID namespaces. Gives the words that run a command in them."""
+    argv = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, "-c", INIT]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE) as holder:
         try:
-            elsewhere = any(str((entry / "ns" / kind).readlink()) != inode for kind, inode in own.items())
-            command = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace").strip()
-        except OSError:
-            continue
-        known = ("containerd", "haproxy", "hardway", "-m deploy")
-        if elsewhere or any(word in command for word in known):
-            found.add(f"{command} [{'elsewhere' if elsewhere else 'here'}]")
-    return frozenset(found)
+            assert holder.stdout is not None and holder.stdout.readline()
+            init = Path(f"/proc/{holder.pid}/task/{holder.pid}/children").read_text().strip()
+            front = ("nsenter", f"--target={init}", "--net", "--mount", "--pid", "--wd")
+            run([*front, "ip", "link", "set", "lo", "up"])
+            yield front
+        finally:
+            holder.kill()
 
 
-def _cgroups() -> frozenset[str]:
-    # One that goes meanwhile is passed over.
-    return frozenset(folder for folder, _, _ in os.walk("/sys/fs/cgroup"))
-
-
-def _mounts() -> frozenset[str]:
-    return frozenset(
-        line.split(" - ")[0].split(" ", 3)[3].split(" ")[1] + " " + line.split(" - ")[1].split(" ")[0]
-        for line in Path("/proc/self/mountinfo").read_text().splitlines()
-    )
-
-
-@dataclass(frozen=True)
-class Machine:
-    """A snapshot of the machine. If it is the same before and after a cluster, nothing was left behind."""
-
-    namespaces: str
-    links: frozenset[str]
-    routes: str
-    mounts: frozenset[str]
-    cgroups: frozenset[str]
-    processes: frozenset[str]
-    packet_filter: str
-    listeners: frozenset[str]
-
-    @classmethod
-    def look(cls) -> Machine:
-        links = frozenset(line.split(":")[1].strip() for line in _run("ip", "-o", "link").splitlines())
-        sockets = frozenset(line.split()[3] for line in _run("ss", "-Htln").splitlines())
-        return cls(
-            namespaces=_run("ip", "netns", "list"),
-            links=links,
-            routes=_run("ip", "route", "show", "table", "all"),
-            mounts=_mounts(),
-            cgroups=_cgroups(),
-            processes=_daemons(),
-            packet_filter=_run("nft", "list", "ruleset"),
-            listeners=sockets,
-        )
+def traces(front: Sequence[str], cluster: str) -> dict[str, str]:
+    """All that a cluster could leave there. Machines share their cgroups, so those are found by its name."""
+    found = {name: run([*front, "sh", "-c", command]) for name, command in TRACES.items()}
+    groups = Path("/sys/fs/cgroup")
+    own = [*groups.glob(f"hardway/{cluster}-*"), *groups.glob(f"*/hardway/{cluster}-*")]
+    return found | {"cgroups": " ".join(map(str, own))}

@@ -13,6 +13,7 @@ from deploy.access.control import Control
 from deploy.plan.state import State
 from tests.e2e.lab import Lab, eventually
 
+pytestmark = [pytest.mark.own_cluster]
 REPAIRED = 30.0  # seconds
 SYSTEM = ("-n", "kube-system")
 MANIFEST = """\

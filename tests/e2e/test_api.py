@@ -244,6 +244,7 @@ def test_schemas_are_published(lab: Lab) -> None:
     assert "io.k8s.api.apps.v1.Deployment" in document["components"]["schemas"]
 
 
+@pytest.mark.core
 def test_server_side_apply_conflicts_and_is_forced(lab: Lab, sample: Credentials) -> None:
     config = {
         "apiVersion": "v1",

@@ -108,6 +108,7 @@ def test_refused_with_its_reason(
         assert any(cause.get("field") == field for cause in answer["details"]["causes"]), answer
 
 
+@pytest.mark.core
 def test_a_stale_version_is_a_conflict(admin: ssl.SSLContext) -> None:
     current = send(admin, "GET", f"{CONFIGMAPS}/kube-root-ca.crt")[1]
     current["metadata"]["resourceVersion"] = "1"
@@ -139,6 +140,7 @@ def test_a_certificate_that_does_not_count(lab: Lab, tmp_path: Path, trusted: bo
     assert (status, answer["reason"]) == (401, "Unauthorized"), answer
 
 
+@pytest.mark.core
 def test_no_certificate(lab: Lab, tmp_path: Path) -> None:
     status, answer = send(context(lab, tmp_path, None), "GET", CONFIGMAPS)
     assert (status, answer["reason"]) == (403, "Forbidden"), answer

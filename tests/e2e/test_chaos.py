@@ -19,6 +19,7 @@ from deploy.chaos.lab import Lab as ChaosLab
 from deploy.plan.state import State
 from tests.e2e.lab import Lab, eventually, run
 
+pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster]
 CONTROLLERS = [f"controller-{number}" for number in range(3)]
 STALE = """\
 name: stale
@@ -176,3 +177,9 @@ def test_a_fault_ends_with_its_command(lab: Lab) -> None:
         process.send_signal(number)
         process.communicate(timeout=60)
         eventually("it is undone", lambda: lab.hardway("chaos", "active") == "")
+
+
+@pytest.mark.core
+def test_the_leader_of_the_store_is_killed_under_load(lab: Lab) -> None:
+    text = lab.hardway("chaos", "run", "leader-killed", timeout=600)
+    assert "0 violations in 1 scenario" in text, text

@@ -13,6 +13,7 @@ import pytest
 from tests.console.webdriver import ENTER, TAB, Browser, chromium
 from tests.e2e.lab import Lab
 
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver"), pytest.mark.own_cluster]
 LEADER = '[data-role="leader"]'
 
 

@@ -11,6 +11,7 @@ import datetime as dt
 import json
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -21,6 +22,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from apimachinery import objects
 from apimachinery.objects import Object
 from tests.e2e import hollow
 from tests.e2e.lab import Lab, eventually, run
@@ -359,6 +361,9 @@ def test_a_token_that_nobody_uses_ends(here: Space) -> None:
     eventually(
         "tokens", lambda: all("token" in here.get("secret", n).get("data", {}) for n in ("old", "own"))
     )
+    # The cleaner looks once, and passes over a Secret that is younger than its period.
+    created = objects.created_at(here.get("secret", "old"))
+    eventually("older than the period", lambda: time.time() > created + 2)
     here.lab.kubectl("patch", *TRACKING, "-p", '{"data":{"since":"2020-01-01"}}')
     try:
         with cleaner(here.lab):

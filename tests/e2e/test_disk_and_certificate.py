@@ -27,6 +27,7 @@ from tests.e2e.lab import Lab, eventually
 from tests.e2e.manifests import manifest, pod_spec
 from tests.e2e.space import Space, space
 
+pytestmark = [pytest.mark.own_cluster]
 SILENT, ASKING, SMALL = "worker-0", "worker-1", "worker-2"
 CONFIG, KUBECONFIG = "/etc/kubernetes/kubelet-config.yaml", "/etc/kubernetes/kubelet.kubeconfig"
 ROOM = 96  # MiB that are free on the small disk

@@ -2,36 +2,49 @@
 
 from __future__ import annotations
 
-import dataclasses
-import sys
+import os
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
+
+import pytest
 
 from deploy import topology
 from tests.deploy.archives import oci
-from tests.e2e.lab import OUTSIDE, Lab, run
-from tests.e2e.machine import Machine
+from tests.e2e import machine
+from tests.e2e.lab import Lab, run, small_topology
+
+NAME = f"down{os.getpid()}"
 
 
-def test_down_leaves_nothing_and_up_finds_everything(
-    lab: Lab, machine_before: Machine, tmp_path: Path
-) -> None:
-    lab.kubectl("create", "configmap", "kept", "--from-literal=a=b")
+@pytest.fixture
+def lab() -> Iterator[Lab]:
+    """A cluster that has not started yet, on a machine of its own."""
+    with tempfile.TemporaryDirectory(prefix="hardway-e2e-") as folder, machine.private() as front:
+        made = Lab(small_topology(Path(folder), NAME), Path(folder) / "state", front)
+        yield made
+        made.hardway("clean")
+
+
+@pytest.mark.core
+@pytest.mark.needs("containerd", "skopeo")
+def test_down_leaves_nothing_and_up_finds_everything(lab: Lab, tmp_path: Path) -> None:
+    kubectl = [*lab.front, "kubectl", f"--kubeconfig={lab.kubeconfig}"]
     stored = f"docker://{topology.load(lab.topology).local_registry_name}/kept:1"
-    run(["skopeo", "copy", "--dest-tls-verify=false", f"oci-archive:{oci(tmp_path / 'kept.tar')}", stored])
-    lab.hardway("down")
-    # The unit tests that `make test` runs meanwhile have processes of their own.
-    run(["flock", str(Path(sys.prefix) / ".beside"), "true"], timeout=600)
-    after = Machine.look()
-    for field in dataclasses.fields(Machine):
-        if field.name == "listeners":
-            continue  # other programs of the machine may listen meanwhile
-        before, now = getattr(machine_before, field.name), getattr(after, field.name)
-        if isinstance(now, frozenset):
-            assert not now - before, f"{field.name}: left behind"
-        else:
-            assert now == before, field.name
-    assert OUTSIDE not in after.listeners
+    before = machine.traces(lab.front, NAME)
     lab.hardway("up")
-    assert lab.get("configmap", "kept")["data"] == {"a": "b"}
-    assert "layers" in run(["skopeo", "inspect", "--raw", "--tls-verify=false", stored])
+    during = machine.traces(lab.front, NAME)
+    assert {name for name in before if before[name] != during[name]} == {
+        "mounts",
+        "processes",
+        "listeners",
+        "cgroups",
+    }
+    run([*kubectl, "create", "configmap", "kept", "--from-literal=a=b"])
+    archive = f"oci-archive:{oci(tmp_path / 'kept.tar')}"
+    run([*lab.front, "skopeo", "copy", "--dest-tls-verify=false", archive, stored])
     lab.hardway("down")
+    assert machine.traces(lab.front, NAME) == before
+    lab.hardway("up")
+    assert run([*kubectl, "get", "configmap", "kept", "-o", "jsonpath={.data.a}"]) == "b"
+    assert "layers" in run([*lab.front, "skopeo", "inspect", "--raw", "--tls-verify=false", stored])

@@ -6,11 +6,14 @@ import json
 import subprocess
 import sys
 
+import pytest
+
 from tests.e2e.lab import Lab
 
 ENDPOINTS = "https://10.240.0.10:2379,https://10.240.0.11:2379,https://10.240.0.12:2379"
 
 
+@pytest.mark.core
 def test_status_of_all_members(lab: Lab) -> None:
     found = json.loads(
         lab.etcdctl("controller-1", "--endpoints", ENDPOINTS, "endpoint", "status", "-w", "json")
@@ -33,6 +36,7 @@ def test_put_get_txn_and_compaction(lab: Lab) -> None:
     assert lab.etcdctl("controller-1", "del", "/e2e/", "--prefix").strip() == "1"
 
 
+@pytest.mark.core
 def test_watch_sees_writes_made_elsewhere(lab: Lab) -> None:
     now = json.loads(lab.etcdctl("controller-0", "get", "/e2e/w", "-w", "json"))["header"]["revision"]
     where = ["--topology", str(lab.topology), "--state", str(lab.state)]
@@ -51,6 +55,7 @@ def test_snapshot(lab: Lab) -> None:
     assert lab.on_host("controller-0", "rm", "-v", "/var/lib/e2e.snapshot")
 
 
+@pytest.mark.core
 def test_no_certificate_no_answer(lab: Lab) -> None:
     lab.on_host(
         "controller-0", "env", "ETCDCTL_API=3", "etcdctl", "--cacert=/etc/etcd/ca.pem",

@@ -33,6 +33,7 @@ from tests.e2e.lab import Lab, eventually
 from tests.e2e.manifests import manifest
 from tests.e2e.space import Space, space
 
+pytestmark = [pytest.mark.own_cluster]
 PODS, MORE, JOBS = 120, 150, 10
 ROOM = [f"room-{number}" for number in range(2)]
 ZONE, DARK, LAST = "topology.kubernetes.io/zone", [f"dark-{number}" for number in range(3)], "dark-last"

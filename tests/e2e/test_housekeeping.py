@@ -31,6 +31,7 @@ def here(lab: Lab) -> Iterator[Space]:
 
 
 @pytest.mark.parametrize("how", ["background", "foreground"])
+@pytest.mark.core
 def test_what_an_owner_made_goes_with_it(here: Space, how: str) -> None:
     here.apply(workload("Deployment", how, replicas=2))
     here.rolled_out(f"deployment/{how}")
@@ -58,6 +59,7 @@ def test_orphans_stay_and_are_adopted(here: Space) -> None:
     here.kubectl("delete", "deployment", "parent")
 
 
+@pytest.mark.core
 def test_a_namespace_goes_with_everything_in_it(lab: Lab) -> None:
     with space(lab, "doomed") as made:
         made.apply(workload("Deployment", "web", replicas=2), workload("StatefulSet", "db", serviceName="db"))
@@ -115,6 +117,7 @@ def nobody(lab: Lab) -> list[str]:
 # -- certificates and roles ----------------------------------------------------------------------------------
 
 
+@pytest.mark.core
 def test_a_certificate_is_asked_for_approved_signed_and_used(here: Space, tmp_path: Path) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "jane")])

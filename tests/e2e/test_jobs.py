@@ -29,6 +29,7 @@ def condition(found: Object, kind: str) -> Object:
     return next(c for c in found["status"]["conditions"] if c["type"] == kind)
 
 
+@pytest.mark.core
 def test_an_indexed_job_gives_every_pod_its_index(here: Space) -> None:
     here.apply(
         job(

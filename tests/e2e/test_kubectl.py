@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.e2e.lab import Lab, eventually
+from tests.e2e.space import Space, space
 
 MANIFEST = """
 apiVersion: apps/v1
@@ -39,26 +40,26 @@ spec:
 """
 
 
-@pytest.fixture(scope="module")
-def shop(lab: Lab) -> Iterator[Lab]:
-    text = lab.kubectl("apply", "-f", "-", stdin=MANIFEST)
-    assert "deployment.apps/shop created" in text
-    assert "service/shop created" in text
-    lab.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
-    yield lab
-    lab.kubectl("delete", "deployment,service", "shop", "--ignore-not-found", "--timeout=60s")
+@pytest.fixture
+def shop(lab: Lab, request: pytest.FixtureRequest) -> Iterator[Space]:
+    with space(lab, request.node.name.replace("_", "-")) as made:
+        text = made.kubectl("apply", "-f", "-", stdin=MANIFEST)
+        assert "deployment.apps/shop created" in text
+        assert "service/shop created" in text
+        made.rolled_out("deployment/shop")
+        yield made
 
 
-def revision(lab: Lab) -> str:
-    return str(lab.get("deployment", "shop")["metadata"]["annotations"]["deployment.kubernetes.io/revision"])
+def revision(shop: Space) -> str:
+    return str(shop.get("deployment", "shop")["metadata"]["annotations"]["deployment.kubernetes.io/revision"])
 
 
-def test_apply_again_is_unchanged(shop: Lab) -> None:
+def test_apply_again_is_unchanged(shop: Space) -> None:
     text = shop.kubectl("apply", "-f", "-", stdin=MANIFEST)
     assert text.count("unchanged") == 2, text
 
 
-def test_get_wide(shop: Lab) -> None:
+def test_get_wide(shop: Space) -> None:
     text = shop.kubectl("get", "deployment,pods,service", "-l", "app=shop", "-o", "wide")
     assert re.search(r"deployment.apps/shop +3/3 +3 +3 ", text), text
     assert len(re.findall(r"pod/shop-\w+-\w+ +1/1 +Running +0 .*10\.200\.\d+\.\d+ +worker-\d", text)) == 3, (
@@ -66,7 +67,7 @@ def test_get_wide(shop: Lab) -> None:
     )
 
 
-def test_describe(shop: Lab) -> None:
+def test_describe(shop: Space) -> None:
     text = shop.kubectl("describe", "deployment", "shop")
     assert re.search(r"Replicas: +3 desired \| 3 updated \| 3 total \| 3 available \| 0 unavailable", text), (
         text
@@ -74,14 +75,15 @@ def test_describe(shop: Lab) -> None:
     assert "ScalingReplicaSet" in text, text
     pod = shop.get("pods", "-l", "app=shop")["items"][0]["metadata"]["name"]
     text = shop.kubectl("describe", "pod", pod)
-    for word in ("Successfully assigned default/", "Container started", "QoS Class:", "BestEffort"):
+    for word in (f"Successfully assigned {shop.name}/", "Container started", "QoS Class:", "BestEffort"):
         assert re.sub(r"\s+", " ", word) in re.sub(r"\s+", " ", text), text
     text = shop.kubectl("describe", "service", "shop")
     assert len(re.findall(r"10\.200\.\d+\.\d+:8080", text)) == 3, text
     assert "Ready" in shop.kubectl("describe", "node", "worker-0")
 
 
-def test_logs_and_exec(shop: Lab) -> None:
+@pytest.mark.core
+def test_logs_and_exec(shop: Space) -> None:
     assert "open\n" in shop.kubectl("logs", "deployment/shop")
     pod = shop.get("pods", "-l", "app=shop")["items"][0]["metadata"]["name"]
     assert shop.kubectl("exec", pod, "--", "hostname").strip() == pod
@@ -91,7 +93,7 @@ def test_logs_and_exec(shop: Lab) -> None:
     shop.kubectl("exec", pod, "--", "sh", "-c", "exit 7", code=7)
 
 
-def test_set_image_and_undo(shop: Lab) -> None:
+def test_set_image_and_undo(shop: Space) -> None:
     before = revision(shop)
     shop.kubectl("set", "image", "deployment/shop", "shop=busybox:latest")
     shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
@@ -107,12 +109,12 @@ def test_set_image_and_undo(shop: Lab) -> None:
     assert len(re.findall(r"^\d+ ", shop.kubectl("rollout", "history", "deployment/shop"), re.M)) == 2
 
 
-def running(lab: Lab) -> list[dict[str, dict[str, list[dict[str, str]]]]]:
-    pods = lab.get("pods", "-l", "app=shop")["items"]
+def running(shop: Space) -> list[dict[str, dict[str, list[dict[str, str]]]]]:
+    pods = shop.get("pods", "-l", "app=shop")["items"]
     return [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
 
 
-def test_a_broken_image_stops_the_rollout_and_says_why(shop: Lab) -> None:
+def test_a_broken_image_stops_the_rollout_and_says_why(shop: Space) -> None:
     shop.kubectl("set", "image", "deployment/shop", "shop=busybox:never-built")
 
     def waiting() -> bool:
@@ -128,7 +130,7 @@ def test_a_broken_image_stops_the_rollout_and_says_why(shop: Lab) -> None:
     shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
 
 
-def test_scale(shop: Lab) -> None:
+def test_scale(shop: Space) -> None:
     shop.kubectl("scale", "deployment/shop", "--replicas=5")
     shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
     assert len(running(shop)) == 5
@@ -136,7 +138,7 @@ def test_scale(shop: Lab) -> None:
     eventually("one pod", lambda: len(shop.get("pods", "-l", "app=shop")["items"]) == 1)
 
 
-def test_a_container_that_ends_comes_back(shop: Lab) -> None:
+def test_a_container_that_ends_comes_back(shop: Space) -> None:
     shop.kubectl("run", "mortal", "--image=busybox:1.35", "--", "sh", "-c", "sleep 1; exit 3")
 
     def restarted() -> bool:
@@ -150,12 +152,12 @@ def test_a_container_that_ends_comes_back(shop: Lab) -> None:
         shop.kubectl("delete", "pod", "mortal", "--now")
 
 
-def test_explain_and_api_resources(shop: Lab) -> None:
+def test_explain_and_api_resources(shop: Space) -> None:
     assert "replicas" in shop.kubectl("explain", "deployment.spec")
     assert re.search(r"deployments +deploy +apps/v1 +true +Deployment", shop.kubectl("api-resources"))
 
 
-def test_delete(shop: Lab) -> None:
+def test_delete(shop: Space) -> None:
     text = shop.kubectl("delete", "-f", "-", stdin=MANIFEST, timeout=90)
     assert 'deployment.apps "shop" deleted' in text
     eventually("no pods", lambda: not shop.get("pods,replicasets", "-l", "app=shop")["items"])

@@ -89,6 +89,7 @@ def net(lab: Lab) -> Iterator[Net]:
     lab.kubectl("delete", "namespace", NAMESPACE, "--timeout=120s")
 
 
+@pytest.mark.core
 def test_a_balancer_is_reached_through_the_router_and_from_nodes(net: Net) -> None:
     address = net.address("wide")
     assert address.startswith("10.240.1.")
@@ -143,6 +144,7 @@ def test_affinity_locality_and_hairpin(net: Net) -> None:
     )
 
 
+@pytest.mark.core
 def test_names(net: Net) -> None:
     suffix = f"{NAMESPACE}.svc.cluster.local"
     cluster_ip = net.service("web")["spec"]["clusterIP"]
@@ -161,6 +163,7 @@ def test_names(net: Net) -> None:
     assert "NXDOMAIN" in asked(f"nobody.{suffix}")
 
 
+@pytest.mark.core
 def test_a_policy_lets_in_whom_it_names(net: Net) -> None:
     net.kubectl("apply", "-f", "-", stdin=DENY)
     eventually("closed", lambda: net.from_pod(net.inside("web")) == [""], 90)

@@ -11,6 +11,7 @@ import yaml
 from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
 
+pytestmark = [pytest.mark.own_cluster]
 NODE, CONFIG = "worker-2", "/etc/kubernetes/kubelet-config.yaml"
 SCHEDULED = "/run/systemd/shutdown/scheduled"
 HERE = ("--image=busybox:1.35", "--overrides", json.dumps({"spec": {"nodeName": NODE}}))

@@ -104,6 +104,7 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize("name", sorted(REFUSALS))
+@pytest.mark.core
 def test_a_refusal_counts_every_node(placed: Placing, name: str) -> None:
     assert REFUSALS[name] in placed.said(name), placed.said(name)
     assert placed.node(name) == ""

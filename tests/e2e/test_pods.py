@@ -66,6 +66,7 @@ def pods(lab: Lab) -> Iterator[Pods]:
     lab.kubectl("delete", "pv/e2e-hostpath", "runtimeclass/crun", "--timeout=60s")
 
 
+@pytest.mark.core
 def test_init_containers_sidecars_and_hooks_run_in_their_order(pods: Pods) -> None:
     pods.until_ready("phases")
     assert pods.run("phases", "cat /notes/order").split() == ["first", "sidecar", "last", "main"]
@@ -75,6 +76,7 @@ def test_init_containers_sidecars_and_hooks_run_in_their_order(pods: Pods) -> No
     assert "running" in states["sidecar"]
 
 
+@pytest.mark.core
 def test_a_lost_probe_restarts_its_container(pods: Pods) -> None:
     pods.until_ready("probed")
     pods.kubectl("exec", "probed", "--", "rm", "/w/health")
@@ -138,6 +140,7 @@ def node_of(pods: Pods, name: str) -> str:
     return pods.kubectl("get", "pod", name, "-o", "jsonpath={.spec.nodeName}").strip()
 
 
+@pytest.mark.core
 def test_volumes_and_environment(pods: Pods) -> None:
     pods.until_ready("confined")
     assert pods.run("confined", "stat -c '%g %a' /scratch").split()[0] == "2000"

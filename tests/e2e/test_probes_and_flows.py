@@ -16,6 +16,7 @@ import yaml
 from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
 
+pytestmark = [pytest.mark.own_cluster]
 NAMESPACE = "e2e-flows"
 PROXY_CONFIG = "/etc/kubernetes/kube-proxy-config.yaml"
 SWITCHED_NODE = "worker-0"

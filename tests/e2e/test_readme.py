@@ -23,7 +23,7 @@ def test_there_are_blocks() -> None:
     assert set(BLOCKS) == {"kubectl", "curl", "etcdctl", "realetcd"}
 
 
-@pytest.mark.parametrize("name", ["kubectl", "curl", "etcdctl"])
+@pytest.mark.parametrize("name", [pytest.param("kubectl", marks=pytest.mark.core), "curl", "etcdctl"])
 def test_block(lab: Lab, tmp_path: Path, name: str) -> None:
     """Run a block as written. Only the path of `hardway` and the port are replaced by those of this lab."""
     wrapper = tmp_path / "hardway"
@@ -42,6 +42,8 @@ def test_block(lab: Lab, tmp_path: Path, name: str) -> None:
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
 
 
+@pytest.mark.etcd
+@pytest.mark.needs("etcd")
 def test_a_cluster_of_its_own_on_the_real_etcd(tmp_path: Path) -> None:
     """As written, except for the state directory and the outside port."""
     state = tmp_path / "state"

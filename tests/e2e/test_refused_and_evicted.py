@@ -14,6 +14,7 @@ import yaml
 from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
 
+pytestmark = [pytest.mark.own_cluster]
 NODE, CONFIG = "worker-1", "/etc/kubernetes/kubelet-config.yaml"
 NAMESPACE = "e2e-pressure"
 

@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from deploy import topology
@@ -21,6 +22,7 @@ from tests import elsewhere
 from tests.deploy import benchmark
 from tests.e2e.lab import Lab
 
+pytestmark = [pytest.mark.own_cluster]
 SHOWN = ("environ", "root", "cwd", "fd", "maps", "mem")  # of a process: what could show a secret
 
 

@@ -7,7 +7,7 @@ import pytest
 from tests.e2e.lab import Lab
 
 
-@pytest.mark.parametrize("client", ["kubectl", "curl"])
+@pytest.mark.parametrize("client", [pytest.param("kubectl", marks=pytest.mark.core), "curl"])
 def test_smoke(lab: Lab, client: str) -> None:
     text = lab.hardway("smoke", "--client", client, timeout=400)
     print(text)

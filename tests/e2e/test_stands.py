@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from tests.e2e.lab import Lab
+
+pytestmark = [pytest.mark.own_cluster]
 
 
 def test_nodes_are_ready(lab: Lab) -> None:

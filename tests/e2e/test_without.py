@@ -1,7 +1,6 @@
 """A cluster without containerd, and one without root.
 
-These tests run after `test_down`, to have enough memory. Each removes its cluster, and the machine must be as
-before.
+Each test removes its cluster, and the machine must be as before.
 """
 
 from __future__ import annotations
@@ -13,32 +12,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import yaml
+import pytest
 
-from deploy.topology import TOPOLOGIES
 from tests import elsewhere
-from tests.e2e.lab import CommandFailed, Lab, eventually
-from tests.ports import free_port
+from tests.e2e.lab import CommandFailed, Lab, eventually, small_topology
 
 SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PROGRAMS = [shutil.which(name, path=SEARCH) for name in ("containerd", "runc", "crun")]
 ABSENT = [*(Path(path) for path in PROGRAMS if path), Path("/usr/lib/cni")]
-SMALL = ("controller-0", "worker-0", "worker-1", "balancer")
-
-
-def small_topology(folder: Path, name: str) -> Path:
-    """One controller and two workers, since the smoke test needs traffic between hosts.
-
-    No runtime is configured.
-    """
-    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
-    document["name"], document["outside"] = name, f"127.0.0.1:{free_port()}"
-    document["hosts"] = [host for host in document["hosts"] if host["name"] in SMALL]
-    assert document["runtime"] == "auto"
-    topology = folder / f"{name}.yaml"
-    topology.write_text(yaml.safe_dump(document))
-    topology.chmod(0o644)
-    return topology
 
 
 @contextmanager
@@ -101,6 +82,7 @@ def run_a_pod(lab: Lab) -> None:
     lab.kubectl("delete", "pod", "web", "--now", "--timeout=60s")
 
 
+@pytest.mark.embedded
 def test_without_containerd() -> None:
     """containerd and the CNI plugins are missing, so `auto` selects the embedded runtime."""
     with cluster("bare", rootless=False) as (lab, said):
@@ -111,6 +93,7 @@ def test_without_containerd() -> None:
         run_a_pod(lab)
 
 
+@pytest.mark.rootless
 def test_without_root() -> None:
     """The user has only a number: no name, no home, no ranges in /etc/subuid."""
     with cluster("user", rootless=True) as (lab, said):

@@ -112,6 +112,7 @@ def made_at(here: Space, name: str) -> str:
     return str(here.get("pod", name)["metadata"]["creationTimestamp"])
 
 
+@pytest.mark.core
 def test_a_statefulset_comes_in_order_with_volumes_of_its_own(here: Space) -> None:
     here.apply(headless("db"), stateful("db", replicas=2))
     here.rolled_out("statefulset/db")
@@ -198,6 +199,7 @@ def test_a_parallel_statefulset_does_not_wait(here: Space) -> None:
 # -- DaemonSets --------------------------------------------------------------------------------------------
 
 
+@pytest.mark.core
 def test_a_daemonset_is_on_every_node_and_rolls(here: Space) -> None:
     here.apply(workload("DaemonSet", "agent"))
     here.rolled_out("daemonset/agent")

@@ -1,7 +1,4 @@
-"""All commands of docs/applications.md, on a simulated machine with a registry in a simulated internet.
-
-These tests run after `test_down`, to have enough memory.
-"""
+"""All commands of docs/applications.md, on a simulated machine with a registry in a simulated internet."""
 
 from __future__ import annotations
 
@@ -28,7 +25,7 @@ from tests.e2e import applications
 from tests.e2e.lab import eventually
 from tests.world import DNS, LINK_LOCAL, MACHINE, World, world
 
-pytestmark = pytest.mark.needs("slirp4netns", "tun")
+pytestmark = [pytest.mark.world, pytest.mark.needs("slirp4netns", "tun")]
 PAGE = Path(__file__).parents[2] / "docs" / "applications.md"
 BLOCKS = dict(re.findall(r"<!-- run: (\w+) -->\n```sh\n(.*?)```", PAGE.read_text(), re.S))
 PATIENCE = 600

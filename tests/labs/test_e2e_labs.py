@@ -1,12 +1,9 @@
 """The commands of the labs build a cluster whose workers run pods. Then `hardway lab check` finds deliberate
 mistakes.
-
-`make labs` runs all labs. This part runs on every change.
 """
 
 from __future__ import annotations
 
-import os
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,13 +15,11 @@ from deploy.topology import TOPOLOGIES
 from tests.e2e.lab import CommandFailed, Lab
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.labs, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    if os.geteuid() != 0:
-        pytest.fail("end-to-end tests need root: they make network namespaces")
     with tempfile.TemporaryDirectory(prefix="hardway-labs-") as folder:
         document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
         document["outside"] = f"127.0.0.1:{free_port()}"

@@ -14,7 +14,7 @@ from tests.machines import tree
 from tests.machines.world import World, machines
 
 pytestmark = [
-    pytest.mark.serial,
+    pytest.mark.machines,
     pytest.mark.timeout(1800),
     pytest.mark.needs("root"),
     pytest.mark.needs("systemd", tree.SSHD, "ssh"),

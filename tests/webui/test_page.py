@@ -12,7 +12,11 @@ import pytest
 from hardway.testing import Cluster, Namespace, eventually, start
 from tests.console.webdriver import Browser, chromium
 
-pytestmark = pytest.mark.timeout(600)  # the first test starts the API and the browser, on a busy machine
+pytestmark = [
+    pytest.mark.browser,
+    pytest.mark.needs("chromedriver"),
+    pytest.mark.timeout(600),  # the first test starts the API and the browser, on a busy machine
+]
 PATIENCE = 120.0
 BAD = "busybox:1.350"
 
