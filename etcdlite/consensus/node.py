@@ -125,9 +125,12 @@ class Consensus:
             self._ticker.stop()
             self._deferral.stop()
             self._fail_waiters(self._stopped or Stopped("the member is shutting down"))
-            worker.shutdown(wait=True)  # waits for the current write, which takes milliseconds
-            if self._engine is not None:
-                self._engine.close()
+            try:
+                await asyncio.to_thread(worker.shutdown)  # the current write must end before the log closes
+            finally:
+                worker.shutdown()  # waits only after a second cancellation
+                if self._engine is not None:
+                    self._engine.close()
 
     async def _open(self) -> None:
         config = self.config
