@@ -13,7 +13,6 @@ from deploy import ROOT
 LATE = """
 import ast, os, sys
 from pathlib import Path
-from deploy import hosts
 from deploy.access.goals import Reporter
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
