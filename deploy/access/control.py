@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import signal
@@ -17,6 +18,7 @@ from typing import Any
 from deploy.system import namespaces
 
 TIMEOUT = 5.0
+REFRESH_TIMEOUT = 1.0
 LIMIT = 1 << 20
 QUEUE_POLL = 0.01
 STOP_TIMEOUT = 30.0
@@ -70,6 +72,13 @@ class Control:
         with self._connect() as connection:
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
         return int(struct.unpack("3i", credentials)[0])
+
+    def refresh(self) -> None:
+        """Let the host see the machine's files as they are now. A frozen host cannot."""
+        with contextlib.suppress(HostDown, OSError), self._connect() as connection:
+            connection.settimeout(REFRESH_TIMEOUT)
+            connection.sendall(b'{"command": "refresh"}\n')
+            connection.recv(LIMIT)
 
     def is_up(self) -> bool:
         """True if a supervisor listens."""

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from deploy.access.control import HostDown
-from deploy.hosts import start as hosts
 from deploy.images import nodes, standard
 from deploy.images.standard import Archive
+from deploy.plan.state import IMAGES
 from deploy.system.background import Background
 from deploy.topology import Host
 
@@ -152,7 +152,7 @@ class ImageImport(ImageGoal):
         return set(output.split()) if process.returncode == 0 else f"containerd: {output.strip()[-200:]}"
 
     def _import(self, *, starting: bool = False) -> subprocess.Popen[str]:
-        path = f"{hosts.IMAGES}/{self.building.archive.path.name}"
+        path = f"{IMAGES}/{self.building.archive.path.name}"
         return self._ctr("images", "import", path, starting=starting)
 
     def _ctr(self, *arguments: str, starting: bool = False) -> subprocess.Popen[str]:

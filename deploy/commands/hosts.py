@@ -74,6 +74,7 @@ def _enter(context: Context, command: Sequence[str]) -> int:
         linux.setns(descriptor, linux.CLONE_NEWNET)
         os.close(descriptor)
     else:
+        context.control().refresh()
         namespaces.enter(context.control().pid())
         os.chdir("/")
     os.environ["PATH"] = namespaces.search_path()

@@ -1,18 +1,4 @@
-"""Starts a host: a process that becomes pid 1 of new namespaces, with a file tree of its own.
-
-The tree is the machine's, with these parts replaced. The mounts exist only on this host, and the kernel
-removes them with its last process:
-
-    /etc        overlay: the machine's below, `<state>/hosts/<host>/etc` above
-                (but /etc/cni/net.d is only the host's: packages close the machine's to all but root)
-    /var/lib    `<state>/hosts/<host>/var-lib`
-    /var/log    `<state>/hosts/<host>/var-log`
-    /run, /tmp  empty at every start, as after a reboot
-    /proc       of the host's own PID namespace
-
-The Python environment and the source tree, which the daemons need, keep their paths even below a replaced
-part.
-"""
+"""Starts a host: a process that becomes pid 1 of new namespaces, with a file tree of its own (`tree`)."""
 
 from __future__ import annotations
 
@@ -32,16 +18,17 @@ from pathlib import Path
 from typing import NoReturn
 
 from componentbase import linux
-from deploy import ROOT, systemd
+from deploy import systemd
 from deploy.access.control import Control, HostDown
 from deploy.hosts import network
 from deploy.hosts.supervisor import Supervisor, say
+from deploy.hosts.tree import Bind, Builder, Tree
+from deploy.plan import mounts
 from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.plan.units import ROUTER_NETNS, Unit
-from deploy.system import cgroups, namespaces
+from deploy.system import cgroups, namespaces, rootless
 from deploy.topology import Host, Topology
 
-REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc")
 POD_NETWORKS = "/etc/cni/net.d"
 START_TIMEOUT = 20.0
 END_GRACE = 7.0  # seconds for a host's units to end
@@ -57,7 +44,8 @@ class HostPlan:
 
     `files` maps a path on the host to (content, mode). `sockets` are open sockets that its units inherit, by
     the variable that names the descriptor. Without `own_network` the host uses the network of the process
-    that starts it. `shows` are folders of the machine, by their path on the host.
+    that starts it. `shows` are folders of the machine, by their path on the host. `shares` are those
+    that the user has asked for.
     """
 
     host: Host
@@ -66,6 +54,7 @@ class HostPlan:
     sockets: Mapping[str, socket.socket] = field(default_factory=dict)
     own_network: bool = True
     shows: Mapping[str, Path] = field(default_factory=dict)
+    shares: Mapping[str, Bind] = field(default_factory=dict)
 
     @property
     def sees_router(self) -> bool:
@@ -76,28 +65,6 @@ class HostPlan:
     def runs_pods(self) -> bool:
         """True if the host is a worker, or a controller with a kubelet."""
         return self.host.role == "worker" or any(unit.name == "kubelet" for unit in self.units)
-
-
-def interpreter_paths() -> list[Path]:
-    """The paths that Python needs to import anything that this process can import."""
-    candidates = [Path(sys.prefix), Path(sys.base_prefix), Path(sys.executable)]
-    candidates += [Path(entry) for entry in sys.path if entry]
-    candidates.append(ROOT)
-    return _outermost(path.resolve() for path in candidates if path.exists())
-
-
-def _outermost(paths: Iterable[Path]) -> list[Path]:
-    """Drop paths that lie inside another path of the list."""
-    result: list[Path] = []
-    for path in sorted(set(paths), key=lambda path: len(path.parts)):
-        if not any(path.is_relative_to(kept) for kept in result):
-            result.append(path)
-    return result
-
-
-def hidden(paths: Iterable[Path]) -> list[Path]:
-    """The paths that lie below a replaced part of the tree, so that they must be mounted again."""
-    return [path for path in paths if any(path.is_relative_to(top) for top in REPLACED if top != "/etc")]
 
 
 def write_files(root: Path, files: Mapping[str, tuple[bytes, int]]) -> None:
@@ -128,47 +95,26 @@ def prepare(state: State, plan: HostPlan) -> None:
     write_files(base / "etc", etc)
 
 
-def _mount_tree(state: State, plan: HostPlan) -> None:
-    """Mount the host's file tree. Sources are opened before the mounts hide them."""
+def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
+    """Mount the host's file tree. `table` is the open table of the machine's mounts."""
     base = state.host(plan.host.name)
-    linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
-    data = f"lowerdir=/etc,upperdir={base / 'etc'},workdir={base / 'etc-work'}"
-    kept = {path: os.open(path, os.O_PATH | os.O_CLOEXEC) for path in hidden(interpreter_paths())}
-    sources = {
-        target: os.open(source, os.O_PATH | os.O_CLOEXEC)
-        for target, source in (
-            ("/var/lib", base / "var-lib"),
-            ("/var/log", base / "var-log"),
-            (POD_NETWORKS, base / POD_NETWORKS.lstrip("/")),
-            (IMAGES, state.images),
-            # The machine's own services must not be visible: a host has only those that were put there.
-            (systemd.DIRECTORY, base / "systemd"),
-            (INIT_SOCKET, state.socket(plan.host.name)),
-            *plan.shows.items(),
-        )
+    own = {
+        "/var/lib": base / "var-lib",
+        "/var/log": base / "var-log",
+        "/etc/cni": base / "etc/cni",
+        IMAGES: state.images,
+        # The machine's own services must not be visible: a host has only those that were put there.
+        systemd.DIRECTORY: base / "systemd",
+        INIT_SOCKET: state.socket(plan.host.name),
+        **({ROUTER_NETNS: state.router_netns} if plan.sees_router else {}),
+        **plan.shows,
     }
-    router = os.open(state.router_netns, os.O_RDONLY | os.O_CLOEXEC) if plan.sees_router else None
-    linux.mount("overlay", "/etc", "overlay", data=data)
-    linux.mount("tmpfs", "/run", "tmpfs", linux.MS_NOSUID | linux.MS_NODEV, "mode=755")
-    linux.mount("tmpfs", "/tmp", "tmpfs", linux.MS_NOSUID | linux.MS_NODEV, "mode=1777")
-    linux.mount("proc", "/proc", "proc", linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC)
-    Path("/run/lock").mkdir()
-    Path(IMAGES).mkdir(parents=True)
-    for target, descriptor in sources.items():
-        _make_place(Path(target), descriptor)
-        linux.bind(f"/proc/self/fd/{descriptor}", target)
-    for path, descriptor in kept.items():
-        _make_place(path, descriptor)
-        linux.bind(f"/proc/self/fd/{descriptor}", path)
-    if router is not None:
-        Path(ROUTER_NETNS).touch(mode=0o600)
-        linux.mount(f"/proc/self/fd/{router}", ROUTER_NETNS, flags=linux.MS_BIND)
-        os.close(router)
-    for descriptor in (*sources.values(), *kept.values()):
-        os.close(descriptor)
-    # As on a machine with systemd, pods may mount volumes for the kubelet (mount propagation Bidirectional).
-    linux.mount("none", "/var/lib", flags=linux.MS_SHARED)
+    stage, tree = state.run / "stage", Tree(table)
+    stage.mkdir(exist_ok=True)
+    binds = {**plan.shares, **{path: Bind(source) for path, source in own.items()}}
+    Builder(base, stage, tree, rootless.inside(), say).build(binds)
     _write_programs()
+    return tree
 
 
 def _write_programs() -> None:
@@ -195,15 +141,6 @@ def _is_unified(root: Path) -> bool:
     return (root / "cgroup.controllers").exists()
 
 
-def _make_place(path: Path, descriptor: int) -> None:
-    """Make an empty directory or file as the target of a bind mount."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    if os.path.isdir(f"/proc/self/fd/{descriptor}"):  # noqa: PTH112 - a magic link, not a path
-        path.mkdir(exist_ok=True)
-    else:
-        path.touch(exist_ok=True)
-
-
 def _close_all_but(keep: set[int]) -> None:
     limit = min(resource.getrlimit(resource.RLIMIT_NOFILE)[0], 1 << 16)
     previous = 2
@@ -222,14 +159,20 @@ def _raise_limits() -> None:
 
 
 def _pid_one(
-    state: State, plan: HostPlan, listener: socket.socket, report: int, groups: cgroups.Hierarchies
+    state: State,
+    plan: HostPlan,
+    listener: socket.socket,
+    report: int,
+    groups: cgroups.Hierarchies,
+    table: int,
 ) -> int:
     """The main function of pid 1, inside the host's namespaces."""
-    keep = {listener.fileno(), report, *(sock.fileno() for sock in plan.sockets.values())}
+    keep = {listener.fileno(), report, table, *(sock.fileno() for sock in plan.sockets.values())}
     _close_all_but(keep)
     os.chdir("/")
     cgroups.join(groups, state.host_cgroup(plan.host.name))
-    _mount_tree(state, plan)
+    _redirect(state.log(plan.host.name, "supervisor"))
+    tree = _mount_tree(state, plan, table)
     if plan.runs_pods:
         _hide_unified(groups)
     linux.sethostname(plan.host.name)
@@ -237,18 +180,18 @@ def _pid_one(
     if plan.own_network:
         network.set_sysctls(network.HOST_SYSCTLS)
     _raise_limits()
-    _redirect("/var/log/supervisor.log")
+    _redirect(Path("/var/log/supervisor.log"))  # again, since the first descriptor holds the machine's tree
     os.write(report, b"ready\n")
     # The parent now connects the network and then answers "go". No daemon starts without a network.
     _wait_for_go(report)
     os.close(report)
     say(f"host {plan.host.name} is up")
     descriptors = {variable: sock.fileno() for variable, sock in plan.sockets.items()}
-    Supervisor(plan.host.name, plan.units, listener, descriptors=descriptors).run()
+    Supervisor(plan.host.name, plan.units, listener, descriptors=descriptors, tree=tree).run()
     return 0
 
 
-def _redirect(log_path: str) -> None:
+def _redirect(log_path: Path) -> None:
     """Read standard input from /dev/null and write output to the log.
 
     Executed programs use the descriptors. Forked daemons need new file objects too, because those of the
@@ -284,12 +227,13 @@ def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchie
         listener.bind(os.fspath(path))
         path.chmod(0o600)
         shared = 0 if plan.own_network else linux.CLONE_NEWNET
+        table = os.open(mounts.OWN, os.O_RDONLY | os.O_CLOEXEC)  # it stays that of the machine
         linux.unshare(namespaces.HOST_NAMESPACES & ~shared)
         pid = os.fork()
         if pid == 0:
             # SO_PEERCRED reports the process that called listen(2), so pid 1 must call it.
             listener.listen(16)
-            code = _pid_one(state, plan, listener, report, groups)
+            code = _pid_one(state, plan, listener, report, groups, table)
         else:
             os.write(report, f"pid {pid}\n".encode())
             code = 0

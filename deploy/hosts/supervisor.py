@@ -16,8 +16,9 @@ import fcntl
 import gc
 import importlib
 import json
+import math
 import os
-import selectors
+import select
 import signal
 import socket
 import sys
@@ -31,12 +32,14 @@ from typing import Any, NoReturn
 from componentbase import forks, linux
 from deploy import systemd
 from deploy.hosts.restarts import Life, Phase
+from deploy.hosts.tree import Tree
 from deploy.plan.units import Unit
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
 
 LOG_LIMIT = 16 << 20
 LOG_CHECK = 30.0
+REFRESH = 2.0  # seconds after which the host sees files that the machine has replaced
 SHUTDOWN_GRACE = 5.0
 # The files of systemd that the kubelet reads on real machines as well (kubelet.shutdown).
 SCHEDULED = Path("/run/systemd/shutdown/scheduled")
@@ -144,6 +147,7 @@ class Supervisor:
         listener: socket.socket,
         *,
         descriptors: Mapping[str, int] | None = None,
+        tree: Tree | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self.host = host
@@ -158,6 +162,8 @@ class Supervisor:
         self.clock = clock
         self.ending = False
         self.next_log_check = clock() + LOG_CHECK
+        self.tree = tree
+        self.next_refresh = clock() + REFRESH if tree else math.inf
 
     # -- units from service files ---------------------------------------------------------------------------
 
@@ -283,15 +289,23 @@ class Supervisor:
                 say(f"{name}: did not end in {self.units[name].grace:.0f} s, killed")
                 life.stop_deadline = None
                 self.send(name, signal.SIGKILL)
+        if now >= self.next_refresh:
+            self.refresh()
         if now >= self.next_log_check:
             self.next_log_check = now + LOG_CHECK
             for unit in self.units.values():
                 rotate(Path(unit.log))
 
+    def refresh(self) -> None:
+        """Let the host see the machine's files as they are now."""
+        if self.tree:
+            self.tree.refresh()
+            self.next_refresh = self.clock() + REFRESH
+
     def timeout(self) -> float:
         """Seconds until `tick` must run again."""
         events = [event for life in self.lives.values() if (event := life.next_event()) is not None]
-        return max(0.0, min([*events, self.next_log_check]) - self.clock())
+        return max(0.0, min([*events, self.next_log_check, self.next_refresh]) - self.clock())
 
     # -- commands -------------------------------------------------------------------------------------------
 
@@ -304,6 +318,9 @@ class Supervisor:
                 "host": self.host,
                 "units": {name: life.to_json(now) for name, life in self.lives.items()},
             }
+        self.refresh()  # the program that starts next may have been edited on the machine
+        if action == "refresh":
+            return {}
         if action == "shutdown":
             self.ending = True
             return {}
@@ -399,17 +416,21 @@ class Supervisor:
         signal.signal(signal.SIGCHLD, lambda number, frame: None)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._on_end)
-        selector = selectors.DefaultSelector()
-        selector.register(self.listener, selectors.EVENT_READ)
-        selector.register(wake_read, selectors.EVENT_READ)
+        poll = select.poll()
+        poll.register(self.listener, select.POLLIN)
+        poll.register(wake_read, select.POLLIN)
+        if self.tree:
+            poll.register(self.tree.table, select.POLLPRI)  # a mount of the machine has come or gone
         self.boot()
         while not self.ending:
-            for key, _ in selector.select(self.timeout()):
-                if key.fileobj is self.listener:
+            for descriptor, _ in poll.poll(self.timeout() * 1000):
+                if descriptor == self.listener.fileno():
                     self.serve_one()
-                else:
+                elif descriptor == wake_read:
                     with contextlib.suppress(BlockingIOError):
                         os.read(wake_read, 4096)
+                elif self.tree:
+                    self.tree.follow()
             self.reap()
             self.tick()
         self._shut_down()

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy.access.control import Control
-from deploy.hosts import network
+from deploy.hosts import network, tree
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.outside import plan
@@ -61,7 +61,7 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     if topology.network.is_open:
         shown[plan.RESOLV_FOLDER] = resolv_conf.parent
     # The gateway unpacks Debian packages, and may have to download them.
-    needed = hosts.hidden([PACKAGES, resolv_conf.parent, *debs.folders()])
+    needed = tree.hidden([PACKAGES, resolv_conf.parent, *debs.folders()])
     shown |= {str(path): path for path in needed if _is_part(path)}
     units = plan.units(topology, environment, resolv_conf.name)
     made = HostPlan(host=plan.router_host(topology), units=units, files={}, own_network=False, shows=shown)
@@ -81,7 +81,7 @@ def _with_owners(router: HostPlan, environment: Mapping[str, str]) -> HostPlan:
 
 def _is_part(path: Path) -> bool:
     """True for a folder of the machine that is only a part of one that hosts replace."""
-    return os.access(path, os.R_OK | os.X_OK) and str(path) not in hosts.REPLACED
+    return os.access(path, os.R_OK | os.X_OK) and str(path) not in tree.REPLACED
 
 
 def _owners(environment: Mapping[str, str]) -> tuple[socket.socket, str]:

@@ -223,9 +223,8 @@ def empty(root: Path) -> list[str]:
         return []
     paths = list(_removable(root, mark))
     refuse_mounts(*paths)
-    with contextlib.suppress(
-        OSError
-    ):  # so that an interrupted removal can go on; a full disk must be emptied
+    # With the mark, an interrupted removal can go on. A full disk must be emptied without it.
+    with contextlib.suppress(OSError):
         _write(root, replace(mark, machines=False))
     for path in paths:
         remove(path)

@@ -178,6 +178,7 @@ class State:
     def forget(self) -> None:
         """Remove the cluster's files below /run, the lock file last. The caller must hold the lock."""
         shutil.rmtree(self.run, ignore_errors=True)
+        (RUN / f"{self.id}.lock").unlink(missing_ok=True)  # that of a release
         self.lock_file.unlink(missing_ok=True)
         with contextlib.suppress(OSError):
             RUN.rmdir()

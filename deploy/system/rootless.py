@@ -270,7 +270,7 @@ def _between(lock: Path, mapped: bool, report: int, going: int) -> None:
 def _hold(lock: Path, report: int) -> None:
     """The main function of the holder: prepares the mounts, takes the lock, then collects dead processes."""
     try:
-        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
+        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
         linux.mount("proc", "/proc", "proc", linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC)
         linux.mount("tmpfs", "/run", "tmpfs", linux.MS_NOSUID | linux.MS_NODEV, "mode=755")
         # Before the lock is taken: closing any descriptor of a file releases the process' locks on it.

@@ -21,7 +21,7 @@ pytestmark = [
 # Root's own folder, as containerd's package makes it, with a network of the machine.
 CLOSED = """
 cp --archive /etc "$0" && mount --bind "$0" /etc
-install -d /etc/cni && install -d -m 700 /etc/cni/net.d && echo {} > /etc/cni/net.d/05-machine.conflist
+install -d -m 700 /etc/cni /etc/cni/net.d && echo {} > /etc/cni/net.d/05-machine.conflist
 """
 
 

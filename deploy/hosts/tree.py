@@ -1,0 +1,326 @@
+"""The file tree of a host. It reads the machine's files, and keeps what it writes to itself.
+
+    /           overlays: the machine's file systems below, `<state>/hosts/<host>/root` above
+    /etc        the same, with `<state>/hosts/<host>/etc` above
+                (but /etc/cni is only the host's: packages close the machine's to all but root)
+    /var/lib    `<state>/hosts/<host>/var-lib`
+    /var/log    `<state>/hosts/<host>/var-log`
+    /run, /tmp  empty at every start, as after a reboot; so is /dev/shm
+    /proc       of the host's own PID namespace
+    /dev, /sys  the machine's devices and kernel
+
+The Python environment and the source tree, which the daemons need, keep their paths even below a replaced
+part. The mounts exist only on this host, and the kernel removes them with its last process.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import hashlib
+import os
+import stat
+import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import deploy
+from componentbase import linux
+from deploy.hosts import layers
+from deploy.hosts.layers import ROOT, Layer, Way
+from deploy.plan import mounts
+from deploy.plan.mounts import Mount
+
+REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc", "/dev", "/sys")
+# The machine's tree, while the host's is put together.
+MACHINE = Path("/run/machine")
+# Without root, an overlay cannot copy a folder of the machine's root. These are writable all the same.
+OPENED = ("/usr/local/bin", "/usr/local/sbin", "/var/tmp")
+QUIET = linux.MS_NOSUID | linux.MS_NODEV
+# A remount in a user namespace must keep these flags (mount_namespaces(7), "locked").
+LOCKED = {os.ST_NOSUID: linux.MS_NOSUID, os.ST_NODEV: linux.MS_NODEV, os.ST_NOEXEC: linux.MS_NOEXEC}
+
+
+@dataclass(frozen=True, slots=True)
+class Bind:
+    """A file or folder of the machine that appears on the host as it is."""
+
+    source: Path
+    writable: bool = True
+
+
+def interpreter_paths() -> list[Path]:
+    """The paths below a replaced part that Python needs to import anything that this process can import."""
+    candidates = [Path(sys.prefix), Path(sys.base_prefix), Path(sys.executable)]
+    candidates += [Path(entry) for entry in sys.path if entry]
+    candidates.append(deploy.ROOT)
+    found = set(hidden(path.resolve() for path in candidates if path.exists())) - set(map(Path, REPLACED))
+    return sorted(path for path in found if found.isdisjoint(path.parents))
+
+
+def hidden(paths: Iterable[Path]) -> list[Path]:
+    """The paths that lie below a replaced part of the tree, so that they must be mounted again."""
+    return [path for path in paths if layers.is_below(path, set(REPLACED) - {"/etc"})]
+
+
+@dataclass
+class Tree:
+    """The mounted tree, which pid 1 keeps in line with the machine's.
+
+    `table` is the open table of the machine's mounts. `overlays` has the device of each overlay, and
+    `origins` the machine's mount behind each path.
+    """
+
+    table: int
+    overlays: dict[Path, int] = field(default_factory=dict)
+    origins: dict[Path, Mount] = field(default_factory=dict)
+
+    def machine(self) -> list[Mount]:
+        """The present mounts of the machine."""
+        with open(self.table, "rb", closefd=False) as file:
+            file.seek(0)
+            return mounts.parse(file.read())
+
+    def refresh(self) -> None:
+        """Show files that the machine has made, replaced or removed since the host last looked for them.
+
+        An overlay remembers each name that it has looked up. A remount makes it forget those not in use.
+        """
+        for path, device in self.overlays.items():
+            with contextlib.suppress(OSError):
+                if path.stat().st_dev == device and not os.statvfs(path).f_flag & os.ST_RDONLY:
+                    linux.mount("none", path, flags=linux.MS_REMOUNT)
+
+    def follow(self) -> None:
+        """Unmount what the machine has unmounted. An overlay would keep its disk in use."""
+        present = {(mount.number, mount.device) for mount in self.machine()}
+        for path, mount in sorted(self.origins.items(), key=lambda item: item[0], reverse=True):
+            if (mount.number, mount.device) not in present and path != ROOT:
+                del self.origins[path]
+                self.overlays.pop(path, None)
+                with contextlib.suppress(OSError):
+                    linux.unmount(path, linux.MNT_DETACH)
+
+
+@dataclass
+class Builder:
+    """Puts the tree together, in the host's new mount namespace.
+
+    `base` is the host's folder in the state, and `stage` an empty folder for parts that wait for their place.
+    """
+
+    base: Path
+    stage: Path
+    tree: Tree
+    in_user_namespace: bool
+    say: Callable[[str], None]
+
+    def build(self, binds: Mapping[str, Bind]) -> None:
+        """Mount the tree with `binds` in it, and make it the root. Raises OSError."""
+        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
+        linux.mount("tmpfs", self.stage, "tmpfs", linux.MS_NOSUID, "mode=755")
+        table = self.tree.machine()
+        bound = {Path(path): Bind(bind.source.resolve(), bind.writable) for path, bind in binds.items()}
+        self._open_ways([Path.home(), *map(Path, OPENED), *(path.parent for path in bound)])
+        planned = self._plan(table)
+        # Inner ones first: the kernel warns of an upper layer inside one that is in use.
+        parts = {layer.path: part for layer in reversed(planned) if (part := self._part(layer))}
+        parts[Path("/etc")] = Bind(self._overlay(Path("/etc"), self.base / "etc", self.base / "etc-work"))
+        own = self._of_the_kernel(table)
+        self._enter(parts.pop(ROOT).source)
+        for path, part in own.items():
+            _attach(path, part)
+        self._attach_parts(parts, {layer.path: layer.mount for layer in planned}, bound)
+        linux.unmount(MACHINE, linux.MNT_DETACH)
+        MACHINE.rmdir()
+        self._hide_hosts()
+        # As on a machine with systemd, pods may ask for mount propagation. None leads back to the machine.
+        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SHARED)
+
+    # -- while the machine's tree is the root -------------------------------------------------------------
+
+    def _plan(self, table: Sequence[Mount]) -> list[Layer]:
+        """One overlay for each file system if the kernel allows it, else one for each folder at its top."""
+        tops, left_out = [ROOT, *interpreter_paths()], (*REPLACED, str(self.base.parent))
+        trial = self.stage / "trial"
+        for name in ("upper", "work"):
+            (trial / name).mkdir(parents=True)
+        try:
+            linux.unmount(self._overlay(ROOT, trial / "upper", trial / "work"))
+        except OSError:
+            return layers.plan(table, tops, left_out, _entries)
+        if _kernel() < (5, 13):  # it refuses an upper layer that lies inside the lower one
+            return layers.plan(table, tops, left_out, _entries, self.base.parents)
+        return layers.plan(table, tops, left_out)
+
+    def _open_ways(self, paths: Iterable[Path]) -> None:
+        for path in paths if self.in_user_namespace else ():
+            with contextlib.suppress(OSError):
+                if not layers.is_below(path, REPLACED):
+                    self._upper(next(each for each in (path, *path.parents) if each.is_dir()).resolve())
+
+    def _upper(self, path: Path) -> Path:
+        """The folder for the host's changes below `path`. Raises OSError if the host has removed it."""
+        upper = self.base / "root"
+        for original in (*reversed(path.parents), path):
+            upper /= original.name
+            if not os.path.lexists(upper):
+                upper.mkdir(mode=0o755)
+                with contextlib.suppress(OSError):  # without root, most owners do not exist here
+                    about = original.stat()
+                    upper.chmod(stat.S_IMODE(about.st_mode) | stat.S_IRWXU)
+                    os.chown(upper, about.st_uid, about.st_gid)
+            elif not stat.S_ISDIR(upper.lstat().st_mode):
+                raise NotADirectoryError(errno.ENOTDIR, "the host has removed or replaced it")
+        return upper
+
+    def _new_folder(self) -> Path:
+        folder = self.stage / str(len(list(self.stage.iterdir())))
+        folder.mkdir(mode=0o755)
+        return folder
+
+    def _overlay(self, lower: Path, upper: Path, work: Path) -> Path:
+        """Mount an overlay on the stage. Descriptors name its layers, whose paths may contain separators."""
+        work.mkdir(parents=True, exist_ok=True)
+        with contextlib.ExitStack() as stack:
+            options = ["index=off", *(["userxattr"] if self.in_user_namespace else [])]
+            for name, path in (("lowerdir", lower), ("upperdir", upper), ("workdir", work)):
+                descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+                stack.callback(os.close, descriptor)
+                options.append(f"{name}=/proc/self/fd/{descriptor}")
+            place = self._new_folder()
+            linux.mount("overlay", place, "overlay", data=",".join(options))
+        return place
+
+    def _part(self, layer: Layer) -> Bind | None:
+        """The mount for a layer. One that allows no overlay is read-only."""
+        path = layer.path
+        if layer.way is Way.READ_ONLY or not os.path.isdir(path):  # noqa: PTH112 - no error if it is closed
+            return Bind(path, writable=False)
+        work = self.base / "root-work" / hashlib.sha256(os.fsencode(path)).hexdigest()[:16]
+        try:
+            is_open = layer.way is Way.COVERED and os.access(path, os.X_OK)
+            return Bind(self._overlay(path if is_open else self._skeleton(path), self._upper(path), work))
+        except NotADirectoryError:
+            return None
+        except OSError as error:
+            if path == ROOT:
+                raise
+            self.say(f"{path} is read-only on this host: {error.strerror}")
+            return Bind(path, writable=False)
+
+    def _skeleton(self, path: Path) -> Path:
+        """A folder with the links of `path`, and an empty place for each of its other entries."""
+        folder = self._new_folder()
+        for entry in _listing(path):
+            with contextlib.suppress(OSError):
+                if entry.is_symlink():
+                    (folder / entry.name).symlink_to(entry.readlink())
+                else:
+                    _make_place(folder / entry.name, entry)
+        return folder
+
+    def _of_the_kernel(self, table: Sequence[Mount]) -> dict[Path, Bind]:
+        """/sys and /dev. With root, /dev is an overlay in memory: new devices appear, and new files stay."""
+        parts = {path: Bind(path) for path in (Path("/sys"), Path("/dev"))}
+        with contextlib.suppress(OSError):
+            if not self.in_user_namespace:  # its overlays have no devices; and its root cannot write to /dev
+                devices = self._overlay(Path("/dev"), self._new_folder(), self._new_folder())
+                inner = [mount.place for mount in layers.visible(table) if mount.place.is_relative_to("/dev")]
+                parts |= {place: Bind(place) for place in inner if place.name not in ("shm", "mqueue")}
+                parts[Path("/dev")] = Bind(devices)
+        return parts
+
+    def _enter(self, root: Path) -> None:
+        linux.mount("proc", root / "proc", "proc", QUIET | linux.MS_NOEXEC)
+        linux.mount("tmpfs", root / "run", "tmpfs", QUIET, "mode=755")
+        old = root / MACHINE.relative_to("/")
+        old.mkdir()
+        linux.pivot_root(str(root), str(old))
+        os.chdir("/")
+        self.tree.overlays[ROOT] = ROOT.stat().st_dev
+
+    # -- in the host's tree, where no link leads to the machine's ------------------------------------------
+
+    def _attach_parts(
+        self, parts: Mapping[Path, Bind], origins: Mapping[Path, Mount], binds: Mapping[Path, Bind]
+    ) -> None:
+        for folder in ("/tmp", "/dev/shm"):
+            Path(folder).mkdir(exist_ok=True)
+            linux.mount("tmpfs", folder, "tmpfs", QUIET, "mode=1777")
+        if Path("/dev/mqueue").is_dir():
+            linux.mount("mqueue", "/dev/mqueue", "mqueue", QUIET)
+        Path("/run/lock").mkdir()
+        for path in sorted({*parts, *binds}):
+            if path in binds:
+                _attach(path, binds[path])
+            elif not layers.is_below(path, set(binds) - set(map(Path, REPLACED))):
+                self._attach_layer(path, parts[path], origins.get(path))
+
+    def _attach_layer(self, path: Path, part: Bind, origin: Mount | None) -> None:
+        try:
+            _attach(path, part)
+        except OSError as error:
+            if origin is None:
+                raise
+            self.say(f"{path} of the machine is not on this host: {error.strerror}")
+            return
+        if part.writable:
+            self.tree.overlays[path] = path.stat().st_dev
+        if origin is not None:
+            self.tree.origins[path] = origin
+
+    def _hide_hosts(self) -> None:
+        """An overlay cannot show its own upper layer, and the files of other hosts are theirs."""
+        if os.path.isdir(self.base.parent):  # noqa: PTH112 - no error if it is closed
+            linux.mount("tmpfs", self.base.parent, "tmpfs", QUIET | linux.MS_RDONLY, "mode=700")
+
+
+def _kernel() -> tuple[int, ...]:
+    major, minor = os.uname().release.partition("-")[0].split(".")[:2]
+    return int(major), int(minor.rstrip("+"))
+
+
+def _listing(folder: Path) -> list[Path]:
+    try:
+        return list(folder.iterdir())
+    except OSError:
+        return []
+
+
+def _entries(folder: Path) -> list[Path]:
+    return [entry for entry in _listing(folder) if not os.path.islink(entry)]  # noqa: PTH114 - may be closed
+
+
+def _make_place(path: Path, source: Path) -> None:
+    """Make an empty directory or file as the target of a bind mount."""
+    if os.path.lexists(path):
+        return
+    path.parent.mkdir(parents=True, exist_ok=True)
+    if source.is_dir():
+        path.mkdir()
+    else:
+        path.touch()
+
+
+def _attach(path: Path, bind: Bind) -> None:
+    source = MACHINE / bind.source.relative_to("/")
+    _make_place(path, source)
+    linux.bind(source, path)
+    if bind.writable:
+        return
+    # What the machine mounts there later would be writable.
+    linux.mount("none", path, flags=linux.MS_REC | linux.MS_PRIVATE)
+    for mount in layers.visible(mounts.read()):
+        if mount.writable and mount.place.is_relative_to(path.resolve()):
+            _make_read_only(mount.place)
+
+
+def _make_read_only(place: Path) -> None:
+    try:
+        held = os.statvfs(place).f_flag
+    except PermissionError:  # who cannot look cannot write
+        return
+    kept = sum(flag for seen, flag in LOCKED.items() if held & seen)
+    linux.mount("none", place, flags=linux.MS_REMOUNT | linux.MS_BIND | linux.MS_RDONLY | kept)

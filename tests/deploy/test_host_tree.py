@@ -1,0 +1,119 @@
+"""A host reads the machine's files and keeps its writes to itself, with root and without.
+
+The machine is a mount namespace with a /srv of its own. It has the user's home, the state and other mounts.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+
+from deploy.topology import TOPOLOGIES
+from tests import elsewhere
+from tests.deploy.test_hosts import eventually
+
+pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+MACHINE = """
+mount --bind "$0" /srv && mount --make-shared /srv && cd /srv
+mkdir -p home/project home/out 'home/usb, disk' closed && chmod 700 closed && ln -s home/project link
+mount -t tmpfs usb 'home/usb, disk' && echo photo > 'home/usb, disk/photo'
+mkdir home/project/inner && mount -t tmpfs inner home/project/inner
+mkdir home/plain && echo first > home/plain/file && echo first > home/project/file && echo rc > home/.rc
+chown -R "$1:$1" home
+"""
+PLACES = (
+    "/data",
+    "/mnt/data",
+    "/usr/local/bin",
+    "/var/tmp",
+    "/dev/shm",
+    "/srv/home/plain",
+    "/srv/home/.kube",
+)
+
+
+@dataclass
+class Machine:
+    """The simulated machine, and the prefix for the commands of the cluster's owner."""
+
+    front: list[str]
+    owner: list[str]
+
+    def sh(self, script: str) -> str:
+        return elsewhere.run([*self.owner, "sh", "-ec", script])
+
+    def bare(self, *words: str) -> None:
+        where = ["/srv/lab.yaml", "/srv/home/state"]
+        elsewhere.run([*self.owner, sys.executable, "-m", "tests.deploy.bare", *where, *words])
+
+    def hardway(self, *words: str) -> subprocess.CompletedProcess[str]:
+        where = ["--topology", "/srv/lab.yaml", "--state", "/srv/home/state"]
+        argv = [*self.owner, sys.executable, "-m", "deploy", *where, *words]
+        return subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
+
+    def on(self, host: str, script: str) -> str:
+        done = self.hardway("exec", host, "--", "sh", "-ec", script)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def files(self) -> str:
+        listing = "find /srv -path /srv/home/state -prune -o -type f -exec md5sum {} + | sort"
+        return elsewhere.run([*self.front, "sh", "-c", f"{listing}; grep -v ' /run/' /proc/self/mounts"])
+
+
+@pytest.fixture(params=[0, elsewhere.USER], ids=["root", "user"])
+def machine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Machine]:
+    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    (tmp_path / "lab.yaml").write_text(yaml.safe_dump({**document, "localRegistry": "none"}))
+    tmp_path.chmod(0o755)
+    with elsewhere.machine(reachable=[tmp_path]) as front:
+        elsewhere.run([*front, "sh", "-ec", MACHINE, str(tmp_path), str(request.param)])
+        user = elsewhere.as_user(Path("/srv/home")) if request.param else ["env", "HOME=/srv/home"]
+        made = Machine(front, [*front, *user, "HARDWAY_OUTSIDE=none"])
+        try:
+            yield made
+        finally:
+            made.bare("down")
+
+
+def test_writes_stay_on_the_host_until_clean(machine: Machine) -> None:
+    before, name = machine.files(), f"hardway-test-{os.getpid()}"
+    machine.bare("up", "worker-0", "worker-1")
+    files = [f"{place}/{name}" for place in PLACES]
+    write = f"mkdir -p {' '.join(PLACES)}; echo x | tee {' '.join(files)}"
+    machine.on("worker-0", f"{write}; cd /srv/home; rm usb*/photo; echo more >> plain/file")
+    anywhere = f"for file in {' '.join(files)}; do test ! -e $file || echo $file; done"
+    assert machine.sh(anywhere) == "" and machine.files() == before
+    seen = machine.on("worker-1", f"{anywhere}; cat /srv/link/file /srv/home/usb*/photo /srv/home/.rc")
+    assert seen == "first\nphoto\nrc\n"
+    machine.bare("down")
+    machine.bare("up", "worker-0")
+    seen = machine.on("worker-0", f"{anywhere}; cat /srv/home/plain/file; ls /srv/home/usb*")
+    assert seen.split() == [*(file for file in files if "/shm/" not in file), "first", "more"]
+    assert machine.hardway("clean").returncode == 0
+    assert machine.sh("ls /srv/home").count("state") == 0 and machine.files() == before
+
+
+def test_a_host_follows_the_machine(machine: Machine) -> None:
+    machine.bare("up", "worker-0")
+    look = "cd /srv/home/plain; cat file; test ! -e new || cat new"
+    assert machine.on("worker-0", look) == "first\n"
+    machine.sh("cd /srv/home/plain; echo second > saved; mv saved file; echo new > new")  # as editors save
+    assert machine.on("worker-0", look) == "second\nnew\n"
+    table = [
+        line.split(" - ")[0].split() for line in machine.on("worker-0", "cat /proc/1/mountinfo").splitlines()
+    ]
+    assert all(any(word.startswith("shared:") for word in words) for words in table)
+    assert any("usb" in words[4] for words in table)
+    before = machine.files()
+    machine.on("worker-0", "mount -t tmpfs own /srv/home/plain; find /srv/home > /dev/null")
+    assert machine.files() == before
+    elsewhere.run([*machine.front, "umount", "/srv/home/usb, disk"])
+    eventually(lambda: "usb" not in machine.on("worker-0", "cat /proc/1/mountinfo"))

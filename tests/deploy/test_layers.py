@@ -1,0 +1,69 @@
+"""How a host sees the file systems of a machine: tables of mounts in, layers out."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from deploy.hosts import layers
+from deploy.plan import mounts
+
+LAPTOP = mounts.parse(rb"""
+29 1 8:2 / / rw,relatime shared:1 - ext4 /dev/sda2 rw
+30 29 0:5 / /proc rw shared:2 - proc proc rw
+31 29 8:3 / /home rw,relatime shared:3 - btrfs /dev/sda3 rw
+32 31 0:50 / /home/ann/My\040Drive rw,nosuid shared:4 - fuse.rclone drive: rw
+33 29 7:0 / /snap/core/1 ro,nodev shared:5 - squashfs /dev/loop0 ro
+34 29 0:60 / /var/lib/docker/overlay2/a/merged rw shared:6 - overlay overlay rw
+35 29 0:40 / /net rw shared:7 - autofs systemd-1 rw
+36 29 0:41 / /mnt/old/inner rw - tmpfs tmpfs rw
+37 29 0:42 / /mnt/old rw - tmpfs tmpfs rw
+38 37 0:43 / /mnt/old rw - tmpfs tmpfs rw
+39 29 0:44 / /tmp rw - tmpfs tmpfs rw
+""")
+REPLACED = ("/proc", "/tmp", "/var/lib")
+FOLDERS = {
+    "/": "home mnt net proc snap tmp usr var",
+    "/home": "ann bob",
+    "/home/ann": "src",
+    "/mnt": "old",
+    "/snap": "core",
+    "/snap/core": "1",
+    "/var": "cache lib",
+}
+
+
+def ways(planned: list[layers.Layer]) -> dict[str, str]:
+    return {str(layer.path): layer.way.name for layer in planned}
+
+
+def entries(folder: Path) -> list[Path]:
+    return [folder / name for name in FOLDERS[str(folder)].split()]
+
+
+def test_mounts_that_others_hide_are_not_visible() -> None:
+    assert [mount.number for mount in layers.visible(LAPTOP) if mount.place.is_relative_to("/mnt")] == [38]
+
+
+def test_each_file_system_is_one_layer() -> None:
+    assert ways(layers.plan(LAPTOP, [Path("/"), Path("/tmp/venv")], REPLACED)) == {
+        "/": "COVERED",
+        "/home": "COVERED",
+        "/home/ann/My Drive": "COVERED",
+        "/mnt/old": "COVERED",
+        "/snap/core/1": "READ_ONLY",
+        "/tmp/venv": "COVERED",
+    }
+
+
+def test_in_a_user_namespace_folders_with_mounts_are_rebuilt() -> None:
+    planned = layers.plan(LAPTOP, [Path("/")], REPLACED, entries)
+    rebuilt = {path for path, way in ways(planned).items() if way == "REBUILT"}
+    covered = {path for path, way in ways(planned).items() if way == "COVERED"}
+    assert rebuilt == set(FOLDERS)
+    assert covered == {"/home/ann/My Drive", "/home/ann/src", "/home/bob", "/mnt/old", "/usr", "/var/cache"}
+    assert [layer.path for layer in planned] == sorted(layer.path for layer in planned)
+
+
+def test_folders_can_be_rebuilt_on_request() -> None:
+    planned = layers.plan(LAPTOP[:1], [Path("/")], REPLACED, entries, Path("/home/ann/state").parents)
+    assert [path for path, way in ways(planned).items() if way == "REBUILT"] == ["/", "/home", "/home/ann"]
