@@ -10,7 +10,7 @@ CHECKS := $(VENV)/.check-packages
 TESTS  := $(VENV)/.test-packages
 READY  := $(VENV)/.ready
 
-PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver pki scheduler webui
+PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler webui
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
 PLAIN := $(addprefix test-,serial e2e chaos rootless embedded world machines etcd browser released)

@@ -21,7 +21,7 @@ from deploy.commands.locating import locate
 from deploy.faults.fault import FaultError
 from deploy.hosts.network import NetworkError
 from deploy.hosts.start import HostError
-from deploy.images.layout import LoadError
+from deploy.images.errors import LoadError
 from deploy.images.standard import ImageError
 from deploy.machines.ssh import HostTrouble
 from deploy.operate.workers import DrainError

@@ -57,6 +57,10 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "seccomp-profile": _has_seccomp_profile,
     "systemd": Path("/usr/lib/systemd/systemd").exists,
     "tun": lambda: os.access("/dev/net/tun", os.R_OK | os.W_OK),
+    **{
+        name: lambda name=name: bool(shutil.which(name))
+        for name in ("buildah", "mmdebstrap", "umoci", "zstd")
+    },
 }
 """A machine has these or not."""
 

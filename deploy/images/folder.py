@@ -5,19 +5,21 @@ from __future__ import annotations
 import contextlib
 import errno
 import hashlib
-import json
 import shlex
 import stat
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from deploy.images import kept, lessons, oci
-from deploy.images.layout import Blob, Found, LoadError, Tar, full_name, read_images
+from deploy.images.errors import LoadError
 from deploy.images.oci import Entry
 from deploy.images.standard import ImageError
+from ociimage.files import Tar
+from ociimage.layout import LAYER, MANIFEST, Blob, Image, descriptor, encoded, read_images
+from ociimage.reference import full_name
 
 EXAMPLE = "--as site:1 --base nginx --to /usr/share/nginx/html"
 DOCKER_LAYER = "application/vnd.docker.image.rootfs.diff.tar"
@@ -70,7 +72,7 @@ def entries(folder: Path, place: PurePosixPath) -> Iterator[Entry]:
             raise LoadError(f"{path} is neither a file, a folder nor a link")
 
 
-def with_layer(base: Found, layer: Blob, plan: Plan) -> Found:
+def with_layer(base: Image, layer: Blob, plan: Plan) -> Image:
     """The base with one more layer, and without a name. Pure."""
     config: dict[str, Any] = dict(base.config)
     below = config.get("rootfs", {}).get("diff_ids") or []
@@ -81,14 +83,10 @@ def with_layer(base: Found, layer: Blob, plan: Plan) -> Found:
         settings = {key: value for key, value in (config.get("config") or {}).items() if key != "Entrypoint"}
         settings.pop("StopSignal", None)  # it was for the base's program
         config["config"] = {**settings, "Cmd": list(plan.command), "WorkingDir": str(plan.to)}
-    blobs = (Blob.of(base.blobs[0].descriptor["mediaType"], _json(config)), *base.blobs[1:], layer)
+    blobs = (Blob.of(base.blobs[0].descriptor["mediaType"], encoded(config)), *base.layers, layer)
     first, *layers = (dict(blob.descriptor) for blob in blobs)
     manifest = {"schemaVersion": 2, "mediaType": base.media_type, "config": first, "layers": layers}
-    return Found((), _json(manifest), base.media_type, config, blobs)
-
-
-def _json(document: Mapping[str, Any]) -> bytes:
-    return json.dumps(document, separators=(",", ":")).encode()
+    return Image((), encoded(manifest), base.media_type, config, blobs)
 
 
 def base_archive(name: str, directory: Path, scratch: Path) -> Path:
@@ -130,17 +128,17 @@ def _layer(folder: Path, place: PurePosixPath, kind: str, path: Path) -> Blob:
     except OSError as error:
         full = error.errno in (errno.ENOSPC, errno.EDQUOT)
         raise LoadError(f"the disk of {path.parents[1]} is full" if full else str(error)) from error
-    return Blob({"mediaType": kind, "digest": f"sha256:{digest}", "size": size}, lambda: path.open("rb"))
+    return Blob(descriptor(kind, f"sha256:{digest}", size), lambda: path.open("rb"))
 
 
 @contextlib.contextmanager
-def built(folder: Path, plan: Plan, directory: Path, architecture: str) -> Iterator[Found]:
-    """The image of a folder, for the cluster whose images are in `directory`. Raises LoadError, OSError."""
+def built(folder: Path, plan: Plan, directory: Path) -> Iterator[Image]:
+    """The image of a folder, for the cluster whose images are in `directory`. Raises LoadError, BadImage."""
     _check(folder, directory)
     with (
         tempfile.TemporaryDirectory(prefix=kept.SCRATCH, dir=directory) as scratch,
         base_archive(plan.base, directory, Path(scratch)).open("rb") as file,
     ):
-        [base] = read_images(Tar(file), architecture)
-        kind = oci.LAYER if base.media_type == oci.MANIFEST else DOCKER_LAYER
+        [base] = read_images(Tar(file))
+        kind = LAYER if base.media_type == MANIFEST else DOCKER_LAYER
         yield with_layer(base, _layer(folder, plan.to, kind, Path(scratch) / "layer"), plan)

@@ -2,7 +2,7 @@
 
 Each has one image with all its names, in the format of the archives that `up` builds. The embedded runtime
 reads them there. containerd imports them, at once and on each worker that is added later. If two archives
-have the same name, the newer one counts.
+have the same name, the newer one counts. Names with a digest keep an archive only if it has no tag.
 """
 
 from __future__ import annotations
@@ -22,12 +22,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from deploy.images.layout import NAME, REF_NAME, Blob, Found, LoadError
+from deploy.images.errors import LoadError
+from ociimage import files
+from ociimage.errors import BadImage
+from ociimage.layout import NAME, REF_NAME, Blob, Image, descriptor, place, read_images
+from ociimage.reference import parse
 
 PATTERN = "loaded-*.tar"
 SCRATCH = "building-"  # the temporary folders of a load begin with this
 TREES = "var-lib/embedded/images"  # below a host's state: images that the embedded runtime has unpacked
-UNREADABLE = (tarfile.TarError, KeyError, IndexError, ValueError)
 
 
 @dataclass(frozen=True)
@@ -64,26 +67,26 @@ def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
     The kernel releases the lock of a killed process.
     """
     directory.mkdir(parents=True, exist_ok=True)
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    lock = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             on_wait()
-            fcntl.flock(descriptor, fcntl.LOCK_EX)
+            fcntl.flock(lock, fcntl.LOCK_EX)
         for litter in directory.glob(f"{PATTERN}.part"):
             litter.unlink(missing_ok=True)
         for litter in directory.glob(f"{SCRATCH}*"):
             shutil.rmtree(litter, ignore_errors=True)
         yield
     finally:
-        os.close(descriptor)
+        os.close(lock)
 
 
-def keep(image: Found, directory: Path, on_bytes: Callable[[int], None]) -> Kept:
+def keep(image: Image, directory: Path, on_bytes: Callable[[int], None]) -> Kept:
     """Write the archive of an image, whole or not at all. Raises LoadError, OSError."""
     digest = image.digest
-    mark = hashlib.sha256("\n".join((digest, *image.references)).encode()).hexdigest()[:12]
+    mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
     archive = Kept(image.references, digest, path)
     if path.exists():
@@ -108,6 +111,12 @@ def keep(image: Found, directory: Path, on_bytes: Callable[[int], None]) -> Kept
     return archive
 
 
+def _names(image: Image) -> list[str]:
+    """The names of an image, and those with the digests by which pods may pin it."""
+    pinned = (f"{parse(name).name}@{digest}" for name in image.references for digest in image.pins)
+    return list(dict.fromkeys((*image.references, *pinned)))
+
+
 def _make_newest(path: Path) -> None:
     """Give a file a later time than all archives have. The clock of files is coarse, and can be set back."""
     stamp = max(
@@ -116,24 +125,19 @@ def _make_newest(path: Path) -> None:
     os.utime(path, ns=(stamp, stamp))
 
 
-def _write(image: Found, tar: tarfile.TarFile, on_bytes: Callable[[int], None]) -> None:
-    descriptor = {"mediaType": image.media_type, "digest": image.digest, "size": len(image.manifest)}
+def _write(image: Image, tar: tarfile.TarFile, on_bytes: Callable[[int], None]) -> None:
+    entry = descriptor(image.media_type, image.digest, len(image.manifest))
     manifests = [
-        {**descriptor, "annotations": {NAME: name, REF_NAME: name.rpartition(":")[2]}}
-        for name in image.references
+        {**entry, "annotations": {NAME: name, REF_NAME: name.rpartition(":")[2]}} for name in _names(image)
     ]
     _add(tar, "oci-layout", json.dumps({"imageLayoutVersion": "1.0.0"}).encode())
     _add(tar, "index.json", json.dumps({"schemaVersion": 2, "manifests": manifests}).encode())
-    _add(tar, _place(image.digest), image.manifest)
+    _add(tar, place(image.digest), image.manifest)
     written = set()
     for blob in image.blobs:
         if blob.descriptor["digest"] not in written:
             written.add(blob.descriptor["digest"])
             _copy(tar, blob, on_bytes)
-
-
-def _place(digest: str) -> str:
-    return "blobs/" + digest.replace(":", "/")
 
 
 def _add(tar: tarfile.TarFile, name: str, content: bytes) -> None:
@@ -144,7 +148,7 @@ def _add(tar: tarfile.TarFile, name: str, content: bytes) -> None:
 
 def _copy(tar: tarfile.TarFile, blob: Blob, on_bytes: Callable[[int], None]) -> None:
     digest = str(blob.descriptor["digest"])
-    info = tarfile.TarInfo(_place(digest))
+    info = tarfile.TarInfo(place(digest))
     info.size = int(blob.descriptor["size"])
     with blob.open() as file:
         checked: Any = _Checked(file, on_bytes)
@@ -162,27 +166,26 @@ def archives(directory: Path) -> list[Kept]:
     """All archives of loaded images, the oldest first."""
     found = []
     for path in sorted(directory.glob(PATTERN), key=lambda path: (path.stat().st_mtime_ns, path.name)):
-        with contextlib.suppress(*UNREADABLE):  # damaged: no node can have it from here
+        with contextlib.suppress(BadImage):  # damaged: no node can have it from here
             found.append(_read(path))
     return found
 
 
-def _document(tar: tarfile.TarFile, name: str) -> dict[str, Any]:
-    file = tar.extractfile(name)
-    found: dict[str, Any] = json.load(file) if file is not None else {}
-    return found
+def _images(path: Path) -> list[Image]:
+    """What an archive says of its images. Their blobs cannot be opened afterwards."""
+    with files.opened(path) as opened:
+        return read_images(opened)
 
 
 def _read(path: Path) -> Kept:
-    with tarfile.open(path) as tar:
-        manifests = _document(tar, "index.json")["manifests"]
-    names = tuple(entry["annotations"][NAME] for entry in manifests)
-    return Kept(names, manifests[0]["digest"], path)
+    image = _images(path)[0]
+    tags = tuple(name for name in image.references if "@" not in name)
+    return Kept(tags or image.references, image.digest, path)
 
 
 def parts_without(path: Path, digests: Collection[str]) -> list[range]:
     """The parts of an archive's file that remain without these blobs. Together they are an archive again."""
-    places, parts, start = {_place(digest) for digest in digests}, [], 0
+    places, parts, start = {place(digest) for digest in digests}, [], 0
     with tarfile.open(path) as tar:
         for member in tar:
             if member.name in places:
@@ -193,8 +196,7 @@ def parts_without(path: Path, digests: Collection[str]) -> list[range]:
 
 def layers(archive: Kept) -> set[str]:
     """The digests of an image's layers."""
-    with tarfile.open(archive.path) as tar:
-        return {layer["digest"] for layer in _document(tar, _place(archive.digest))["layers"]}
+    return {layer.descriptor["digest"] for layer in _images(archive.path)[0].layers}
 
 
 def _claims(directory: Path) -> list[Kept]:
@@ -228,16 +230,9 @@ def tidy(state: Path) -> None:
     directory = state / "images"
     try:
         forget_replaced(directory)
-        there = {name for path in directory.glob("*.tar") for name in _tree_names(path)}
-    except (*UNREADABLE, OSError):  # or deleted meanwhile; the next `up` tidies again
+        there = {image.id.replace(":", "-") for path in directory.glob("*.tar") for image in _images(path)}
+    except (BadImage, OSError):  # or deleted meanwhile; the next `up` tidies again
         return
     for tree in state.glob(f"hosts/*/{TREES}/sha256-*"):
         if tree.name not in there:
             shutil.rmtree(tree, ignore_errors=True)
-
-
-def _tree_names(path: Path) -> Iterator[str]:
-    """The embedded runtime's directory names for an archive: the digests of the configurations."""
-    with tarfile.open(path) as tar:
-        for digest in {entry["digest"] for entry in _document(tar, "index.json")["manifests"]}:
-            yield str(_document(tar, _place(digest))["config"]["digest"]).replace(":", "-")

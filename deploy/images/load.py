@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import platform
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -15,13 +14,16 @@ from deploy.access.control import Control, HostDown
 from deploy.access.goals import Reporter
 from deploy.access.place import Place
 from deploy.images import folder, kept, nodes, sources
+from deploy.images.errors import LoadError
 from deploy.images.kept import Kept
-from deploy.images.layout import Found, LoadError, check_name, full_name, read_images
 from deploy.images.nodes import Import, Silent
-from deploy.images.oci import ARCHITECTURES
 from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import Topology
+from ociimage import layers
+from ociimage.errors import BadImage
+from ociimage.layout import Image, read_images
+from ociimage.reference import full_name, parse
 
 POLL = 0.1
 LATEST = "for this tag nodes ask a registry first, unless the pod has imagePullPolicy: IfNotPresent"
@@ -56,7 +58,7 @@ class Progress:
         self._report.step(text)
 
 
-def named(images: Sequence[Found], name: str | None) -> list[Found]:
+def named(images: Sequence[Image], name: str | None) -> list[Image]:
     """The images with their final names. Raises LoadError."""
     if name is not None:
         if len(images) != 1:
@@ -66,11 +68,14 @@ def named(images: Sequence[Found], name: str | None) -> list[Found]:
         if not image.references:
             raise LoadError("the image has no name: give it one with --as NAME:TAG")
         for reference in image.references:
-            check_name(reference)
+            try:
+                parse(reference)
+            except BadImage as error:
+                raise LoadError(f"{reference!r} is no name of an image: {error}") from error
     return list(images)
 
 
-def also_called(image: Found, asked: str) -> Found:
+def also_called(image: Image, asked: str) -> Image:
     """The image with the name by which it was asked for: podman's `web:1` is `localhost/web:1`, but pods say
     `web:1`."""
     name = full_name(asked)
@@ -79,14 +84,6 @@ def also_called(image: Found, asked: str) -> Found:
         if "@" in name or name in image.references
         else replace(image, references=(name, *image.references))
     )
-
-
-def refuse_unreadable(image: Found) -> None:
-    """Refuse layers that the embedded runtime cannot unpack. Raises LoadError."""
-    for blob in image.blobs[1:]:
-        kind = str(blob.descriptor.get("mediaType"))
-        if not kind.endswith((".tar", ".tar+gzip", ".tar.gzip")):
-            raise LoadError(f"the embedded runtime does not read layers of type {kind}: build it with gzip")
 
 
 class Loader:
@@ -114,7 +111,7 @@ class Loader:
                 title = "standard input" if source == sources.STDIN else source
                 try:
                     self._load(source, title, name, plan)
-                except LoadError as error:
+                except (LoadError, BadImage) as error:
                     failed = 1
                     self._progress.step(f"NOT LOADED  {title}: {error}")
         return failed
@@ -122,13 +119,13 @@ class Loader:
     @contextlib.contextmanager
     def _read(
         self, source: str, plan: folder.Plan | None, count: Callable[[int], None]
-    ) -> Iterator[list[Found]]:
+    ) -> Iterator[list[Image]]:
         if plan is not None:
-            with folder.built(Path(source), plan, self._directory, architecture()) as image:
+            with folder.built(Path(source), plan, self._directory) as image:
                 yield [image]
         else:
             with sources.opened(source, self._directory, count) as files:
-                yield read_images(files, architecture())
+                yield read_images(files)
 
     def _load(self, source: str, title: str, name: str | None, plan: folder.Plan | None) -> None:
         def count(number: int) -> None:
@@ -140,8 +137,8 @@ class Loader:
                 found = named(images, name)
                 if plan is None and sources.is_name(source):
                     found = [also_called(image, source) for image in found]
-                for image in found if self._embedded else ():
-                    refuse_unreadable(image)
+                for layer in (each for image in found for each in image.layers if self._embedded):
+                    layers.check_kind(layer.descriptor["mediaType"])
                 archives = [kept.keep(image, self._directory, count) for image in found]
             for archive in archives:
                 self._deliver(archive)
@@ -196,11 +193,6 @@ class Loader:
                 self._progress.step(f"{title}: {one.control.host} has it{known}")
         if running:
             time.sleep(POLL)
-
-
-def architecture() -> str:
-    """The architecture of this machine, as image manifests name it."""
-    return ARCHITECTURES.get(platform.machine(), platform.machine())
 
 
 def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:

@@ -9,24 +9,16 @@ from __future__ import annotations
 
 import hashlib
 import io
-import json
 import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from ociimage import platforms
+from ociimage.layout import CONFIG, LAYER, MANIFEST, NAME, REF_NAME, descriptor, digest_of, encoded, place
+
 EPOCH = "1970-01-01T00:00:00Z"
-MANIFEST = "application/vnd.oci.image.manifest.v1+json"
-CONFIG = "application/vnd.oci.image.config.v1+json"
-LAYER = "application/vnd.oci.image.layer.v1.tar"
-ARCHITECTURES = {
-    "x86_64": "amd64",
-    "aarch64": "arm64",
-    "armv7l": "arm",
-    "ppc64le": "ppc64le",
-    "s390x": "s390x",
-}
 
 
 @dataclass(frozen=True)
@@ -131,24 +123,12 @@ def config_document(image: Image, layer_digest: str) -> dict[str, Any]:
         settings["StopSignal"] = image.stop_signal
     return {
         "created": EPOCH,
-        "architecture": ARCHITECTURES.get(image.machine, image.machine),
+        "architecture": platforms.named(image.machine).architecture,
         "os": "linux",
         "config": settings,
         "rootfs": {"type": "layers", "diff_ids": [layer_digest]},
         "history": [{"created": EPOCH, "created_by": "hardway"}],
     }
-
-
-def _descriptor(media_type: str, digest: str, size: int) -> dict[str, Any]:
-    return {"mediaType": media_type, "digest": digest, "size": size}
-
-
-def _json(document: Mapping[str, Any]) -> bytes:
-    return json.dumps(document, separators=(",", ":")).encode()
-
-
-def _digest(data: bytes) -> str:
-    return "sha256:" + hashlib.sha256(data).hexdigest()
 
 
 def _file_digest(path: Path) -> str:
@@ -165,12 +145,12 @@ def write_archive(images: Sequence[Image], path: Path) -> list[str]:
     blobs: list[Entry] = []
     try:
         for image, layer in zip(images, layers, strict=True):
-            descriptor, files = _image_blobs(image, layer)
-            manifests += _index_entries(image.references, descriptor)
+            manifest, files = _image_blobs(image, layer)
+            manifests += _index_entries(image.references, manifest)
             blobs += files
-        index = _json({"schemaVersion": 2, "manifests": manifests})
+        index = encoded({"schemaVersion": 2, "manifests": manifests})
         head = [
-            Entry("oci-layout", 0o644, content=_json({"imageLayoutVersion": "1.0.0"})),
+            Entry("oci-layout", 0o644, content=encoded({"imageLayoutVersion": "1.0.0"})),
             Entry("index.json", 0o644, content=index),
         ]
         with unfinished.open("wb") as file:
@@ -187,22 +167,18 @@ def _image_blobs(image: Image, layer: Path) -> tuple[dict[str, Any], list[Entry]
     with layer.open("wb") as file:
         write_layer(image.entries, file)
     layer_digest = _file_digest(layer)
-    config = _json(config_document(image, layer_digest))
-    manifest = _json(
+    config = encoded(config_document(image, layer_digest))
+    manifest = encoded(
         {
             "schemaVersion": 2,
             "mediaType": MANIFEST,
-            "config": _descriptor(CONFIG, _digest(config), len(config)),
-            "layers": [_descriptor(LAYER, layer_digest, layer.stat().st_size)],
+            "config": descriptor(CONFIG, digest_of(config), len(config)),
+            "layers": [descriptor(LAYER, layer_digest, layer.stat().st_size)],
         }
     )
-    files = [Entry(_blob(_digest(data)), 0o644, content=data) for data in (manifest, config)]
-    files.append(Entry(_blob(layer_digest), 0o644, source=layer))
-    return _descriptor(MANIFEST, _digest(manifest), len(manifest)), files
-
-
-def _blob(digest: str) -> str:
-    return "blobs/" + digest.replace(":", "/")
+    files = [Entry(place(digest_of(data)), 0o644, content=data) for data in (manifest, config)]
+    files.append(Entry(place(layer_digest), 0o644, source=layer))
+    return descriptor(MANIFEST, digest_of(manifest), len(manifest)), files
 
 
 def _index_entries(references: Iterable[str], manifest: Mapping[str, Any]) -> list[dict[str, Any]]:
@@ -214,8 +190,8 @@ def _index_entries(references: Iterable[str], manifest: Mapping[str, Any]) -> li
         {
             **manifest,
             "annotations": {
-                "io.containerd.image.name": reference,
-                "org.opencontainers.image.ref.name": reference.rpartition(":")[2],
+                NAME: reference,
+                REF_NAME: reference.rpartition(":")[2],
             },
         }
         for reference in references

@@ -2,36 +2,28 @@
 
 from __future__ import annotations
 
-import bz2
 import contextlib
 import errno
-import gzip
-import lzma
 import shutil
 import subprocess
 import sys
 import tempfile
-import zlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any
+from typing import IO
 
+from deploy.images.errors import LoadError
 from deploy.images.folder import EXAMPLE
-from deploy.images.layout import CHUNK, Files, Folder, LoadError, Tar, full_name
+from ociimage import streams
+from ociimage.files import Files, Folder, Tar
+from ociimage.reference import full_name
 
 STDIN = "-"
-ZSTD = b"\x28\xb5\x2f\xfd"
-PACKED: dict[bytes, Callable[[IO[bytes]], Any]] = {
-    b"\x1f\x8b": lambda file: gzip.GzipFile(fileobj=file),
-    b"BZh": bz2.BZ2File,
-    b"\xfd7zXZ": lzma.LZMAFile,
-}
-DAMAGED = (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile)
 
 
 class ToolError(LoadError):
-    """A container tool or `zstd` failed."""
+    """A container tool failed."""
 
 
 @dataclass(frozen=True)
@@ -60,7 +52,7 @@ def is_name(source: str) -> bool:
 
 @contextlib.contextmanager
 def opened(source: str, directory: Path, on_bytes: Callable[[int], None]) -> Iterator[Files]:
-    """Open the files of an image. Raises LoadError, OSError.
+    """Open the files of an image. Raises LoadError, BadImage, OSError.
 
     Input that cannot be read in any order is first copied to an unnamed file in `directory`. The kernel
     removes it in every case.
@@ -85,19 +77,13 @@ def _plain(
     file: IO[bytes], directory: Path, on_bytes: Callable[[int], None], stack: contextlib.ExitStack
 ) -> IO[bytes]:
     """The archive without its compression."""
-    head = file.read(6)
-    file.seek(0)
-    if not head:
+    if not file.read(1):
         raise LoadError("the archive is empty")
-    if head.startswith(ZSTD):
-        return _through_zstd(file, directory, on_bytes, stack)
-    for magic, unpack in PACKED.items():
-        if head.startswith(magic):
-            try:
-                return _spooled(unpack(file), directory, on_bytes, stack)
-            except DAMAGED as error:
-                raise LoadError(f"the archive is truncated or damaged: {error}") from error
-    return file
+    file.seek(0)
+    if not streams.compression(file):
+        return file
+    with streams.uncompressed(file, "the archive") as content:
+        return _spooled(content, directory, on_bytes, stack)
 
 
 def _spooled(
@@ -105,7 +91,7 @@ def _spooled(
 ) -> IO[bytes]:
     file = stack.enter_context(tempfile.TemporaryFile(dir=directory))  # noqa: SIM115
     try:
-        while chunk := stream.read(CHUNK):
+        while chunk := stream.read(streams.CHUNK):
             file.write(chunk)
             on_bytes(len(chunk))
         file.seek(0)
@@ -114,14 +100,6 @@ def _spooled(
             raise LoadError(f"the disk of {directory} is full") from error
         raise
     return file
-
-
-def _through_zstd(
-    file: IO[bytes], directory: Path, on_bytes: Callable[[int], None], stack: contextlib.ExitStack
-) -> IO[bytes]:
-    if shutil.which("zstd") is None:
-        raise LoadError("the archive is compressed with zstd: install package zstd, or unpack it first")
-    return _output(["zstd", "-dcq"], "the archive is truncated or damaged", directory, on_bytes, stack, file)
 
 
 def _saved(
@@ -149,12 +127,10 @@ def _output(
     directory: Path,
     on_bytes: Callable[[int], None],
     stack: contextlib.ExitStack,
-    source: IO[bytes] | None = None,
 ) -> IO[bytes]:
     """The whole output of a program. Raises ToolError with the last line of its error output."""
     words = stack.enter_context(tempfile.TemporaryFile(dir=directory))  # noqa: SIM115
-    stdin = subprocess.DEVNULL if source is None else source
-    with subprocess.Popen(command, stdin=stdin, stdout=subprocess.PIPE, stderr=words) as process:
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=words) as process:
         assert process.stdout is not None
         try:
             file = _spooled(process.stdout, directory, on_bytes, stack)

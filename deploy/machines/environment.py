@@ -20,7 +20,7 @@ from deploy.images.oci import Entry
 # Everything that a host runs, and what that imports.
 PACKAGES = (
     *("apimachinery", "apiserver", "clusterdns", "componentbase", "controllers", "deploy", "etcdlite"),
-    *("kubeclient", "kubelet", "kubeproxy", "metricsserver", "pki", "scheduler"),
+    *("kubeclient", "kubelet", "kubeproxy", "metricsserver", "ociimage", "pki", "scheduler"),
 )
 # Starts the interpreter with its own libraries, wherever the folder is.
 PYTHON = b"""\

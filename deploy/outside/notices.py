@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Collection
 
 from apimachinery.objects import Object
-from deploy.images.layout import full_name
 from deploy.outside.plan import OWN_REGISTRY, OWN_REPOSITORIES
 from kubeclient.events import WARNING, EventRecorder
 from kubeclient.resources import PODS
 from kubeclient.rest import RestClient
+from ociimage.reference import full_name
 
 REASON = "FailedToBuildImage"
 STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")

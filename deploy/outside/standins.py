@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import platform
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase.tasks import Background
-from deploy.images import kept, layout, lessons, oci
+from deploy.images import kept, lessons
 from deploy.outside import plainhttp
 from deploy.outside.plainhttp import Refusal, Request
 from deploy.outside.prepare import NotPrepared
+from ociimage import files, layout, streams
+from ociimage.errors import BadImage
 
 log = logging.getLogger(__name__)
 
@@ -37,11 +38,9 @@ class Content:
 
 
 def contents(archive: Path) -> list[Content]:
-    """All parts of an archive's only image, its manifest first. Blocks. Raises LoadError, OSError."""
-    with archive.open("rb") as file:
-        image = layout.read_images(
-            layout.Tar(file), oci.ARCHITECTURES.get(platform.machine(), platform.machine())
-        )[0]
+    """All parts of an archive's only image, its manifest first. Blocks. Raises BadImage, OSError."""
+    with files.opened(archive) as opened:
+        image = layout.read_images(opened)[0]
     parts = [(image.digest, image.media_type, len(image.manifest))]
     parts += [
         (each["digest"], each["mediaType"], each["size"]) for each in (b.descriptor for b in image.blobs)
@@ -92,7 +91,7 @@ class StandIns:
         try:
             archive = await asyncio.to_thread(self._loaded, f"docker.io/{repository}:{reference}")
             found = await asyncio.to_thread(contents, archive or await self._built(repository))
-        except (NotPrepared, layout.LoadError, OSError) as error:
+        except (NotPrepared, BadImage, OSError) as error:
             self._builds.pop(repository, None)
             log.warning("no stand-in for %s:%s: %s", repository, reference, error)
             self._sources.failed(repository, reference, str(error))
@@ -124,8 +123,8 @@ class StandIns:
 
 async def _send(content: Content, writer: asyncio.StreamWriter) -> None:
     with content.archive.open("rb") as file:
-        archive = await asyncio.to_thread(layout.Tar, file)
-        part = archive.open(f"blobs/{content.digest.replace(':', '/')}")
-        while data := await asyncio.to_thread(part.read, layout.CHUNK):
+        archive = await asyncio.to_thread(files.Tar, file)
+        part = archive.open(layout.place(content.digest))
+        while data := await asyncio.to_thread(part.read, streams.CHUNK):
             writer.write(data)
             await writer.drain()

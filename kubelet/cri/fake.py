@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, ExecResult, Handler, NotFound, RuntimeFailure
+from ociimage.reference import full_name
 
 ExecHandler = Callable[[str, list[str]], ExecResult]
 
@@ -49,11 +50,11 @@ class FakeRuntime:
 
     def __post_init__(self) -> None:
         for reference in list(self.pullable):
-            self.pullable.add(normalize(reference))
+            self.pullable.add(full_name(reference))
 
     def add_images(self, references: Iterable[str]) -> None:
         for reference in references:
-            name = normalize(reference)
+            name = full_name(reference)
             self.images[name] = pb.Image(id=f"sha256:{_hex(name)}", repo_tags=[name], size=1 << 20)
 
     def exit_container(self, container_id: str, code: int = 0, reason: str = "") -> None:
@@ -273,16 +274,16 @@ class FakeRuntime:
 
     async def image_status(self, reference: str) -> pb.Image | None:
         by_id = {image.id: image for image in self.images.values()}
-        return by_id.get(reference) or self.images.get(normalize(reference))
+        return by_id.get(reference) or self.images.get(full_name(reference))
 
     async def pull_image(
         self, reference: str, auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig
     ) -> str:
         self.calls.append(("pull_image", reference))
-        if normalize(reference) not in self.pullable:
+        if full_name(reference) not in self.pullable:
             raise NotFound(f'failed to pull and unpack image "{reference}": not found')
         self.add_images([reference])
-        return self.images[normalize(reference)].id
+        return self.images[full_name(reference)].id
 
     async def remove_image(self, reference: str) -> None:
         image = await self.image_status(reference)
@@ -292,24 +293,6 @@ class FakeRuntime:
 
     async def close(self) -> None:
         return
-
-
-def normalize(reference: str) -> str:
-    """The full name of an image.
-
-    Adds registry, `library/` and tag: `nginx` is `docker.io/library/nginx:latest`.
-    """
-    name = reference
-    first, _, rest = name.partition("/")
-    if not rest:
-        name = f"docker.io/library/{name}"
-    elif "." not in first and ":" not in first and first != "localhost":
-        name = f"docker.io/{name}"
-    path, _, last = name.rpartition("/")
-    if "@" in last:  # a digest makes a tag meaningless
-        last, _, digest = last.partition("@")
-        return f"{path}/{last.partition(':')[0]}@{digest}"
-    return name if ":" in last else f"{name}:latest"
 
 
 def _hex(name: str) -> str:

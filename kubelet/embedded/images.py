@@ -11,16 +11,16 @@ from __future__ import annotations
 import logging
 import os
 import shutil
-import tarfile
 import threading
 from pathlib import Path
 
-from kubelet.cri.fake import normalize
 from kubelet.cri.imagevolumes import part_of
 from kubelet.cri.port import NotFound, RuntimeFailure
-from kubelet.embedded import layers
-from kubelet.embedded.layout import Layout, LocalImage, read_archive, with_latest_names
+from kubelet.embedded.local import LocalImage, read_archive, with_latest_names
 from kubelet.embedded.pulled import Pulled
+from ociimage import files, layers, layout
+from ociimage.errors import BadImage
+from ociimage.reference import full_name
 
 log = logging.getLogger(__name__)
 
@@ -84,12 +84,12 @@ class ImageStore:
         shutil.rmtree(unfinished, ignore_errors=True)
         unfinished.mkdir(parents=True)
         try:
-            with Layout(image.archive) as layout:
+            with files.opened(image.archive) as opened:
                 for layer in image.layers:
-                    with layout.open(layout.blob(layer["digest"])) as raw:
+                    with opened.open(layout.place(layer["digest"])) as raw:
                         layers.unpack(str(layer["mediaType"]), raw, unfinished)
             unfinished.rename(place)
-        except (OSError, tarfile.TarError, EOFError) as error:
+        except (OSError, BadImage) as error:
             shutil.rmtree(unfinished, ignore_errors=True)
             raise RuntimeFailure(f"failed to unpack image {image.id}: {error}") from error
 
@@ -119,7 +119,7 @@ class ImageStore:
                 mark = (about.st_mtime_ns, about.st_size)
                 held = self._read.get(path)
                 known[path] = held if held and held[0] == mark else (mark, read_archive(path))
-            except (OSError, RuntimeFailure, tarfile.TarError, ValueError, KeyError) as error:
+            except (OSError, BadImage) as error:
                 log.warning("image archive %s cannot be read: %s", path, error)
         self._read = known
         return [image for _, images in known.values() for image in images]
@@ -129,7 +129,7 @@ class ImageStore:
         for image in images:
             if reference in (image.id, image.digest) or reference.endswith(f"@{image.digest}"):
                 return image
-        name = normalize(reference)
+        name = full_name(reference)
         return next((image for image in images if name in image.references), None)
 
 

@@ -8,6 +8,7 @@ Any other configuration is an error that names the plugin.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ipaddress
 import json
 import os
@@ -107,9 +108,19 @@ class PodNetwork:
 
     async def _add(self, network: Mapping[str, Any], link: PodLink) -> dict[str, Any]:
         result: dict[str, Any] = {}
-        for plugin in network["plugins"]:
-            result = await self._call("ADD", network, plugin, link, result)
+        try:
+            for plugin in network["plugins"]:
+                result = await self._call("ADD", network, plugin, link, result)
+        except BaseException:
+            await asyncio.shield(self._take_back(network, link))
+            raise
         return result
+
+    async def _take_back(self, network: Mapping[str, Any], link: PodLink) -> None:
+        """A failed ADD needs its DEL too (CNI specification, section 3), or the pod's address stays taken."""
+        for plugin in reversed(network["plugins"]):
+            with contextlib.suppress(OSError, TimeoutError, ValueError):
+                await self._call("DEL", network, plugin, link, {})
 
     async def _call(
         self,
@@ -172,6 +183,12 @@ class Bridge:
     def gateway(self) -> str:
         return f"{self.subnet[1]}/{self.subnet.prefixlen}"
 
+    @property
+    def hardware(self) -> str:
+        """The gateway's hardware address. Without a fixed one, a bridge takes that of a pod, and changes it
+        when that pod goes."""
+        return f"02:68:{self.subnet[1].packed.hex(':')}"
+
     def lease(self, sandbox: str) -> str:
         """Reserve a free address.
 
@@ -226,7 +243,7 @@ def cable(link: PodLink) -> str:
 def host_plan(bridge: Bridge, link: PodLink) -> list[str]:
     """Commands that create the node's bridge, which may exist already, and delete an old veth pair."""
     return [
-        f"link add {bridge.name} type bridge",
+        f"link add {bridge.name} address {bridge.hardware} type bridge",
         f"address add {bridge.gateway} dev {bridge.name}",
         f"link set {bridge.name} up",
         f"link delete {cable(link)}",

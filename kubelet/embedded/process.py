@@ -196,7 +196,8 @@ def become(spec: dict[str, Any], keep: set[int], terminal: int | None = None) ->
     enter_spaces(
         {k: path for k, path in spec["spaces"].items() if k != "pid" and not (path == "" and k in entered)}
     )
-    linux.unshare(linux.CLONE_NEWNS)
+    # In a cgroup namespace, /proc/self/cgroup agrees with what is mounted at /sys/fs/cgroup.
+    linux.unshare(linux.CLONE_NEWNS | (linux.CLONE_NEWCGROUP if spec["root"].get("cgroups") else 0))
     prepare_spaces(spec)
     root.build(spec["root"], own, spec["process"].get("first_user", 0))
     if terminal is not None:

@@ -1,28 +1,58 @@
 """The images that came from registries: a directory in the OCI image layout.
 
-Images share their blobs. While no pull runs, each blob belongs to an image: nothing stays of a failed one.
+Images share their blobs. While no pull runs, each blob belongs to an image, or waits for the next attempt of
+a pull that the network has interrupted.
 """
 
 from __future__ import annotations
 
 import json
 import logging
-import re
 import shutil
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from kubelet.cri.port import RuntimeFailure
-from kubelet.embedded.layout import NAME, WRITTEN, Layout, LocalImage
+from kubelet.embedded.local import LocalImage
+from ociimage import layout
+from ociimage.errors import BadImage
+from ociimage.files import Folder
 
 log = logging.getLogger(__name__)
 
-DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
-UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError, RuntimeFailure)
+WRITTEN = "hardway.dev/pulled-at"  # in nanoseconds
+SPARED = 3600.0  # seconds for which the blobs of an interrupted pull stay
+UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError, BadImage)
+
+
+class Interrupted(RuntimeFailure):
+    """A pull has failed for a reason that may pass: the network, or a busy registry."""
+
+
+@dataclass(frozen=True)
+class Listed:
+    """An entry of the index, its image, and the files that it needs."""
+
+    entry: Mapping[str, Any]
+    image: LocalImage
+    needs: frozenset[Path]
+
+
+class _Noting(Folder):
+    """A directory that notes which of its files a reader asks for."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(path)
+        self.asked: set[str] = set()
+
+    def has(self, name: str) -> bool:
+        self.asked.add(name)
+        return super().has(name)
 
 
 class Pulled:
@@ -34,26 +64,31 @@ class Pulled:
         self._blobs.mkdir(parents=True, exist_ok=True)
         self._lock = threading.Lock()
         self._pulls = 0
-        self._images: list[tuple[Mapping[str, Any], LocalImage]] = []
+        self._spared: dict[Path, float] = {}  # until when
+        self._images: list[Listed] = []
         for entry in self._saved():
             with suppress(*UNREADABLE):
-                self._images.append((entry, self.read(entry)))
+                self._images.append(self.read(entry))
         self._sweep()
 
     def images(self) -> list[LocalImage]:
         """One image for each name, also for names that now mean a newer one."""
-        return [image for _, image in self._images]
+        return [each.image for each in self._images]
 
     def blob(self, digest: str) -> Path:
-        """The place of a blob. Raises `RuntimeFailure` if it has no proper digest."""
-        if not DIGEST.fullmatch(digest):
-            raise RuntimeFailure(f"invalid digest {digest!r}: only sha256 is supported")
-        return self._blobs / digest.partition(":")[2]
+        """The place of a blob. Raises BadImage if it has no proper digest."""
+        return self.root / layout.place(digest)
 
-    def read(self, entry: Mapping[str, Any]) -> LocalImage:
-        """The image of an entry whose blobs are there."""
-        with Layout(self.root) as layout:
-            return layout.image(entry)
+    def read(self, entry: Mapping[str, Any]) -> Listed:
+        """The image of an entry. Raises `Missing` with the blobs that it needs next, BadImage, OSError."""
+        files = _Noting(self.root)
+        image = LocalImage.of(layout.read_image(files, entry), self.root, int(entry["annotations"][WRITTEN]))
+        return Listed(entry, image, frozenset(self.root / name for name in files.asked))
+
+    def spare(self, digests: Iterable[str]) -> None:
+        """Keep these blobs for a while, although no image needs them."""
+        with self._lock:
+            self._spared |= dict.fromkeys(map(self.blob, digests), time.monotonic() + SPARED)
 
     @contextmanager
     def pulling(self) -> Iterator[None]:
@@ -67,23 +102,25 @@ class Pulled:
                 self._pulls -= 1
                 self._sweep()
 
-    def entry(self, name: str, digest: str, kind: str) -> dict[str, Any]:
-        """A new entry of the index: this manifest, under this name."""
-        annotations = {NAME: name, WRITTEN: str(time.time_ns())}
-        size = self.blob(digest).stat().st_size
-        return {"mediaType": kind, "digest": digest, "size": size, "annotations": annotations}
+    def entry(self, name: str, digest: str) -> dict[str, Any]:
+        """A new entry of the index: this manifest or index, under this name. Raises ValueError, OSError."""
+        data = self.blob(digest).read_bytes()
+        document = json.loads(data)
+        kind = document.get("mediaType") or (layout.INDEX if "manifests" in document else layout.MANIFEST)
+        annotations = {layout.NAME: name, WRITTEN: str(time.time_ns())}
+        return {**layout.descriptor(kind, digest, len(data)), "annotations": annotations}
 
-    def add(self, entry: Mapping[str, Any], image: LocalImage) -> None:
+    def add(self, new: Listed) -> None:
         """Give an image its name. Other images keep their files, because containers may use them."""
         with self._lock:
-            same = (image.digest, image.references)
-            others = [each for each in self._images if (each[1].digest, each[1].references) != same]
-            self._save([*others, (entry, image)])
+            same = (new.image.digest, new.image.references)
+            self._save([*(e for e in self._images if (e.image.digest, e.image.references) != same), new])
+            self._spared = {path: until for path, until in self._spared.items() if path not in new.needs}
 
     def forget(self, identifier: str) -> None:
         """Remove the image with this id."""
         with self._lock:
-            kept = [each for each in self._images if each[1].id != identifier]
+            kept = [each for each in self._images if each.image.id != identifier]
             if len(kept) != len(self._images):
                 self._save(kept)
                 self._sweep()
@@ -97,10 +134,10 @@ class Pulled:
             log.warning("the index of pulled images cannot be read, they are pulled again: %s", error)
             return []
 
-    def _save(self, images: list[tuple[Mapping[str, Any], LocalImage]]) -> None:
+    def _save(self, images: list[Listed]) -> None:
         """Write the index with one rename. Raises OSError, and then nothing has changed."""
         unfinished = self.root / "index.json.part"
-        index = {"schemaVersion": 2, "manifests": [entry for entry, _ in images]}
+        index = {"schemaVersion": 2, "manifests": [each.entry for each in images]}
         unfinished.write_text(json.dumps(index))
         unfinished.rename(self.root / "index.json")
         (self.root / "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
@@ -110,19 +147,12 @@ class Pulled:
         """Remove blobs and file trees that no image needs, unless a pull runs."""
         if self._pulls:
             return
-        needed = {digest.partition(":")[2] for entry, _ in self._images for digest in self._digests(entry)}
+        self._spared = {path: until for path, until in self._spared.items() if until > time.monotonic()}
+        needed = set(self._spared).union(*(each.needs for each in self._images))
         for path in self._blobs.iterdir():
-            if path.name not in needed:
+            if path not in needed:
                 path.unlink(missing_ok=True)
-        trees = {image.id.replace(":", "-") for _, image in self._images}
+        trees = {each.image.id.replace(":", "-") for each in self._images}
         for tree in self.root.glob("sha256-*"):
             if tree.name not in trees:
                 shutil.rmtree(tree, ignore_errors=True)
-
-    def _digests(self, entry: Mapping[str, Any]) -> Iterator[str]:
-        """The digests of all blobs of an image."""
-        with Layout(self.root) as layout:
-            ours = layout.ours(entry)["digest"]
-            manifest = layout.json(layout.blob(ours))
-        yield from (entry["digest"], ours, manifest["config"]["digest"])
-        yield from (layer["digest"] for layer in manifest["layers"])

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import json
 import logging
 import tempfile
 from contextlib import aclosing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from kubelet.cri.fake import normalize
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, RuntimeFailure
-from kubelet.embedded import certsd, layers
+from kubelet.embedded import certsd
 from kubelet.embedded.images import ImageStore
-from kubelet.embedded.layout import Layout, LocalImage
-from kubelet.embedded.pulled import UNREADABLE
+from kubelet.embedded.local import LocalImage
+from kubelet.embedded.pulled import UNREADABLE, Interrupted, Listed
+from ociimage import platforms
+from ociimage.errors import BadImage, Missing, OtherPlatform
+from ociimage.layout import INDEX, INDEXES, LARGEST_DOCUMENT, MANIFESTS, Descriptor
+from ociimage.reference import Reference, full_name, parse
 
 if TYPE_CHECKING:
     from kubelet.embedded.registry import Registry
@@ -26,8 +28,6 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 STAND_INS = "basic.tar"  # the lab's archive with its own busybox
-INDEX = "application/vnd.oci.image.index.v1+json"
-MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
 
 class Puller:
@@ -44,7 +44,7 @@ class Puller:
         made by the lab. But a stand-in for a public image is used only if the pull fails.
         """
         archived = await asyncio.to_thread(self._store.restore, reference)
-        name = normalize(reference)
+        name = full_name(reference)
         if archived is None:
             return await self._pull_in_turn(name, auth)
         if archived.archive.name == STAND_INS and name in archived.references:
@@ -59,61 +59,57 @@ class Puller:
         try:
             async with turn:
                 with self._store.pulled.pulling():
-                    return await self._pull(name, auth)
-        except (*UNREADABLE, EOFError) as error:
-            kind = NotFound if isinstance(error, NotFound) else RuntimeFailure
+                    return await self._pull(parse(name), auth)
+        except (*UNREADABLE, RuntimeFailure) as error:
+            kind = NotFound if isinstance(error, NotFound | OtherPlatform) else RuntimeFailure
             raise kind(f'failed to pull and unpack image "{name}": {_said(error)}') from error
 
-    async def _pull(self, name: str, auth: pb.AuthConfig | None) -> LocalImage:
+    async def _pull(self, name: Reference, auth: pb.AuthConfig | None) -> LocalImage:
         from kubelet.embedded.registry import Registry, login_of  # its HTTP client takes long to import
 
-        host, _, path = name.partition("/")
-        repository, _, digest = path.partition("@")
-        repository, _, tag = repository.partition(":")
-        endpoints = certsd.endpoints(host, self._certs)
-        async with Registry(host, repository, endpoints, login_of(auth)) as registry:
+        pulled, endpoints = self._store.pulled, certsd.endpoints(name.registry, self._certs)
+        async with Registry(name.registry, name.repository, endpoints, login_of(auth)) as registry:
             try:
-                digest = digest or await registry.resolve(tag)
-                await self._get(registry, "manifests", digest)
+                digest = name.digest or await registry.resolve(name.tag)
+                await self._get(registry, {"digest": digest})
             except RuntimeFailure as error:
                 said = f"{name}: not found" if isinstance(error, NotFound) else str(error)
                 raise type(error)(f'failed to resolve reference "{name}": {said}') from error
-            entry = await self._content(registry, name, digest)
-        image = await asyncio.to_thread(self._store.pulled.read, entry)
-        await asyncio.to_thread(self._store.tree, image)
-        await asyncio.to_thread(self._store.pulled.add, entry, image)
-        return image
+            listed = await self._complete(registry, await asyncio.to_thread(pulled.entry, str(name), digest))
+        await asyncio.to_thread(self._store.tree, listed.image)
+        await asyncio.to_thread(pulled.add, listed)
+        return listed.image
 
-    async def _content(self, registry: Registry, name: str, digest: str) -> dict[str, Any]:
-        """Get everything that a manifest or an index names for this machine."""
-        pulled = self._store.pulled
-        document = json.loads(pulled.blob(digest).read_bytes())
-        if "manifests" not in document and "config" not in document:
-            raise RuntimeFailure(f"the manifest {digest} has an old format, which is not supported")
-        kind = document.get("mediaType") or (INDEX if "manifests" in document else MANIFEST)
-        entry = pulled.entry(name, digest, kind)
-        with Layout(pulled.root) as layout:
-            ours = layout.ours(entry)["digest"]
-            await self._get(registry, "manifests", ours)
-            manifest = layout.json(layout.blob(ours))
-        for layer in manifest["layers"]:
-            layers.check_kind(layer["mediaType"])
-        for each in (manifest["config"], *manifest["layers"]):
+    async def _complete(self, registry: Registry, entry: Descriptor) -> Listed:
+        """Get what the reader of layouts misses, until it finds the image for this machine."""
+        fetched = [entry["digest"]]
+        while True:
             try:
-                await self._get(registry, "blobs", each["digest"])
-            except RuntimeFailure as error:
-                raise type(error)(f"failed to copy: {error}") from error
-        return entry
+                return await asyncio.to_thread(self._store.pulled.read, entry)
+            except Missing as missing:
+                wanted = missing.descriptors
+            for each in wanted:
+                try:
+                    await self._get(registry, each)
+                except RuntimeFailure as error:
+                    if isinstance(error, Interrupted):
+                        self._store.pulled.spare(fetched)
+                    raise type(error)(f"failed to copy: {error}") from error
+                fetched.append(each["digest"])
 
-    async def _get(self, registry: Registry, kind: str, digest: str) -> None:
-        """Get one blob, unless it is there. It appears only when it is complete and has this digest."""
+    async def _get(self, registry: Registry, wanted: Descriptor) -> None:
+        """Get one blob, unless it is there. It appears only when it is complete and has its digest."""
+        digest, limit = wanted["digest"], wanted.get("size", LARGEST_DOCUMENT)
         place = self._store.pulled.blob(digest)
         if place.exists():
             return
-        found = hashlib.sha256()
+        kind = "manifests" if wanted.get("mediaType", INDEX) in (*INDEXES, *MANIFESTS) else "blobs"
+        found, size = hashlib.sha256(), 0
         with tempfile.NamedTemporaryFile(dir=place.parent, suffix=".part") as file:
             async with aclosing(registry.content(f"{kind}/{digest}")) as parts:
                 async for part in parts:
+                    if (size := size + len(part)) > limit:
+                        raise RuntimeFailure(f"unexpected size: {digest} has more than {limit} bytes")
                     found.update(part)
                     await asyncio.to_thread(file.write, part)
             file.flush()
@@ -126,4 +122,6 @@ class Puller:
 def _said(error: BaseException) -> str:
     if isinstance(error, OSError) and error.strerror:
         return error.strerror.lower()  # "no space left on device"
-    return str(error) if isinstance(error, RuntimeFailure) else f"invalid manifest: {error!r}"
+    if isinstance(error, OtherPlatform):
+        return f"no match for platform {platforms.ours()} in manifest: {error}"
+    return str(error) if isinstance(error, RuntimeFailure | BadImage) else f"invalid manifest: {error!r}"

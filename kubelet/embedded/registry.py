@@ -13,30 +13,36 @@ import re
 import socket
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from pathlib import Path
-from typing import Self
+from typing import NamedTuple, Self
 
 import httpx
 
+from componentbase.tlsutil import client_context
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, RuntimeFailure
 from kubelet.embedded import proxies
 from kubelet.embedded.certsd import Endpoint
+from kubelet.embedded.pulled import Interrupted
+from ociimage.layout import INDEXES, MANIFESTS
 
-ACCEPT = ", ".join(
-    [
-        "application/vnd.oci.image.index.v1+json",
-        "application/vnd.oci.image.manifest.v1+json",
-        "application/vnd.docker.distribution.manifest.list.v2+json",
-        "application/vnd.docker.distribution.manifest.v2+json",
-        "*/*",
-    ]
-)
+ACCEPT = ", ".join([*INDEXES, *MANIFESTS, "*/*"])
 AUTHORITIES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
 """The machine's authorities, where distributions keep them. Not every Python knows the place."""
 TIMEOUT = httpx.Timeout(30.0)  # between two bytes, not for a whole layer
-CHUNK = 1 << 20
+BUSY = (408, 429, 500, 502, 503, 504)
+HUNG_UP = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
+PAUSES = (0.25, 0.5, 1.0, 2.0)  # seconds before each further attempt
+LONGEST_PAUSE = 10.0  # for a server that asks for one
+
+
+class _Question(NamedTuple):
+    """A request. `start` is the first byte that is wanted."""
+
+    method: str
+    path: str
+    start: int
 
 
 def login_of(auth: pb.AuthConfig | None) -> tuple[str, str] | None:
@@ -76,32 +82,51 @@ class Registry:
             digest = response.headers.get("Docker-Content-Digest", "")
         if digest:
             return str(digest)
-        async with self._ask("GET", f"manifests/{tag}", "resolve") as response:
-            return "sha256:" + hashlib.sha256(await response.aread()).hexdigest()
+        found = hashlib.sha256()
+        async with aclosing(self.content(f"manifests/{tag}", "resolve")) as parts:
+            async for part in parts:
+                found.update(part)
+        return f"sha256:{found.hexdigest()}"
 
-    async def content(self, path: str) -> AsyncGenerator[bytes]:
-        """The parts of `manifests/<digest>` or `blobs/<digest>`. Raises `NotFound`, `RuntimeFailure`."""
-        async with self._ask("GET", path, "pull") as response:
-            try:
-                async for part in response.aiter_raw(CHUNK):
-                    yield part
-            except httpx.HTTPError as error:
-                raise RuntimeFailure(f"{response.url}: {cause(error)}") from error
+    async def content(self, path: str, capability: str = "pull") -> AsyncGenerator[bytes]:
+        """The parts of `manifests/<digest>` or `blobs/<digest>`. Raises `NotFound`, `RuntimeFailure`.
+
+        If the connection ends early, a new one asks for the rest, as long as the attempts bring something.
+        """
+        given, pauses = 0, iter(PAUSES)
+        while True:
+            async with self._ask("GET", path, capability, given) as response:
+                position = given if response.status_code == 206 else 0  # a server may ignore the range
+                try:
+                    async for part in response.aiter_raw():
+                        position += len(part)
+                        if position > given:
+                            yield part[max(0, len(part) - (position - given)) :]
+                            given, pauses = position, iter(PAUSES)
+                    return
+                except httpx.HTTPError as error:
+                    if (pause := next(pauses, None)) is None:
+                        raise Interrupted(f"{response.url}: {cause(error)}") from error
+            await asyncio.sleep(pause)
 
     @asynccontextmanager
-    async def _ask(self, method: str, path: str, capability: str) -> AsyncIterator[httpx.Response]:
+    async def _ask(
+        self, method: str, path: str, capability: str, start: int = 0
+    ) -> AsyncIterator[httpx.Response]:
         """The answer of the first server that has it. Otherwise, the first trouble counts."""
         trouble: RuntimeFailure | None = None
         for endpoint in self._endpoints:
             if capability not in endpoint.capabilities:
                 continue
             try:
-                response = await self._send(endpoint, method, path)
+                response = await self._patiently(
+                    endpoint, _Question(method, path, start), again=trouble is None
+                )
             except RuntimeFailure as error:
                 trouble = trouble or error
                 continue
             try:
-                if response.status_code == 200:
+                if response.status_code in (200, 206):
                     yield response
                     return
             finally:
@@ -110,32 +135,54 @@ class Registry:
                 trouble = trouble or _refusal(response)
         raise trouble or NotFound("not found")
 
-    async def _send(self, endpoint: Endpoint, method: str, path: str) -> httpx.Response:
-        """One request, repeated with a login if the server wants one. Raises `RuntimeFailure`."""
+    async def _patiently(self, endpoint: Endpoint, question: _Question, *, again: bool) -> httpx.Response:
+        """The answer of one server. With `again`, it is asked again if it is busy or hangs up."""
+        pauses = iter(PAUSES if again else ())
+        while True:
+            pause = next(pauses, None)
+            try:
+                response = await self._send(endpoint, question)
+            except httpx.HTTPError as error:
+                if pause is None or not isinstance(error, HUNG_UP):
+                    request = f'{question.method} "{self._url(endpoint, question)}"'
+                    raise Interrupted(f"failed to do request: {request}: {cause(error)}") from error
+            else:
+                if pause is None or response.status_code not in BUSY:
+                    return response
+                await response.aclose()
+                asked = response.headers.get("Retry-After", "")
+                pause = max(pause, min(float(asked), LONGEST_PAUSE)) if asked.isdecimal() else pause
+            await asyncio.sleep(pause)
+
+    async def _send(self, endpoint: Endpoint, question: _Question) -> httpx.Response:
+        """One request, repeated with a login if the server wants one, and as GET if it knows no HEAD."""
         client = await self._client(endpoint)
-        url = httpx.URL(f"{endpoint.url}/{self._repository}/{path}")
-        if endpoint.mirror:
-            url = url.copy_merge_params({"ns": self._registry})
-        try:
-            response = await self._once(client, endpoint, method, url)
-            if response.status_code == 401:
-                wanted = response.headers.get("WWW-Authenticate", "")
-                allowed = await self._authorize(client, wanted)
-                if allowed and allowed != self._allowed.get(endpoint):
-                    await response.aclose()
-                    self._allowed[endpoint] = allowed
-                    response = await self._once(client, endpoint, method, url)
-        except httpx.HTTPError as error:
-            raise RuntimeFailure(f'failed to do request: {method} "{url}": {cause(error)}') from error
+        response = await self._once(client, endpoint, question)
+        if response.status_code == 401:
+            await response.aclose()
+            allowed = await self._authorize(client, response.headers.get("WWW-Authenticate", ""))
+            if allowed and allowed != self._allowed.get(endpoint):
+                self._allowed[endpoint] = allowed
+                response = await self._once(client, endpoint, question)
+        if (response.status_code, question.method) == (405, "HEAD"):
+            await response.aclose()
+            return await self._send(endpoint, question._replace(method="GET"))
         return response
 
+    def _url(self, endpoint: Endpoint, question: _Question) -> httpx.URL:
+        url = httpx.URL(f"{endpoint.url}/{self._repository}/{question.path}")
+        return url.copy_merge_params({"ns": self._registry}) if endpoint.mirror else url
+
     async def _once(
-        self, client: httpx.AsyncClient, endpoint: Endpoint, method: str, url: httpx.URL
+        self, client: httpx.AsyncClient, endpoint: Endpoint, question: _Question
     ) -> httpx.Response:
         headers = {"Accept": ACCEPT, "Accept-Encoding": "identity"}
         if endpoint in self._allowed:
             headers["Authorization"] = self._allowed[endpoint]
-        return await client.send(client.build_request(method, url, headers=headers), stream=True)
+        if question.start:
+            headers["Range"] = f"bytes={question.start}-"
+        request = client.build_request(question.method, self._url(endpoint, question), headers=headers)
+        return await client.send(request, stream=True)
 
     async def _authorize(self, client: httpx.AsyncClient, wanted: str) -> str:
         """The header Authorization for a server that `wanted` one. Empty without a login for it."""
@@ -177,17 +224,14 @@ class Registry:
 
 def tls_context(endpoint: Endpoint) -> ssl.SSLContext:
     """Trusts the machine's authorities and the endpoint's own. Raises OSError."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     places = map(Path, (os.environ.get("SSL_CERT_FILE", ""), *AUTHORITIES))
-    machine = next((path for path in places if path.is_file()), None)
-    if machine is None:
-        context.load_default_certs()
-    for authority in (*filter(None, [machine]), *endpoint.authorities):
+    context = client_context(
+        next((path for path in places if path.is_file()), None), insecure=not endpoint.verify
+    )
+    for authority in endpoint.authorities:
         context.load_verify_locations(authority)
     for certificate, key in endpoint.certificates:
         context.load_cert_chain(certificate, key)
-    if not endpoint.verify:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return context
 
 
@@ -210,7 +254,7 @@ def _refusal(response: httpx.Response) -> RuntimeFailure:
         return RuntimeFailure(
             f"pull access denied, repository does not exist or may require authorization: {status}"
         )
-    return RuntimeFailure(status)
+    return Interrupted(status) if response.status_code in BUSY else RuntimeFailure(status)
 
 
 def cause(error: BaseException) -> str:

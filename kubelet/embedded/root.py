@@ -90,7 +90,22 @@ def _kernel(merged: str, tree: dict[str, Any]) -> None:
         # Only the owner of the network namespace can mount sysfs. Otherwise use the host's.
         linux.mount("/sys", f"{merged}/sys", flags=linux.MS_BIND | linux.MS_REC)
         _remount_readonly(f"{merged}/sys")
+    if tree.get("cgroups"):
+        _cgroups(f"{merged}/sys/fs/cgroup", tree["cgroups"], writable=tree["all_devices"])
     _devices(f"{merged}/dev", tree)
+
+
+def _cgroups(place: str, shown: dict[str, str], *, writable: bool) -> None:
+    """Show the container its own cgroup. A JVM, Go or Node sizes itself by the limits in there."""
+    if "" not in shown:
+        linux.mount("tmpfs", place, "tmpfs", _QUIET, "mode=755")
+    for name, directory in shown.items():
+        _directory(f"{place}/{name}")
+        linux.mount(directory, f"{place}/{name}", flags=linux.MS_BIND)
+        if not writable:
+            _remount_readonly(f"{place}/{name}")
+    if not writable:
+        _remount_readonly(place)
 
 
 def _devices(dev: str, tree: dict[str, Any]) -> None:

@@ -23,7 +23,7 @@ from kubelet.cri.port import Abilities, ExecResult, Handler, NotFound, RuntimeFa
 from kubelet.embedded import detach, isolation, seccomp, spec, users, views
 from kubelet.embedded.endpoint import NAME
 from kubelet.embedded.images import ImageStore
-from kubelet.embedded.layout import LocalImage
+from kubelet.embedded.local import LocalImage
 from kubelet.embedded.network import PodNetwork
 from kubelet.embedded.programs import ShimGone, dial_shim, run_program, specification, start, tell_shim
 from kubelet.embedded.pulling import Puller
@@ -343,6 +343,7 @@ class EmbeddedRuntime:
                 Path(mount.host_path).mkdir(parents=True)
         group = self._group(sandbox, container.id)
         files = group.make(config.linux.resources) if self.abilities.limits else []
+        root["cgroups"] = group.shown() if files else {}
         target = self._container(context.namespace_options.target_id).pid if _targets(context) else 0
         about = self._confinement(who, spec.capabilities(context), no_new_privs=context.no_new_privs)
         about["oom_score_adj"] = config.linux.resources.oom_score_adj
@@ -478,7 +479,7 @@ class EmbeddedRuntime:
         if container.state != pb.CONTAINER_RUNNING:
             raise RuntimeFailure("container is not running")
         made = container.read(detach.SPEC)
-        kinds = ("ipc", "uts", "net", "pid", "mnt")
+        kinds = ("ipc", "uts", "net", "pid", *(["cgroup"] if made["root"].get("cgroups") else []), "mnt")
         return {
             "enter": [f"/proc/{container.pid}/ns/{kind}" for kind in kinds],
             "cgroups": made["cgroups"],

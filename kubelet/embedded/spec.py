@@ -288,6 +288,7 @@ def tree(image: Path, layer: Path, context: pb.LinuxContainerSecurityContext | N
         "work": str(layer / "work"),
         "merged": str(layer / "merged"),
         "mounts": [],
+        "cgroups": {},
         "masked": list(context.masked_paths),
         "readonly_paths": list(context.readonly_paths),
         "readonly": context.readonly_rootfs,

@@ -42,6 +42,12 @@ class Group:
             if (self.mount / name).is_dir():
                 yield self.mount / name / self.path.lstrip("/")
 
+    def shown(self) -> dict[str, str]:
+        """The container's view of /sys/fs/cgroup: place -> directory. Version 2 has only the place ""."""
+        if cgroups.version(self.mount) == 2:
+            return {"": str(next(self.directories()))}
+        return {each.relative_to(self.mount).parts[0]: str(each) for each in self.directories()}
+
     def make(self, resources: pb.LinuxContainerResources) -> list[str]:
         """Create the cgroup with these limits. Returns its cgroup.procs files. Raises OSError."""
         self.limit(resources)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.embedded.layout import LocalImage
+from kubelet.embedded.local import LocalImage
 from kubelet.embedded.network import PodLink
 from kubelet.embedded.records import Sandbox
 

@@ -11,15 +11,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from kubelet.pods.isolation import Guards
+from ociimage import platforms
 
 PID_LIMITS = ("pid_max", "threads-max")
-ARCHITECTURES = {
-    "x86_64": "amd64",
-    "aarch64": "arm64",
-    "armv7l": "arm",
-    "ppc64le": "ppc64le",
-    "s390x": "s390x",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +99,7 @@ def inspect(root: Path) -> Machine:
         boot_id=_read("/proc/sys/kernel/random/boot_id"),
         kernel=platform.release(),
         os_image=_os_image(),
-        architecture=ARCHITECTURES.get(platform.machine(), platform.machine()),
+        architecture=platforms.ours().architecture,
     )
 
 

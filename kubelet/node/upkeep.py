@@ -17,7 +17,6 @@ from typing import Any, Protocol
 
 from componentbase.clock import Clock
 from kubelet.config.thresholds import DISK
-from kubelet.cri.fake import normalize
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime, RuntimeFailure
 from kubelet.node.eviction import (
@@ -36,6 +35,7 @@ from kubelet.node.imagegc import ImageLedger, Policy, excess
 from kubelet.node.machine import Free, Machine, free
 from kubelet.pods import observed
 from kubelet.runtime.cache import RuntimeCache
+from ociimage.reference import full_name
 
 log = logging.getLogger(__name__)
 
@@ -224,7 +224,7 @@ def _layers(stats: Iterable[pb.ContainerStats]) -> dict[str, int]:
 def volume_images(pods: Iterable[Pod]) -> set[str]:
     """The full names of the images that pods mount as volumes."""
     volumes = (volume for pod in pods for volume in pod["spec"].get("volumes") or [])
-    return {normalize(volume["image"]["reference"]) for volume in volumes if volume.get("image")}
+    return {full_name(volume["image"]["reference"]) for volume in volumes if volume.get("image")}
 
 
 def _limited(pod: Pod) -> bool:

@@ -7,6 +7,7 @@ import logging
 import shutil
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -26,7 +27,7 @@ from kubelet.pods.resize import Resize
 from kubelet.pods.spec import about_container, find_container, known_containers
 from kubelet.pods.status import Waiting, pod_ips
 from kubelet.sync.hooks import Outcome, act
-from kubelet.sync.images import ImageError, ImagePuller, auth_for
+from kubelet.sync.images import ImageError, ImagePuller, pull_secrets
 from kubelet.sync.startlimit import Rank, Turns
 from kubelet.volumes.claims import read_only
 from kubelet.volumes.manager import SUB_PATHS
@@ -197,18 +198,14 @@ class Executor:
 
         `wanted` is the container itself or an image volume. Events are recorded for the container.
         """
-        namespace, secrets = pod["metadata"].get("namespace", "default"), []
         about = about_container(pod, container["name"])
+        secrets = await pull_secrets(pod, self._objects, partial(self._events.event, pod, "Warning"))
         try:
-            for reference in pod["spec"].get("imagePullSecrets", []):
-                found = await self._objects.secret(namespace, reference["name"])
-                if found is not None:
-                    secrets.append(found)
             text = f'Pulling image "{wanted["image"]}"'
             image, sentence = await self._images.ensure(
                 pod["metadata"]["uid"],
                 wanted,
-                auth_for(wanted["image"], secrets),
+                secrets,
                 config,
                 lambda: self._events.event(about, "Normal", "Pulling", text),
             )
@@ -218,8 +215,6 @@ class Executor:
             self._events.event(about, kind, reason, text)
             self._events.event(about, "Warning", "Failed", f"Error: {error.waiting.reason}")
             raise StartFailure(error.waiting, error.retry) from error
-        except ConfigError as error:
-            raise StartFailure(Waiting("ImagePullBackOff", str(error)), 2.0) from error
         self._events.event(about, "Normal", "Pulled", sentence)
         return image
 

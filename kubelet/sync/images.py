@@ -3,24 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import base64
-import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
-
-import orjson
 
 from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from kubeclient.ratelimit import TokenBucket
-from kubelet.cri.fake import normalize
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime, RuntimeFailure
-from kubelet.pods.imagename import flaw
+from kubelet.objects.source import Objects
+from kubelet.pods.environment import ConfigError
 from kubelet.pods.status import Waiting
+from kubelet.sync.logins import logins_for
+from ociimage.errors import BadImage
+from ociimage.reference import full_name, parse
 
-log = logging.getLogger(__name__)
+Secret = Mapping[str, Any]
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
@@ -54,35 +53,27 @@ def pull_policy(container: Mapping[str, Any]) -> str:
     given = container.get("imagePullPolicy")
     if given:
         return str(given)
-    return "Always" if normalize(container["image"]).endswith(":latest") else "IfNotPresent"
+    return "Always" if full_name(container["image"]).endswith(":latest") else "IfNotPresent"
 
 
-def auth_for(reference: str, secrets: list[Mapping[str, Any]]) -> pb.AuthConfig | None:
-    """The credentials from the first pull secret that has the image's registry."""
-    registry = normalize(reference).partition("/")[0]
-    for secret in secrets:
-        data = secret.get("data") or {}
-        if ".dockerconfigjson" not in data:
-            continue
-        for server, entry in _logins(data[".dockerconfigjson"]).items():
-            host = server.removeprefix("https://").removeprefix("http://").partition("/")[0]
-            if host == registry or (host == "index.docker.io" and registry == "docker.io"):
-                return pb.AuthConfig(
-                    username=entry.get("username", ""),
-                    password=entry.get("password", ""),
-                    auth=entry.get("auth", ""),
-                )
-    return None
-
-
-def _logins(encoded: str) -> Mapping[str, Mapping[str, Any]]:
-    """The registries of a pull secret. An unreadable secret has none, and the pull fails at the registry."""
-    try:
-        found: Mapping[str, Any] = orjson.loads(base64.b64decode(encoded)).get("auths") or {}
-        return {server: entry for server, entry in found.items() if isinstance(entry, Mapping)}
-    except (ValueError, AttributeError):
-        log.warning("a pull secret is no docker configuration, it is passed over")
-        return {}
+async def pull_secrets(
+    pod: Mapping[str, Any], objects: Objects, warn: Callable[[str, str], None]
+) -> list[Secret]:
+    """The pull secrets of a pod. Without one of them the pull may still work, so that is only a warning."""
+    found, absent = [], []
+    for name in filter(None, (each.get("name") for each in pod["spec"].get("imagePullSecrets") or ())):
+        try:
+            secret = await objects.secret(pod["metadata"].get("namespace", "default"), name)
+        except ConfigError:
+            secret = None
+        if secret is None:
+            absent.append(name)
+        else:
+            found.append(secret)
+    if absent:
+        text = f"Unable to retrieve some image pull secrets ({', '.join(absent)}); "
+        warn("FailedToRetrieveImagePullSecret", text + "attempting to pull the image may not succeed.")
+    return found
 
 
 class ImagePuller:
@@ -107,7 +98,7 @@ class ImagePuller:
         self,
         uid: str,
         container: Mapping[str, Any],
-        auth: pb.AuthConfig | None,
+        secrets: Sequence[Secret],
         sandbox: pb.PodSandboxConfig,
         on_pull: Callable[[], None] = lambda: None,
     ) -> tuple[pb.Image, str]:
@@ -116,10 +107,12 @@ class ImagePuller:
         `on_pull` is called when a pull begins.
         """
         reference, policy = container["image"], pull_policy(container)
-        if why := flaw(reference):
+        try:
+            name = parse(reference)
+        except BadImage as why:
             text = f'Failed to apply default image tag "{reference}": '
             text += f'couldn\'t parse image name "{reference}": {why}'
-            raise ImageError(Waiting("InvalidImageName", text), ("InspectFailed", text), LOOK_AGAIN)
+            raise ImageError(Waiting("InvalidImageName", text), ("InspectFailed", text), LOOK_AGAIN) from why
         try:
             present = await self._runtime.image_status(reference)
         except RuntimeFailure as error:
@@ -133,7 +126,7 @@ class ImagePuller:
             raise ImageError(Waiting("ErrImageNeverPull", text), ("ErrImageNeverPull", text), INITIAL_BACKOFF)
         self._check_backoff((uid, reference))
         on_pull()
-        return await self._pull((uid, reference), auth, sandbox)
+        return await self._pull((uid, reference), logins_for(name, secrets), sandbox)
 
     def _check_backoff(self, key: tuple[str, str]) -> None:
         """Raise `ImageError` if the last pull of this image failed a short time ago."""
@@ -144,7 +137,7 @@ class ImagePuller:
             raise ImageError(waiting, ("BackOff", text), min(LOOK_AGAIN, failure.until - now))
 
     async def _pull(
-        self, key: tuple[str, str], auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig
+        self, key: tuple[str, str], logins: Sequence[pb.AuthConfig], sandbox: pb.PodSandboxConfig
     ) -> tuple[pb.Image, str]:
         reference, failure = key[1], self._failures.get(key)
         asked = self._clock.monotonic()
@@ -154,7 +147,7 @@ class ImagePuller:
                 if self._bucket is not None:
                     await self._clock.sleep(self._bucket.reserve(self._clock.monotonic()))
                 began = self._clock.monotonic()
-                await self._runtime.pull_image(reference, auth, sandbox)
+                await self._with_any(reference, logins, sandbox)
                 took = _shown(self._clock.monotonic() - began)
             image = await self._runtime.image_status(reference)
             if image is None:
@@ -168,6 +161,20 @@ class ImagePuller:
         times = f"{took} ({_shown(self._clock.monotonic() - asked)} including waiting)"
         text = f'Successfully pulled image "{reference}" in {times}. Image size: {image.size} bytes.'
         return image, text
+
+    async def _with_any(
+        self, reference: str, logins: Sequence[pb.AuthConfig], sandbox: pb.PodSandboxConfig
+    ) -> None:
+        """Pull with each login in turn, until one works. Raises `RuntimeFailure` with all their errors."""
+        said = []
+        for login in logins or (None,):
+            try:
+                await self._runtime.pull_image(reference, login, sandbox)
+                return
+            except RuntimeFailure as error:
+                said.append(str(error))
+        different = list(dict.fromkeys(said))
+        raise RuntimeFailure(different[0] if len(different) == 1 else f"[{', '.join(different)}]")
 
 
 def _shown(seconds: float) -> str:

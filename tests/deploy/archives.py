@@ -11,9 +11,10 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from deploy.images.oci import ARCHITECTURES, Entry, Image, write_archive
+from deploy.images.oci import Entry, Image, write_archive
+from ociimage import platforms
 
-OURS = ARCHITECTURES.get(platform.machine(), platform.machine())
+OURS = platforms.ours().architecture
 OTHER = "arm64" if OURS != "arm64" else "amd64"
 NAME = "docker.io/library/web:1"
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from deploy.images import lessons, python
-from deploy.images.layout import Tar, read_images
-from deploy.images.load import architecture
 from deploy.images.standard import ImageError
 from deploy.system import debs
-from kubelet.embedded import layers
+from ociimage import layers
+from ociimage.files import Tar
+from ociimage.layout import read_images
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_a_misspelt_tag_is_unknown(name: str, tags: str, unknown: str) -> None:
 )
 def test_an_image_has_all_that_its_programs_need(tmp_path: Path, name: str, script: str, words: str) -> None:
     with lessons.build(name, tmp_path).open("rb") as file:
-        [image] = read_images(Tar(file), architecture())
+        [image] = read_images(Tar(file))
         layers.unpack(image.blobs[1].descriptor["mediaType"], image.blobs[1].open(), tmp_path / "root")
     command = ["unshare", "--net", f"--root={tmp_path / 'root'}", "/bin/bash", "-c", f"curl -V && {script}"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)

@@ -24,12 +24,13 @@ from typing import Any
 import pytest
 
 from deploy.images import kept, nodes
-from deploy.images.layout import LoadError, full_name
+from deploy.images.errors import LoadError
 from deploy.images.load import Loader
 from kubelet.embedded.images import ImageStore
-from kubelet.embedded.layout import read_archive
+from kubelet.embedded.local import read_archive
 from tests import elsewhere
 from tests.deploy import archives
+from tests.ociimage.making import Entry, Layout, layer, named
 
 
 @pytest.fixture
@@ -74,7 +75,7 @@ def test_archives_of_all_kinds_can_be_run(
     assert load(images, file if way == "file" else "-") == 0
     store = ImageStore(tmp_path / "trees", images)
     image = store.find("web:1")
-    assert image is not None and image.references == (archives.NAME,)
+    assert image is not None and image.references[0] == archives.NAME
     found = {path.name: path.read_bytes() for path in store.tree(image).iterdir()}
     assert found == ({"index.html": b"hello"} if kind == "oci" else {"a": b"1", "b": b"2"})
     assert [path.suffix for path in images.iterdir()] == [".tar"]
@@ -298,18 +299,34 @@ def test_an_image_comes_from_the_tool_that_has_it(
     assert names(images) == [(archives.NAME, "localhost/web:1")]
 
 
-@pytest.mark.parametrize(
-    ("short", "full"),
-    [
-        ("web", "docker.io/library/web:latest"),
-        ("shop/web:2", "docker.io/shop/web:2"),
-        ("localhost/web", "localhost/web:latest"),
-        ("localhost:5000/web", "localhost:5000/web:latest"),
-        ("example.org/a/web:2", "example.org/a/web:2"),
-    ],
-)
-def test_names_are_completed_as_everywhere(short: str, full: str) -> None:
-    assert full_name(short) == full
+def test_a_pod_may_pin_an_image_by_the_digest_of_its_index(images: Path, tmp_path: Path) -> None:
+    layout = Layout()
+    web = layout.image(layer(Entry("file", "a")))
+    index = layout.index(web)
+    (tmp_path / "a.tar").write_bytes(layout.archive(named(index, "example.org/web:1")))
+    assert load(images, tmp_path / "a.tar") == 0
+    store = ImageStore(tmp_path / "trees", images)
+    assert store.find("example.org/web:1") is not None
+    for each in (index, web):
+        assert store.find(f"example.org/web:1@{each['digest']}") == store.find("example.org/web:1")
+    assert names(images) == [("example.org/web:1",)]
+
+
+@pytest.mark.parametrize("packer", PACKERS)
+def test_damaged_archives_give_one_line(
+    images: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], packer: str
+) -> None:
+    random, refused = Random(packer), 0
+    for whole in (archives.oci(tmp_path / "good.tar").read_bytes(), archives.docker("web:1", packed=True)):
+        packed = PACKERS[packer](whole)
+        filled = [at for at, byte in enumerate(packed) if byte]
+        for _ in range(40):
+            data = bytearray(packed)
+            data[random.choice(filled)] = random.randrange(256)
+            (tmp_path / "bad.tar").write_bytes(data[: random.choice([len(data), random.choice(filled)])])
+            refused += load(images, tmp_path / "bad.tar")
+            assert len(capsys.readouterr().out.splitlines()) == 1
+    assert refused > 50
 
 
 def test_a_node_needs_what_it_has_not_or_has_otherwise() -> None:

@@ -10,6 +10,7 @@ import http.server
 import json
 import ssl
 import threading
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -34,6 +35,11 @@ class Content:
     asked: list[str] = field(default_factory=list)
     login: str = ""  # "basic" or "bearer"
     names_digests: bool = True
+    ranges: bool = True
+    troubles: dict[str, list[str]] = field(
+        default_factory=dict
+    )  # by tag or digest: a status, "cut", "hang-up"
+    sent: Counter[str] = field(default_factory=Counter)  # bytes of each blob
 
     def put(self, document: dict[str, Any], *tags: str) -> str:
         """Add a manifest or an index, and return its digest."""
@@ -41,15 +47,21 @@ class Content:
         self.manifests |= dict.fromkeys((digest(content), *tags), content)
         return digest(content)
 
-    def add(self, *tags: str, layers: tuple[bytes, ...] = (), kind: str = "layer.v1.tar+gzip") -> str:
+    def add(
+        self,
+        *tags: str,
+        layers: tuple[bytes, ...] = (),
+        kind: str = "layer.v1.tar+gzip",
+        architecture: str = OURS,
+    ) -> str:
         """Add an image with these layers, else with one that has the file `page`."""
         layers = layers or (tar({"page": b"hello"}),)
         held = [gzip.compress(each, mtime=0) for each in layers]
         files = {"type": "layers", "diff_ids": [digest(each) for each in layers]}
-        config = json.dumps({"architecture": OURS, "os": "linux", "config": {}, "rootfs": files})
+        config = json.dumps({"architecture": architecture, "os": "linux", "config": {}, "rootfs": files})
         self.blobs |= {digest(each): each for each in (config.encode(), *held)}
         described = [{"mediaType": f"{OCI}.{kind}", "digest": digest(e), "size": len(e)} for e in held]
-        about = {"mediaType": f"{OCI}.config.v1+json", "digest": digest(config.encode()), "size": 1}
+        about = {"mediaType": f"{OCI}.config.v1+json", "digest": digest(config.encode()), "size": len(config)}
         return self.put({"schemaVersion": 2, "config": about, "layers": described}, *tags)
 
 
@@ -79,7 +91,23 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             _, _, kind, name = path.rsplit("/", 3)
             found = (content.manifests if kind == "manifests" else content.blobs).get(name)
             said = {"Docker-Content-Digest": digest(found)} if found and content.names_digests else {}
-            self._answer(404 if found is None else 200, found or b"", said)
+            if found is None:
+                self._answer(404, b"")
+            else:
+                self._give(name, found, said)
+
+    def _give(self, name: str, found: bytes, headers: dict[str, str]) -> None:
+        content = self.server.content
+        trouble = content.troubles[name].pop(0) if content.troubles.get(name) else ""
+        start = int(self.headers.get("Range", "bytes=0-")[6:-1]) if content.ranges else 0
+        self.close_connection = bool(trouble)
+        if trouble.isdigit():
+            self._answer(int(trouble), b"", {"Connection": "close"})
+        elif trouble != "hang-up":
+            rest = found[start:]
+            part = rest[: len(rest) // 2] if trouble else rest
+            content.sent[name] += len(part)
+            self._answer(206 if start else 200, part, {**headers, "Content-Length": str(len(rest))})
 
     do_HEAD = do_GET
 

@@ -5,8 +5,7 @@ without plugins.
 from __future__ import annotations
 
 import asyncio
-import io
-import tarfile
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,7 +17,6 @@ from kubelet.embedded import isolation, network, spec
 from kubelet.embedded.crilog import LINE_LIMIT, Lines
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.images import ImageStore
-from kubelet.embedded.layers import apply_layer
 from kubelet.embedded.network import Bridge, PodLink
 from tests.kubelet import containerd
 
@@ -51,60 +49,6 @@ def test_a_long_line_is_told_in_parts_and_nothing_is_lost() -> None:
 
 
 # -- images
-
-
-def layer(*entries: tuple[str, bytes | str | None]) -> tarfile.TarFile:
-    """An image layer with files (bytes), directories (None) and symbolic links (text)."""
-    out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w") as tar:
-        for name, content in entries:
-            about = tarfile.TarInfo(name)
-            if content is None:
-                about.type, about.mode = tarfile.DIRTYPE, 0o755
-                tar.addfile(about)
-            elif isinstance(content, str):
-                about.type, about.linkname = tarfile.SYMTYPE, content
-                tar.addfile(about)
-            else:
-                about.size = len(content)
-                tar.addfile(about, io.BytesIO(content))
-    out.seek(0)
-    return tarfile.open(fileobj=out)
-
-
-def tree(root: Path) -> list[str]:
-    return sorted(str(path.relative_to(root)) for path in root.rglob("*"))
-
-
-def test_layers_lie_over_each_other_and_take_away(tmp_path: Path) -> None:
-    apply_layer(
-        layer(("a", None), ("a/one", b"1"), ("a/two", b"2"), ("b", None), ("b/three", b"3")), tmp_path
-    )
-    apply_layer(layer(("a", None), ("a/.wh.one", b""), ("b", None), ("b/.wh..wh..opq", b"")), tmp_path)
-    assert tree(tmp_path) == ["a", "a/two", "b"]
-    apply_layer(layer(("a", b"now a file"), ("b/four", "../a")), tmp_path)
-    assert (tmp_path / "a").read_bytes() == b"now a file"
-    assert (tmp_path / "b" / "four").readlink() == Path("../a")
-
-
-def test_a_layer_cannot_leave_its_tree(tmp_path: Path) -> None:
-    (tmp_path / "tree").mkdir()
-    with pytest.raises(tarfile.TarError):
-        apply_layer(layer(("../outside", b"x")), tmp_path / "tree")
-    apply_layer(layer(("way", "..")), tmp_path / "tree")
-    with pytest.raises(tarfile.TarError):
-        apply_layer(layer(("way/outside", b"x")), tmp_path / "tree")
-    assert not (tmp_path / "outside").exists()
-
-
-@pytest.mark.parametrize("entry", ["way/.wh.kept", "way/.wh..wh..opq", "way/kept"])
-def test_a_layer_takes_nothing_away_outside_of_its_tree(tmp_path: Path, entry: str) -> None:
-    (tmp_path / "kept").symlink_to("/nowhere")
-    (tmp_path / "tree").mkdir()
-    apply_layer(layer(("way", str(tmp_path))), tmp_path / "tree")
-    with pytest.raises(tarfile.TarError):
-        apply_layer(layer((entry, b"x")), tmp_path / "tree")
-    assert (tmp_path / "kept").is_symlink()
 
 
 def test_an_archive_is_an_image_that_is_present(tmp_path: Path) -> None:
@@ -282,6 +226,30 @@ def test_a_pod_is_cabled_to_the_bridge(tmp_path: Path) -> None:
     cable = "link add vethabcdef01 mtu 1450 type veth peer name eth0 mtu 1450 netns 42"
     assert network.cable_plan(bridge, LINK)[0] == cable
     assert network.pod_plan(bridge, "10.9.0.2/29")[-1] == "route add default via 10.9.0.1"
+
+
+def test_the_gateway_has_a_hardware_address_of_its_own(tmp_path: Path) -> None:
+    assert (
+        network.host_plan(Bridge(CONFLIST, tmp_path), LINK)[0]
+        == "link add cni0 address 02:68:0a:09:00:01 type bridge"
+    )
+
+
+def test_a_failed_add_is_deleted_by_all_plugins(tmp_path: Path) -> None:
+    (tmp_path / "10.conflist").write_text(json.dumps({**CONFLIST, "cniVersion": "0.4.0"}))
+    for name, code in (("bridge", 0), ("portmap", 1)):
+        (tmp_path / name).write_text(
+            f"#!/bin/sh\necho $CNI_COMMAND {name} >> {tmp_path}/calls; exit {code}\n"
+        )
+        (tmp_path / name).chmod(0o755)
+    with pytest.raises(RuntimeFailure, match=r'"portmap" failed \(add\)'):
+        asyncio.run(network.PodNetwork(tmp_path, tmp_path, tmp_path).connect(LINK))
+    assert (tmp_path / "calls").read_text().splitlines() == [
+        "ADD bridge",
+        "ADD portmap",
+        "DEL portmap",
+        "DEL bridge",
+    ]
 
 
 def test_other_networks_need_the_plugins(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ import pytest
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure
 from kubelet.embedded.runtime import EmbeddedRuntime
+from kubelet.linux import cgroups
 from tests.kubelet import containerd, embedded
 from tests.kubelet.test_kubelet_runtime import CGROUP, container_config, sandbox_config, until_exited
 from tests.needs import require
@@ -320,3 +321,18 @@ def test_a_limit_that_cannot_be_set_is_refused(tmp_path: Path) -> None:
             await runtime.run_sandbox(sandbox_config(tmp_path, "other"), "crun")
 
     embedded.play(scenario, tmp_path, rootless=True)
+
+
+@pytest.mark.needs("root", "busybox", "ip", "nsenter")
+def test_a_container_reads_its_own_limits_and_cannot_change_them(tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        config = alone("sh", "-c", "sleep 1000")
+        config.linux.resources.memory_limit_in_bytes = 64 << 20
+        _, container = await running(runtime, tmp_path, config)
+        name = "memory.max" if cgroups.version(cgroups.MOUNT) == 2 else "memory/memory.limit_in_bytes"
+        assert await said(runtime, container, "cat", f"/sys/fs/cgroup/{name}") == str(64 << 20)
+        assert "Read-only" in await said(runtime, container, "sh", "-c", f"echo 1G > /sys/fs/cgroup/{name}")
+        lines = await said(runtime, container, "cat", "/proc/1/cgroup", "/proc/self/cgroup")
+        assert {line.rpartition(":")[2] for line in lines.splitlines()} == {"/"}
+
+    embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)

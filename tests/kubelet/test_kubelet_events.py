@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from kubelet.cri.fake import FakeRuntime
-from kubelet.pods.imagename import flaw
 from kubelet.sync.hooks import Outcome, act
 from tests.kubelet.world import NODE, World
 
@@ -75,27 +74,6 @@ def test_a_node_that_was_rebooted_and_cordoned(play: Callable[..., None]) -> Non
         assert await told(world, "NodeNotSchedulable") == text
 
     play(scenario)
-
-
-@pytest.mark.parametrize(
-    ("name", "reason"),
-    [
-        ("nginx", ""),
-        ("library/nginx:1.27-alpine_3", ""),
-        ("localhost:5000/a/b__c/d-e.f:v1", ""),
-        ("Registry.example.com/a", ""),
-        ("[::1]:5000/a", ""),
-        (f"ghcr.io/a/b:1@sha256:{'0' * 64}", ""),
-        ("Nginx", "invalid reference format: repository name (library/Nginx) must be lowercase"),
-        ("a.io/b/Cd:1", "invalid reference format: repository name (b/Cd) must be lowercase"),
-        ("nginx:", "invalid reference format"),
-        ("https://a.io/b", "invalid reference format"),
-        ("a b", "invalid reference format"),
-        ("", "invalid reference format"),
-    ],
-)
-def test_names_that_no_image_can_have(name: str, reason: str) -> None:
-    assert flaw(name) == reason
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 
 from kubelet.cri.fake import FakeRuntime
 from kubelet.sync.hooks import Outcome, act, port_number
-from kubelet.sync.images import auth_for, pull_policy
+from kubelet.sync.images import pull_policy
 from kubelet.sync.probes import Tally, tally_for
 from tests.kubelet.builders import container
 
@@ -184,15 +184,3 @@ def test_a_container_that_cannot_be_asked_gives_no_verdict() -> None:
 )
 def test_default_pull_policy(image: str, policy: str) -> None:
     assert pull_policy({"image": image}) == policy
-
-
-def test_pull_secret_of_the_right_registry() -> None:
-    import base64
-
-    document = b'{"auths":{"https://other.io":{"auth":"x"},"reg.io":{"username":"u","password":"p"}}}'
-    secret = {"data": {".dockerconfigjson": base64.b64encode(document).decode()}}
-    found = auth_for("reg.io/a/b:1", [secret])
-    assert found is not None
-    # No server: containerd takes one for a URL, and credentials for another server are not used.
-    assert (found.username, found.password, found.server_address) == ("u", "p", "")
-    assert auth_for("docker.io/a:1", [secret]) is None

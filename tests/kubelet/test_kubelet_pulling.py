@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import datetime
-import io
 import json
 import ssl
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
+from random import Random
 
 import httpx
 import pytest
@@ -18,11 +17,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from deploy.images import standard
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, RuntimeFailure
-from kubelet.embedded import layers, views
+from kubelet.embedded import registry as client
+from kubelet.embedded import views
 from kubelet.embedded.certsd import ALL, Endpoint, endpoints
 from kubelet.embedded.images import ImageStore
 from kubelet.embedded.proxies import proxy_for
 from kubelet.embedded.pulling import Puller
+from ociimage import layers
 from pki.ca import Authority, certificate_pem, key_pem, utc_now
 from pki.certs import Profile, Usage
 from tests.deploy.archives import OTHER, OURS, oci, tar
@@ -215,7 +216,7 @@ def test_errors_name_the_cause_and_nothing_stays(registry: Content, node: Node) 
     big = tar({"page": bytes(3_000_000)})
     for tag in ("missing", "other", "cut", "broken"):
         registry.add(tag, layers=(tar({"first": tag.encode()}), big + tag.encode()))
-    registry.add("zstd", kind="layer.v1.tar+zstd")
+    registry.add("secret", kind="layer.v1.tar+encrypted")
     registry.put({"schemaVersion": 1, "fsLayers": []}, "old")
 
     def last(tag: str) -> str:
@@ -236,7 +237,7 @@ def test_errors_name_the_cause_and_nothing_stays(registry: Content, node: Node) 
         "other": "failed to copy: unexpected digest",
         "broken": "failed to unpack image",
         "escape": "invalid digest",
-        "zstd": "layers of type .*zstd are not supported",
+        "secret": "layers of type .*encrypted are not supported",
         "old": "old format",
     }
     for tag, message in expected.items():
@@ -247,6 +248,51 @@ def test_errors_name_the_cause_and_nothing_stays(registry: Content, node: Node) 
         )
         assert isinstance(caught.value, NotFound) == ("not found" in message)
         assert node.left() == [], tag
+
+
+@pytest.fixture
+def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client, "PAUSES", (0.0,) * len(client.PAUSES))
+
+
+@pytest.mark.usefixtures("no_pauses")
+@pytest.mark.parametrize("ranges", [True, False])
+@pytest.mark.parametrize("troubles", ["429", "408 500 503 504", "hang-up", "cut", "cut 429 cut hang-up cut"])
+def test_a_pull_goes_on_after_trouble(registry: Content, node: Node, troubles: str, ranges: bool) -> None:
+    page = Random(0).randbytes(200_000)
+    top = registry.add("1", layers=(tar({"page": page}),))
+    layer = json.loads(registry.manifests[top])["layers"][0]
+    registry.troubles[layer["digest"]], registry.ranges = troubles.split(), ranges
+    node.pull(f"{registry.address}/web:1")
+    assert node.read(f"{registry.address}/web:1") == page
+    assert (registry.sent[layer["digest"]] == layer["size"]) == (ranges or "cut" not in troubles)
+
+
+@pytest.mark.usefixtures("no_pauses")
+def test_the_next_pull_has_the_layers_of_an_interrupted_one(registry: Content, node: Node) -> None:
+    top = registry.add("1", layers=(tar({"first": b"1"}), tar({"page": b"2"})))
+    first, second = json.loads(registry.manifests[top])["layers"]
+    registry.troubles[second["digest"]] = ["429"] * (len(client.PAUSES) + 1)
+    with pytest.raises(RuntimeFailure, match="429 Too Many Requests"):
+        node.pull(f"{registry.address}/web:1")
+    [found] = node.pull(f"{registry.address}/web:1")
+    assert registry.sent[first["digest"]] == first["size"]
+    node.store.remove(found)
+    assert list((node.store.pulled.root / "blobs/sha256").iterdir()) == []
+
+
+def test_a_registry_without_head(registry: Content, node: Node) -> None:
+    registry.add("1")
+    registry.troubles["1"] = ["405"]
+    node.pull(f"{registry.address}/web:1")
+    assert registry.asked[1] == "GET /v2/web/manifests/1"
+
+
+def test_an_index_without_platforms_is_read_again_after_a_restart(registry: Content, node: Node) -> None:
+    entries = [{"digest": registry.add(architecture=each)} for each in (OTHER, OURS)]
+    registry.put({"schemaVersion": 2, "manifests": entries}, "1")
+    node.pull(f"{registry.address}/web:1")
+    assert Node(node.root).read(f"{registry.address}/web:1") == b"hello"
 
 
 def test_a_registry_that_is_down(node: Node) -> None:
@@ -261,11 +307,11 @@ def test_a_registry_that_is_down(node: Node) -> None:
 def test_a_full_disk_is_named(registry: Content, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     registry.add("1")
 
-    def full(*_: object) -> None:
+    def full(*_: object, **__: object) -> None:
         raise OSError(28, "No space left on device")
 
     with monkeypatch.context() as patch:
-        patch.setattr(layers, "apply_layer", full)
+        patch.setattr(layers, "extract", full)
         with pytest.raises(RuntimeFailure, match=r"[Nn]o space left on device"):
             node.pull(f"{registry.address}/web:1")
     assert node.left() == []
@@ -336,40 +382,3 @@ def test_proxies(url: str, proxy: str | None) -> None:
     environment = {"HTTPS_PROXY": "proxy:3128", "no_proxy": "10.0.0.0/8, .example.com,b.example.net:8443"}
     assert proxy_for(httpx.URL(url), environment) == proxy
     assert proxy_for(httpx.URL(url), {**environment, "NO_PROXY": "*"}) is None
-
-
-def test_files_keep_modes_and_hard_links_stay_inside(tmp_path: Path) -> None:
-    def layer(*members: tuple[str, bytes, int, str]) -> tarfile.TarFile:
-        out = io.BytesIO()
-        with tarfile.open(fileobj=out, mode="w") as archive:
-            for name, kind, mode, link in members:
-                about = tarfile.TarInfo(name)
-                about.type, about.mode, about.linkname = kind, mode, link
-                archive.addfile(about)
-        out.seek(0)
-        return tarfile.open(fileobj=out)
-
-    target = tmp_path / "tree"
-    target.mkdir()
-    layers.apply_layer(
-        layer(
-            ("tmp", tarfile.DIRTYPE, 0o1777, ""),
-            ("/su", tarfile.REGTYPE, 0o4755, ""),
-            ("same", tarfile.LNKTYPE, 0, "./su"),
-        ),
-        target,
-    )
-    assert [(target / name).stat().st_mode & 0o7777 for name in ("tmp", "su", "same")] == [
-        0o1777,
-        0o4755,
-        0o4755,
-    ]
-    (tmp_path / "secret").write_text("x")
-    for bad in (
-        ("way", tarfile.LNKTYPE, 0, "../secret"),
-        ("..", tarfile.DIRTYPE, 0o777, ""),
-        (".wh...", b"0", 0, ""),
-    ):
-        with pytest.raises(tarfile.TarError):
-            layers.apply_layer(layer(bad), target)
-    assert (tmp_path / "secret").exists()

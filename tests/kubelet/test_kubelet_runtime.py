@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from kubelet.cri.client import CriRuntime
-from kubelet.cri.fake import FakeRuntime, normalize
+from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, Runtime, RuntimeFailure, TimedOut, Unavailable
 from kubelet.sync.hooks import Outcome, act
@@ -273,20 +273,6 @@ def test_a_runtime_that_is_not_there_is_unavailable(tmp_path: Path) -> None:
         await runtime.close()
 
     asyncio.run(scenario())
-
-
-@pytest.mark.parametrize(
-    ("given", "full"),
-    [
-        ("busybox", "docker.io/library/busybox:latest"),
-        ("user/app:1", "docker.io/user/app:1"),
-        ("localhost/app", "localhost/app:latest"),
-        ("host:5000/app", "host:5000/app:latest"),
-        ("ghcr.io/a/b@sha256:00", "ghcr.io/a/b@sha256:00"),
-    ],
-)
-def test_image_names(given: str, full: str) -> None:
-    assert normalize(given) == full
 
 
 def check_streams(front: Sequence[str], endpoint: str, tmp_path: Path) -> None:

@@ -1,0 +1,70 @@
+"""The images that a node has, in archives and in the layout of pulled ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from ociimage import files
+from ociimage.layout import Image, read_images
+
+
+@dataclass(frozen=True, slots=True)
+class LocalImage:
+    """One image of a layout. `id` is the digest of its configuration, and `digest` that of its manifest or
+    index, as in containerd. `written` is the time of its archive or pull."""
+
+    id: str
+    digest: str
+    references: tuple[str, ...]
+    size: int
+    config: Mapping[str, Any]
+    archive: Path
+    layers: tuple[Mapping[str, Any], ...]
+    written: int = 0
+
+    @property
+    def settings(self) -> Mapping[str, Any]:
+        """The image's settings for containers: Entrypoint, Cmd, Env, User, WorkingDir, StopSignal."""
+        found: Mapping[str, Any] = self.config.get("config") or {}
+        return found
+
+    @staticmethod
+    def of(image: Image, archive: Path, written: int) -> LocalImage:
+        """An image that was read from `archive`."""
+        layers = tuple(layer.descriptor for layer in image.layers)
+        return LocalImage(
+            id=image.id,
+            digest=image.pins[0] if image.pins else image.digest,
+            references=image.references,
+            size=sum(layer["size"] for layer in layers),
+            config=image.config,
+            archive=archive,
+            layers=layers,
+            written=written,
+        )
+
+
+def read_archive(path: Path) -> list[LocalImage]:
+    """The images in an archive. Raises BadImage, OSError."""
+    written = path.stat().st_mtime_ns
+    with files.opened(path) as opened:
+        return with_latest_names(LocalImage.of(image, path, written) for image in read_images(opened))
+
+
+def with_latest_names(images: Iterable[LocalImage]) -> list[LocalImage]:
+    """Each image once, with all names that mean it."""
+    taken: set[str] = set()
+    found: dict[str, LocalImage] = {}
+    for image in sorted(images, key=lambda image: image.written, reverse=True):
+        names = tuple(name for name in image.references if name not in taken)
+        taken.update(names)
+        newer = found.get(image.id)
+        found[image.id] = (
+            replace(image, references=names)
+            if newer is None
+            else replace(newer, references=(*newer.references, *names))
+        )
+    return list(found.values())

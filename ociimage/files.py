@@ -1,0 +1,82 @@
+"""The files of an image: a directory, or an uncompressed archive. Everything here blocks."""
+
+from __future__ import annotations
+
+import contextlib
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO, Protocol
+
+from ociimage.errors import BadImage
+from ociimage.streams import DAMAGED
+
+
+class Files(Protocol):
+    """The files of an archive or a directory."""
+
+    def has(self, name: str) -> bool:
+        """True if the file exists."""
+
+    def open(self, name: str) -> IO[bytes]:
+        """Open a file. Raises BadImage if it is absent."""
+
+
+class Folder:
+    """The files of a directory."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    def has(self, name: str) -> bool:
+        """True if the file exists."""
+        return (self._path / name).is_file()
+
+    def open(self, name: str) -> IO[bytes]:
+        """Open a file. Raises BadImage if it is absent."""
+        if not self.has(name):
+            raise BadImage(f"{name!r} is missing: the directory is not complete")
+        return (self._path / name).open("rb")
+
+
+class Tar:
+    """The files of an uncompressed archive."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        """Raises BadImage if the file is not an archive, or ends too early."""
+        try:
+            self._tar = tarfile.open(fileobj=file, mode="r:")  # noqa: SIM115 - the caller closes the file
+            self._members = {_plain(member.name): member for member in self._tar.getmembers()}
+        except DAMAGED as error:
+            if "end of data" in str(error):
+                raise BadImage("the archive is truncated") from error
+            raise BadImage("this is no image archive: it is not in tar format") from error
+
+    def has(self, name: str) -> bool:
+        """True if the file exists."""
+        return _plain(name) in self._members
+
+    def open(self, name: str) -> IO[bytes]:
+        """Open a file. Raises BadImage if it is absent."""
+        member = self._members.get(_plain(name))
+        try:
+            file = self._tar.extractfile(member) if member is not None else None
+        except (KeyError, RecursionError):  # a link to a missing file, or to itself
+            file = None
+        if file is None:
+            raise BadImage(f"{name!r} is missing: the archive is truncated or damaged")
+        return file
+
+
+def _plain(name: str) -> str:
+    return name.removeprefix("./")
+
+
+@contextlib.contextmanager
+def opened(path: Path) -> Iterator[Files]:
+    """The files of a directory or an archive. Raises BadImage, OSError."""
+    if path.is_dir():
+        yield Folder(path)
+    else:
+        with path.open("rb") as file:
+            yield Tar(file)
