@@ -17,18 +17,20 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Cluster as Cluster
-    from hardway.testing.cluster import Namespace as Namespace
-    from hardway.testing.cluster import eventually as eventually
     from hardway.testing.http import ApiError as ApiError
+    from hardway.testing.namespace import Namespace as Namespace
     from hardway.testing.plane.access import NotAvailable as NotAvailable
     from hardway.testing.plane.access import start as start
     from hardway.testing.reports.leftovers import LeftOver as LeftOver
+    from hardway.testing.waiting import Died as Died
+    from hardway.testing.waiting import eventually as eventually
 
 _PLACES = {
     "NotAvailable": "plane.access",
     "Cluster": "cluster",
-    "Namespace": "cluster",
-    "eventually": "cluster",
+    "Namespace": "namespace",
+    "eventually": "waiting",
+    "Died": "waiting",
     "start": "plane.access",
     "ApiError": "http",
     "LeftOver": "reports.leftovers",

@@ -51,11 +51,13 @@ def kr8s(namespace: Namespace) -> Any:
         return package.api(kubeconfig=str(namespace.kubeconfig), namespace=namespace.name)
 
 
-def kopf(namespace: Namespace) -> Callable[..., Any]:
-    runner = _package("kopf.testing").KopfRunner
+@contextlib.contextmanager
+def kopf(namespace: Namespace, test_module: str = "") -> Iterator[Callable[..., Any]]:
+    _package("kopf")
+    from hardway.testing.operators import kopfs
 
     def run(*operators: str | Path) -> Any:
-        arguments = ["run", f"--namespace={namespace.name}", "--standalone", *map(str, operators)]
-        return runner(arguments, timeout=30)
+        return kopfs.Runner(namespace, [*map(str, operators)], test_module)
 
-    return run
+    with kopfs.forgetting():
+        yield run

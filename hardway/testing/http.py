@@ -6,6 +6,7 @@ import http.client
 import json
 import ssl
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -13,6 +14,7 @@ from urllib.parse import urlsplit
 from apimachinery.objects import Object
 
 TIMEOUT = 30.0
+MERGE = "application/merge-patch+json"
 
 
 class ApiError(Exception):
@@ -24,9 +26,15 @@ class ApiError(Exception):
 
 
 class Api:
-    """Sends requests as the cluster's administrator. Each thread has its own connection."""
+    """Sends requests as the cluster's administrator. Each thread has its own connection.
 
-    def __init__(self, server: str, pki: Path) -> None:
+    `check` is called if a request fails by a fault of the server. It can raise a better error.
+    """
+
+    def __init__(
+        self, server: str, pki: Path, agent: str = "hardway-testing", check: Callable[[], None] = lambda: None
+    ) -> None:
+        self._agent, self._check = agent, check
         self._address = urlsplit(server).netloc
         self._tls = ssl.create_default_context(cafile=str(pki / "ca.pem"))
         self._tls.load_cert_chain(pki / "admin.pem", pki / "admin-key.pem")
@@ -40,6 +48,15 @@ class Api:
 
     def get(self, path: str) -> Object:
         return self.request("GET", path)
+
+    def find(self, path: str) -> Object | None:
+        """Like `get`, but None if there is no such object."""
+        try:
+            return self.get(path)
+        except ApiError as error:
+            if error.status != 404:
+                raise
+        return None
 
     def create(self, path: str, obj: Object) -> Object:
         return self.request("POST", path, obj)
@@ -60,10 +77,15 @@ class Api:
         headers = {
             "Content-Type": content_type,
             "Accept": accept,
-            "User-Agent": "hardway-testing",
+            "User-Agent": self._agent,
         }
-        answer = self._exchange(method, path, data, headers)
-        status, body = answer
+        try:
+            status, body = self._exchange(method, path, data, headers)
+        except (OSError, http.client.HTTPException):
+            self._check()
+            raise
+        if status >= 500:
+            self._check()
         try:
             content = json.loads(body or "{}")
         except ValueError:  # paths that the API does not have are refused in plain text
@@ -85,7 +107,7 @@ class Api:
         was_open = connection.sock is not None
         try:
             return _answer(connection, method, path, data, headers)
-        except ConnectionError:
+        except (ConnectionError, ssl.SSLEOFError):
             if not was_open:
                 raise
         return _answer(connection, method, path, data, headers)

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from apimachinery.objects import Object
-from hardway.testing.http import Api, ApiError
+from hardway.testing.http import Api
+from hardway.testing.waiting import eventually, holds
 
 OWNER = "hardway-testing"
 SUFFIXES = (".yaml", ".yml", ".json")
@@ -21,8 +23,8 @@ def read(source: Any) -> Iterator[Object]:
     """
     if isinstance(source, Mapping):
         yield from source["items"] if source.get("kind") == "List" else [dict(source)]
-    elif isinstance(source, Path):
-        yield from _read_path(source)
+    elif isinstance(source, Path) or (isinstance(source, str) and _names_a_path(source)):
+        yield from _read_path(Path(source))
     elif isinstance(source, str):
         yield from _parse(source.encode(), "the manifest")
     elif hasattr(source, "model_dump"):
@@ -34,6 +36,13 @@ def read(source: Any) -> Iterator[Object]:
             yield from read(each)
     else:
         raise ValueError(f"a manifest is an object, YAML text or a path, not {type(source).__name__}")
+
+
+def _names_a_path(text: str) -> bool:
+    """True for a text that cannot be a manifest, and looks like the name of a file or a folder."""
+    if "\n" in text or ": " in text or text.lstrip().startswith("{") or not 0 < len(text) < 256:
+        return False
+    return "/" in text or text.endswith(SUFFIXES) or Path(text).exists()
 
 
 def _read_path(path: Path) -> Iterator[Object]:
@@ -65,31 +74,61 @@ class Applier:
         self._resources: dict[tuple[str, str], Object] = {}
 
     def apply(self, obj: Object) -> Object:
-        """Apply an object and return it as stored. Raises ApiError."""
+        """Apply an object and return it as stored. One with only `generateName` is created.
+
+        Raises ApiError, ValueError.
+        """
+        metadata = obj.get("metadata") or {}
+        if metadata.get("generateName") and not metadata.get("name"):
+            return self.create(obj)
         path = f"{self.path(obj)}?fieldManager={OWNER}&force=true"
-        return self._api.request("PATCH", path, obj, "application/apply-patch+yaml")
+        return self._served(self._api.request("PATCH", path, obj, "application/apply-patch+yaml"))
+
+    def create(self, obj: Object) -> Object:
+        return self._served(self._api.create(f"{self.collection(obj)}?fieldManager={OWNER}", obj))
+
+    def _served(self, stored: Object) -> Object:
+        """If the object defines a custom resource, wait until the API serves that."""
+        if stored["kind"] == "CustomResourceDefinition":
+            eventually(lambda: holds(self._api.get(self.path(stored)), "Established"))
+        return stored
 
     def path(self, obj: Object) -> str:
-        """The API path of an object. The default namespace is that of the test."""
-        version, kind = str(obj.get("apiVersion", "")), str(obj["kind"])
-        resource = self._resources.get((version, kind)) or self._discover(version, kind)
-        metadata = obj.get("metadata") or {}
-        root = f"/apis/{version}" if "/" in version else f"/api/{version}"
-        if resource["namespaced"]:
-            root += f"/namespaces/{metadata.get('namespace') or self._namespace}"
-        return f"{root}/{resource['name']}/{metadata.get('name', '')}"
+        """The API path of an object. The default namespace is that of the test. Raises ValueError."""
+        collection = self.collection(obj)
+        if not (name := (obj.get("metadata") or {}).get("name")):
+            raise ValueError(f"the {obj['kind']} has no name")
+        return f"{collection}/{quote(str(name), safe=':')}"
 
-    def _discover(self, version: str, kind: str) -> Object:
-        try:
-            listed = self._api.get(f"/apis/{version}" if "/" in version else f"/api/{version}")
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            listed = {"resources": []}
-        for resource in listed["resources"]:
-            if "/" not in resource["name"]:
-                self._resources[version, resource["kind"]] = resource
+    def collection(self, obj: Object) -> str:
+        """The API path of all objects that have the kind and the namespace of this one."""
+        resource, path = self._resource(obj), root(str(obj["apiVersion"]))
+        if resource["namespaced"]:
+            namespace = (obj.get("metadata") or {}).get("namespace") or self._namespace
+            path += f"/namespaces/{quote(str(namespace), safe='')}"
+        return f"{path}/{resource['name']}"
+
+    def has_status(self, obj: Object) -> bool:
+        """True if the status of this kind is a subresource."""
+        return bool(self._resource(obj)["status"])
+
+    def _resource(self, obj: Object) -> Object:
+        version, kind = str(obj.get("apiVersion", "")), str(obj["kind"])
+        if version and (version, kind) not in self._resources:
+            listed = (self._api.find(root(version)) or {}).get("resources", [])
+            names = {each["name"] for each in listed}
+            for each in listed:
+                if "/" not in each["name"]:
+                    self._resources[version, each["kind"]] = {
+                        **each,
+                        "status": f"{each['name']}/status" in names,
+                    }
         try:
             return self._resources[version, kind]
         except KeyError:
             raise ValueError(f"the API has no kind {kind} in {version or 'an empty apiVersion'}") from None
+
+
+def root(version: str) -> str:
+    """The API path of a group's version."""
+    return f"/apis/{quote(version)}" if "/" in version else f"/api/{quote(version)}"

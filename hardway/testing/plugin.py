@@ -49,8 +49,11 @@ def _access(config: pytest.Config) -> Access | Existing:
         from hardway.testing.plane.existing import Existing
 
         return Existing(Path(kubeconfig))
-    run = os.environ.get("PYTEST_XDIST_TESTRUNUID", "")
-    return access.attach(access.shared_folder(run) if run else access.new_folder(), _level(config))
+    if not (run := os.environ.get("PYTEST_XDIST_TESTRUNUID")):
+        return access.attach(access.new_folder(), _level(config))
+    shared = access.attach(access.shared_folder(run), _level(config))
+    shared.share()
+    return shared
 
 
 @pytest.fixture(scope="session")
@@ -72,6 +75,15 @@ def hardway_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
         yield cluster
     finally:
         cluster.close()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
+    """Fail a test that has passed only by accident."""
+    result = yield
+    if (namespace := item.stash.get(NAMESPACE, None)) is not None:
+        namespace.verify()
+    return result
 
 
 @pytest.hookimpl(wrapper=True)
@@ -103,6 +115,7 @@ def hardway(
     try:
         namespace.check_watches()
     finally:
+        hardway_cluster.sweep(namespace)
         namespace.delete()
         hardway_cluster.wait_gone()
 
@@ -141,8 +154,9 @@ def hardway_kr8s(hardway: Namespace) -> Any:
 
 
 @pytest.fixture
-def hardway_kopf(hardway: Namespace) -> Any:
+def hardway_kopf(hardway: Namespace, request: pytest.FixtureRequest) -> Iterator[Any]:
     """`hardway_kopf("operator.py")` runs an operator of the package kopf during a `with` block."""
     from hardway.testing import clients
 
-    return clients.kopf(hardway)
+    with clients.kopf(hardway, getattr(request.module, "__name__", "")) as run:
+        yield run

@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import fcntl
 import os
 import shutil
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
 from hardway import rooms
 from hardway.testing.plane.files import READY, Place, Running, lock
+from hardway.testing.waiting import Died
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Cluster
 
 PREFIX = "hardway-testing-"
 END_SECONDS = 10.0
+TOLD_SECONDS = 0.2  # from the end of a daemon until the keeper has told it
 
 
 class NotAvailable(Exception):
@@ -31,6 +35,26 @@ class Access:
     def __init__(self, running: Running, users: IO[str], keeper: subprocess.Popen[str] | None) -> None:
         self.running = running
         self._users, self._keeper = users, keeper
+        self._place = Place(Path(running.pki).parent)
+        self.shared = False
+
+    def share(self) -> None:
+        """Get a certificate of its own for this process. It tells its requests from those of the others."""
+        own = Path(tempfile.mkdtemp(prefix="pki-", dir=self._place.folder))
+        arguments = (self.running.pki, str(own), self.running.server)
+        command = rooms.command("hardway.testing.plane.certificates", *arguments)
+        subprocess.run(command, env=rooms.environment(), check=True, timeout=120)
+        self.running, self.shared = dataclasses.replace(self.running, pki=str(own)), True
+
+    def check(self) -> None:
+        """Raise Died if a daemon has ended."""
+        if deaths := self._place.deaths():
+            raise Died(deaths)
+
+    def explain(self) -> None:
+        """After a failed request: raise Died if the end of a daemon is the cause."""
+        time.sleep(TOLD_SECONDS)
+        self.check()
 
     def close(self) -> None:
         """End the access. The process that started the control plane also waits for its end."""

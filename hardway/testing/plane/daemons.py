@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import random
 import socket
 import time
 from collections.abc import Mapping
@@ -14,30 +13,33 @@ from typing import Any
 
 from hardway.testing.plane import daemon
 from hardway.testing.plane.files import AHEAD, API, STORE, Place
+from hardway.testing.plane.ports import reserve
+from hardway.testing.waiting import death
 
 LEVELS = ("api", "controllers", "nodes")
 """The daemons that run: store and API server; also all controllers; also scheduler and simulated nodes."""
 NODES = 3
 START_SECONDS = 120.0
 LOOK_AGAIN = 0.02
-# Below the range from which the kernel takes ports for outgoing connections.
-LOWEST, HIGHEST = 15_000, 32_000
+AUDIT = {
+    "apiVersion": "audit.k8s.io/v1",
+    "kind": "Policy",
+    "omitStages": ["RequestReceived"],
+    "omitManagedFields": True,
+    "rules": [
+        # Only the answer has a generated name. It is needed to delete what a test makes in shared places.
+        {
+            "level": "RequestResponse",
+            "verbs": ["create"],
+            "namespaces": ["", "default", "kube-system", "kube-public"],
+        },
+        {"level": "Metadata"},
+    ],
+}
 
 
 class NotStarted(Exception):
     """The control plane did not start; the message names the failed daemon and its last log line."""
-
-
-def free_port() -> int:
-    """A port of loopback that nothing listens on."""
-    for port in random.sample(range(LOWEST, HIGHEST), 100):
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            return port
-    raise NotStarted(f"no free port on 127.0.0.1 between {LOWEST} and {HIGHEST}")
 
 
 def _last_words(log: Path) -> str:
@@ -53,8 +55,9 @@ class Plane:
 
     folder: Path
     level: str = "api"
-    port: int = field(default_factory=free_port)
+    port: int = 0
     daemons: dict[str, daemon.Daemon] = field(default_factory=dict)
+    _reserved: list[socket.socket] = field(default_factory=list)
 
     @property
     def server(self) -> str:
@@ -69,7 +72,9 @@ class Plane:
         clock = Place(self.folder).clock
         clock.write_bytes(AHEAD.pack(0.0))
         daemon.import_shared(clock)
-        store, peer = free_port(), free_port()
+        Place(self.folder).policy.write_text(json.dumps(AUDIT))
+        self.port = self.port or self._reserve()
+        store, peer = self._reserve(), self._reserve()
         # The API server takes longest to import its package, so on two cores it has one for itself.
         self._prepare("apiserver", self._apiserver_flags(store))
         from hardway.testing.plane import certificates  # takes long, too
@@ -92,7 +97,18 @@ class Plane:
         for each in self.daemons.values():
             each.wait()
 
-    def died(self) -> str:
+    def tell_deaths(self) -> None:
+        """Tell the users of the API which daemons have ended."""
+        ended = [(package, each) for package, each in self.daemons.items() if each.ended()]
+        told = [death(f"{name} of the test API", each.status or 0, each.log) for name, each in ended]
+        if told:
+            Place(self.folder).tell("\n".join(told))
+
+    def _reserve(self) -> int:
+        self._reserved.append(reserve())
+        return int(self._reserved[-1].getsockname()[1])
+
+    def _died(self) -> str:
         """The daemons that have ended, with the last line of their logs; "" if all run."""
         return "; ".join(
             f"{package} ended with status {each.status}: {_last_words(each.log)}"
@@ -133,7 +149,7 @@ class Plane:
         deadline, last = time.monotonic() + START_SECONDS, "no answer"
         with contextlib.closing(connection):
             while time.monotonic() < deadline:
-                if died := self.died():
+                if died := self._died():
                     raise NotStarted(died)
                 try:
                     connection.request("GET", "/readyz")
@@ -172,6 +188,7 @@ class Plane:
             "authorization-mode": "Node,RBAC",
             "allow-privileged": "true",
             "audit-log-path": str(Place(self.folder).audit),
+            "audit-policy-file": str(Place(self.folder).policy),
             "audit-log-maxsize": "50",
             "audit-log-maxbackup": "1",
             # Without controllers, nothing creates the service accounts that this plugin requires.
@@ -196,7 +213,7 @@ class Plane:
         return {
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
             "kind": "KubeletConfiguration",
-            "port": free_port(),
+            "port": self._reserve(),
             "healthzPort": 0,
             "tlsCertFile": str(self.pki / "apiserver.pem"),
             "tlsPrivateKeyFile": str(self.pki / "apiserver-key.pem"),

@@ -13,6 +13,8 @@ from hardway.testing.plane.files import EXISTING, Running
 class Existing:
     """Access to the cluster of a kubeconfig. Copies of its certificates are in a directory of this run."""
 
+    shared = True
+
     def __init__(self, file: Path) -> None:
         """Raises NotAvailable, with the name of the file or of the server."""
         from pki import kubeconfig
@@ -46,6 +48,11 @@ class Existing:
             raise NotAvailable(f"{self.running.server} does not answer: {error}") from error
         finally:
             api.close()
+
+    def check(self) -> None:
+        """The daemons of this cluster are not ours to watch."""
+
+    explain = check
 
     def close(self) -> None:
         """Delete the copies. The cluster goes on."""

@@ -77,6 +77,23 @@ class Place:
         """The API server's audit log: all requests."""
         return self.folder / "audit.log"
 
+    @property
+    def policy(self) -> Path:
+        return self.folder / "audit-policy.json"
+
+    def tell(self, deaths: str) -> None:
+        """Leave the message about daemons that have ended."""
+        draft = self.folder / "deaths.new"
+        draft.write_text(deaths, encoding="utf-8")
+        draft.rename(self.folder / "deaths")
+
+    def deaths(self) -> str:
+        """The message about daemons that have ended; "" if all run."""
+        try:
+            return (self.folder / "deaths").read_text(encoding="utf-8")
+        except FileNotFoundError:
+            return ""
+
     def put_forward(self, seconds: float) -> None:
         """Move the daemons' clock forward and notify them."""
         with self.clock.open("r+b") as file, mmap.mmap(file.fileno(), AHEAD.size) as shared:

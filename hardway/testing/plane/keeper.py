@@ -15,7 +15,7 @@ from pathlib import Path
 from types import FrameType
 from typing import IO
 
-from hardway.testing.plane.daemons import NotStarted, Plane, free_port
+from hardway.testing.plane.daemons import NotStarted, Plane
 from hardway.testing.plane.files import MOVED, READY, Place, Running, lock
 
 AGAIN = 0.05
@@ -50,10 +50,11 @@ def main() -> int:
     signal.signal(signal.SIGTERM, _stop)
     signal.signal(MOVED, signal.SIG_IGN)  # daemons inherit this until they have a handler
     held: tuple[IO[str], ...] = ()
-    plane = None
+    plane = Plane(place.folder, level, int(sys.argv[3]) if sys.argv[3:] else 0)
     try:
-        plane = Plane(place.folder, level, int(sys.argv[3]) if sys.argv[3:] else free_port())
         plane.start()
+        signal.signal(signal.SIGCHLD, lambda *_: plane.tell_deaths())
+        plane.tell_deaths()
         place.announce(Running(os.getpid(), plane.server, level, str(plane.pki), plane.steered()))
         print(READY, flush=True)
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
@@ -62,8 +63,8 @@ def main() -> int:
         print(f"{error}{full(place.folder)}", flush=True)
         return 1
     finally:
-        if plane is not None:
-            plane.end()
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        plane.end()
         shutil.rmtree(place.folder, ignore_errors=True)
         for file in held:
             file.close()

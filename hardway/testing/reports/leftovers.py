@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from apimachinery.objects import Object
-from hardway.testing.http import Api, ApiError
+from hardway.testing.http import MERGE, Api, ApiError
+from hardway.testing.waiting import eventually
 
 DISCOVERY = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
@@ -14,6 +17,7 @@ EVERYWHERE = {("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")}
 """Objects that each namespace has."""
 NOT_SHOWN = {"Event", "Endpoints", "PodMetrics"}
 PLAIN_COLUMNS = {"Name", "Age", "Created At"}
+STATUS_CHARACTERS = 300
 
 
 class LeftOver(UserWarning):
@@ -52,7 +56,7 @@ def objects(api: Api, namespace: str) -> Iterator[Found]:
         for row in table.get("rows") or []:
             name = row["object"]["metadata"]["name"]
             if (kind, name) not in EVERYWHERE:
-                state = _cells(columns, row["cells"]) or _conditions(row["object"])
+                state = _cells(columns, row["cells"]) or _status(row["object"])
                 yield Found(f"{path}/{name}", kind, row["object"], state)
 
 
@@ -82,19 +86,66 @@ def _cells(columns: list[Object], cells: list[object]) -> str:
     return ", ".join(shown)
 
 
-def _conditions(found: Object) -> str:
-    conditions = (found.get("status") or {}).get("conditions") or []
-    return ", ".join(f"{each.get('type')} {each.get('status')}" for each in conditions)
+def _status(found: Object) -> str:
+    """The status of an object that has no columns. Of its conditions, only type and value."""
+    status = found.get("status")
+    if not isinstance(status, dict):
+        return ""
+    conditions = [each for each in status.get("conditions") or [] if isinstance(each, dict)]
+    rest = {key: value for key, value in status.items() if key != "conditions"}
+    fields = [f"status {json.dumps(rest, ensure_ascii=False)[:STATUS_CHARACTERS]}"] if rest else []
+    return ", ".join([*(f"{each.get('type')} {each.get('status')}" for each in conditions), *fields])
 
 
 def release(api: Api, namespace: str) -> list[str]:
     """Remove the finalizers of all deleted objects of a namespace. Returns a text about each."""
-    held = [found for found in objects(api, namespace) if found.held]
+    return _release(api, [found for found in objects(api, namespace) if found.held])
+
+
+def _release(api: Api, held: list[Found]) -> list[str]:
     for found in held:
-        try:
-            patch = {"metadata": {"finalizers": None}}
-            api.request("PATCH", found.path, patch, "application/merge-patch+json")
-        except ApiError as error:
-            if error.status != 404:
-                raise
+        with _unless_gone():
+            api.request("PATCH", found.path, {"metadata": {"finalizers": None}}, MERGE)
     return [f"{found.title} was {found.held}" for found in held]
+
+
+def remove(api: Api, path: str, patience: float) -> list[str]:
+    """Delete an object and wait until it is gone.
+
+    Finalizers that hold it for `patience` seconds are removed. Returns a text about each such object.
+    """
+    with _unless_gone():
+        api.delete(path, {"propagationPolicy": "Background", "gracePeriodSeconds": 0})
+    with contextlib.suppress(TimeoutError):
+        eventually(lambda: not api.find(path), patience)
+    if (left := api.find(path)) is None:
+        return []
+    if left["kind"] == "CustomResourceDefinition":
+        told = _release(api, _held_instances(api, left))
+    else:
+        told = _release(api, [found for found in [Found(path, left["kind"], left, "")] if found.held])
+    uid = left["metadata"]["uid"]
+    eventually(lambda: (found := api.find(path)) is None or found["metadata"]["uid"] != uid)
+    return told
+
+
+def _held_instances(api: Api, definition: Object) -> list[Found]:
+    """The objects that keep the definition of their resource from going."""
+    spec, found = definition["spec"], []
+    plural, kind = spec["names"]["plural"], spec["names"]["kind"]
+    for version in [each["name"] for each in spec["versions"] if each["served"]][:1]:
+        base = f"/apis/{spec['group']}/{version}"
+        for each in (api.find(f"{base}/{plural}") or {}).get("items", []):
+            namespace = each["metadata"].get("namespace")
+            place = f"{base}/namespaces/{namespace}" if namespace else base
+            found.append(Found(f"{place}/{plural}/{each['metadata']['name']}", kind, each, ""))
+    return [each for each in found if each.held]
+
+
+@contextlib.contextmanager
+def _unless_gone() -> Iterator[None]:
+    try:
+        yield
+    except ApiError as error:
+        if error.status != 404:
+            raise

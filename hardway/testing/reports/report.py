@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from hardway.testing.http import ApiError
 from hardway.testing.reports.leftovers import Found, objects
+from hardway.testing.waiting import Died
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Namespace
@@ -19,11 +20,13 @@ def text(namespace: Namespace) -> str:
     try:
         requests = namespace.trace.latest()  # before those of this report
         parts = {
-            "objects": [_described(each) for each in objects(namespace.api, namespace.name)],
+            "objects": [_described(each) for each in objects(namespace.cluster.chores, namespace.name)],
             "events": events(namespace),
             "latest requests": requests,
             "open watches": namespace.trace.open_watches(),
         }
+    except Died as error:
+        return str(error)
     except (ApiError, OSError) as error:
         return f"the API does not answer: {error}"
     return "\n".join(line for title, lines in parts.items() if lines for line in _part(title, lines))

@@ -1,0 +1,211 @@
+"""The namespace of one test, and the life of its objects."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import json
+import os
+import warnings
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
+
+from apimachinery.objects import Object
+from hardway.testing import manifests, waiting
+from hardway.testing.http import MERGE
+from hardway.testing.plane.files import Place
+from hardway.testing.reports.leftovers import LeftOver
+from hardway.testing.reports.trace import Trace
+from hardway.testing.waiting import SECONDS, eventually
+
+if TYPE_CHECKING:
+    from hardway.testing.cluster import Cluster
+
+CLOSED_SECONDS = 1.0
+DIRECTIONS = "simulate.hardway.dev"
+UNCHANGED: Any = ...
+
+
+class Namespace:
+    """The namespace of one test. It is the default in `kubeconfig`.
+
+    Methods take an object as `api_version, kind, name`, or as the object itself.
+    """
+
+    def __init__(self, cluster: Cluster, name: str, kubeconfig: Path) -> None:
+        self.cluster, self.name = cluster, name
+        self.url, self.api, self.level = cluster.url, cluster.api, cluster.level
+        self.ca_file, self.cert_file, self.key_file = cluster.ca_file, cluster.cert_file, cluster.key_file
+        self.kubeconfig = kubeconfig
+        _write_kubeconfig(self)
+        self._applier = manifests.Applier(self.api, name)
+        self.trace = Trace(Place(cluster.folder).audit, name)
+
+    def apply(self, source: Any) -> builtins.list[Object]:
+        """Apply objects, YAML text or a path; return what is stored. Raises ApiError, ValueError."""
+        return [self._applier.apply(obj) for obj in manifests.read(source)]
+
+    def create(self, source: Any) -> Object:
+        """Create one object and return it as stored. Raises ApiError, also if it exists, and ValueError."""
+        found = [*manifests.read(source)]
+        if len(found) != 1:
+            raise ValueError(f"create takes one object, not {len(found)}; apply takes several")
+        return self._applier.create(found[0])
+
+    def get(self, api_version: str | Object, kind: str = "", name: str = "") -> Object:
+        """An object as it is now. Raises ApiError."""
+        found = self.api.get(self._path((api_version, kind, name) if kind else (api_version,)))
+        waiting.saw(found)
+        return found
+
+    def list(
+        self, api_version: str, kind: str, labels: str | Mapping[str, str] = ""
+    ) -> builtins.list[Object]:
+        """The objects of a kind in this namespace. `labels` is a selector, or labels that they must have."""
+        if not isinstance(labels, str):
+            labels = ",".join(f"{key}={value}" for key, value in labels.items())
+        kind_of = {"apiVersion": api_version, "kind": kind}
+        query = f"?{urlencode({'labelSelector': labels})}" if labels else ""
+        return [kind_of | each for each in self.api.get(self._applier.collection(kind_of) + query)["items"]]
+
+    def patch(self, *arguments: Any) -> Object:
+        """`patch(OBJECT, changes)`: a mapping is a merge patch, a list a JSON patch. Returns the object."""
+        *which, changes = arguments
+        form = MERGE if isinstance(changes, Mapping) else "application/json-patch+json"
+        return self.api.request("PATCH", self._path(which), changes, form)
+
+    def set_status(self, *arguments: Any) -> Object:
+        """`set_status(OBJECT, fields)`: merge fields into the status. Returns the object."""
+        *which, fields = arguments
+        path = self._path(which)
+        if self._applier.has_status(_asked(which)):
+            path += "/status"
+        return self.api.request("PATCH", path, {"status": fields}, MERGE)
+
+    def delete(self, *which: Any) -> None:
+        """Delete an object, and what it owns. Without arguments, delete the namespace with all in it."""
+        if which:
+            self.api.delete(self._path(which), {"propagationPolicy": "Background"})
+            return
+        self.kubeconfig.unlink(missing_ok=True)
+        self.cluster.give_up(self.name)
+
+    def wait_for(self, *arguments: Any, seconds: float = SECONDS) -> Object:
+        """`wait_for(OBJECT, wanted)`: return the object once `waiting.holds` is true. Raises TimeoutError."""
+        *which, wanted = arguments
+        asked = _asked(which)
+        return eventually(lambda: found if waiting.holds(found := self.get(asked), wanted) else {}, seconds)
+
+    def wait_gone(self, *which: Any, seconds: float = SECONDS) -> None:
+        """Wait until an object does not exist. Raises TimeoutError."""
+        path = self._path(which)
+
+        def is_gone() -> bool:
+            if found := self.api.find(path):
+                waiting.saw(found)
+            return found is None
+
+        eventually(is_gone, seconds)
+
+    def _path(self, which: Any) -> str:
+        return self._applier.path(_asked(which))
+
+    def simulate(
+        self,
+        pod: str = "",
+        *,
+        container: str = "",
+        run: bool | None = UNCHANGED,
+        pull: str | None = UNCHANGED,
+        ready: bool | None = UNCHANGED,
+        exit: int | str | None = UNCHANGED,
+        evict: str | None = UNCHANGED,
+        logs: str | None = UNCHANGED,
+        exec: Mapping[str, str | int | Object] | None = UNCHANGED,
+    ) -> None:
+        """Decide what simulated pods do (level `nodes`): one pod, or all of this namespace, also later ones.
+
+        None restores the default. What is not given stays as it is. Raises ApiError, ValueError.
+        """
+        given = {
+            "run": run,
+            "pull": pull,
+            "ready": ready,
+            "exit": exit,
+            "evict": evict,
+            "logs": logs,
+            "exec": exec,
+        }
+        if self.level != "nodes":
+            raise ValueError(f"there are no simulated pods at level {self.level}, only at level nodes")
+        if evict is not UNCHANGED and not pod:
+            raise ValueError("evict needs the name of a pod")
+        if container and any(each is not UNCHANGED for each in (run, pull, evict)):
+            raise ValueError("run, pull and evict concern a whole pod, not one container")
+        path = f"/api/v1/namespaces/{self.name}" + (f"/pods/{pod}" if pod else "")
+        patch = {"metadata": {"annotations": _directions(container, given)}}
+        self.api.request("PATCH", path, patch, MERGE)
+
+    def verify(self) -> None:
+        """Raise Died if a daemon or an operator has ended. pytest calls this after each test."""
+        waiting.check()
+
+    def check_watches(self) -> None:
+        """Warn (`LeftOver`) about watches of this namespace that nobody has closed."""
+        with contextlib.suppress(TimeoutError):
+            eventually(lambda: not self.trace.open_watches(), CLOSED_SECONDS)
+        if watches := self.trace.open_watches():
+            warnings.warn(f"watches were not closed: {'; '.join(watches)}", LeftOver, stacklevel=2)
+
+
+def _asked(which: Any) -> Object:
+    """The object that arguments name. Raises TypeError."""
+    match which:
+        case [str(version), str(kind), str(name)]:
+            return {"apiVersion": version, "kind": kind, "metadata": {"name": name}}
+        case [{"kind": _} as obj] | [[{"kind": _} as obj]]:  # `apply` returns a list
+            return dict(obj)
+    raise TypeError(f"name an object by apiVersion, kind and name, or give the object, not {which!r:.200}")
+
+
+def _directions(container: str, given: Mapping[str, Any]) -> dict[str, str | None]:
+    """The annotations that simulated pods follow (`kubelet.pods.behaviour`)."""
+    prefix = f"{container}.{DIRECTIONS}" if container else DIRECTIONS
+    return {
+        f"{prefix}/{word}": value if value is None or isinstance(value, str) else json.dumps(value)
+        for word, value in given.items()
+        if value is not UNCHANGED
+    }
+
+
+def _write_kubeconfig(namespace: Namespace) -> None:
+    """Write the kubeconfig as JSON, which is also YAML. So this process needs no YAML library."""
+    named = "hardway-testing"
+    document = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": named,
+        "clusters": [
+            {
+                "name": named,
+                "cluster": {"server": namespace.url, "certificate-authority": str(namespace.ca_file)},
+            }
+        ],
+        "users": [
+            {
+                "name": named,
+                "user": {
+                    "client-certificate": str(namespace.cert_file),
+                    "client-key": str(namespace.key_file),
+                },
+            }
+        ],
+        "contexts": [
+            {"name": named, "context": {"cluster": named, "user": named, "namespace": namespace.name}}
+        ],
+    }
+    descriptor = os.open(namespace.kubeconfig, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    with os.fdopen(descriptor, "w") as file:
+        json.dump(document, file, indent=2)
