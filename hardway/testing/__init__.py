@@ -17,8 +17,13 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Cluster as Cluster
+    from hardway.testing.faults.control import Unmatched as Unmatched
     from hardway.testing.http import ApiError as ApiError
     from hardway.testing.namespace import Namespace as Namespace
+    from hardway.testing.operators.client import Client as Client
+    from hardway.testing.operators.process import Operator as Operator
+    from hardway.testing.operators.rights import Refused as Refused
+    from hardway.testing.operators.webhooks import Webhook as Webhook
     from hardway.testing.plane.access import NotAvailable as NotAvailable
     from hardway.testing.plane.access import start as start
     from hardway.testing.reports.leftovers import LeftOver as LeftOver
@@ -34,6 +39,11 @@ _PLACES = {
     "start": "plane.access",
     "ApiError": "http",
     "LeftOver": "reports.leftovers",
+    "Unmatched": "faults.control",
+    "Client": "operators.client",
+    "Operator": "operators.process",
+    "Refused": "operators.rights",
+    "Webhook": "operators.webhooks",
 }
 
 

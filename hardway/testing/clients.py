@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from hardway.testing.cluster import Namespace
+    from hardway.testing.namespace import Namespace
+    from hardway.testing.operators.client import Client
 
 
 def _package(name: str) -> Any:
@@ -56,8 +57,8 @@ def kopf(namespace: Namespace, test_module: str = "") -> Iterator[Callable[..., 
     _package("kopf")
     from hardway.testing.operators import kopfs
 
-    def run(*operators: str | Path) -> Any:
-        return kopfs.Runner(namespace, [*map(str, operators)], test_module)
+    def run(*operators: str | Path, client: Client | None = None) -> Any:
+        return kopfs.Runner(namespace, [*map(str, operators)], test_module, client)
 
     with kopfs.forgetting():
         yield run

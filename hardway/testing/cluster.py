@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import uuid
 import warnings
 from pathlib import Path
@@ -9,6 +10,7 @@ from typing import Any
 
 from apimachinery.objects import Object
 from hardway.testing import manifests, waiting
+from hardway.testing.faults.control import Proxy
 from hardway.testing.http import Api, ApiError
 from hardway.testing.namespace import Namespace as Namespace
 from hardway.testing.plane.access import Access
@@ -39,12 +41,20 @@ class Cluster:
         self.chores = Api(self.url, pki, FIXTURE, access.explain)
         """For the fixture's own requests. Reports leave them out, and what they make belongs to no test."""
         self._leaving: list[str] = []
+        self._proxy: Proxy | None = None
+        self._namespaces: list[Namespace] = []
         waiting.guards.append(access.check)
 
     @property
     def folder(self) -> Path:
         """The folder of the control plane: logs of the daemons, certificates, data."""
         return self.kubeconfig.parents[1]
+
+    @property
+    def proxy(self) -> Proxy:
+        """The fault proxy of this process. It starts at its first use."""
+        self._proxy = self._proxy or Proxy()
+        return self._proxy
 
     def namespace(self, name: str = "", kubeconfig: Path | None = None) -> Namespace:
         """Create a namespace. Also waits until earlier, deleted namespaces are gone.
@@ -54,6 +64,7 @@ class Cluster:
         name = name or f"test-{uuid.uuid4().hex[:10]}"
         self.chores.create("/api/v1/namespaces", {"metadata": {"name": name}})
         made = Namespace(self, name, kubeconfig or self.folder / f"{name}.kubeconfig")
+        self._namespaces.append(made)
         self.wait_gone()
         self.wait_account(name)
         return made
@@ -72,6 +83,7 @@ class Cluster:
             if error.status != 404:
                 raise
         self._leaving.append(name)
+        self._namespaces = [each for each in self._namespaces if each.name != name]
 
     def wait_gone(self) -> None:
         """Wait until the deleted namespaces are gone.
@@ -125,11 +137,17 @@ class Cluster:
         Place(self.folder).put_forward(seconds)
 
     def close(self) -> None:
+        """End the operators that still run, and the access to the API."""
         if self._access.check in waiting.guards:
             waiting.guards.remove(self._access.check)
-        self.api.close()
-        self.chores.close()
-        self._access.close()
+        with contextlib.ExitStack() as ends:
+            for close in (self._access.close, self.chores.close, self.api.close):
+                ends.callback(close)
+            if self._proxy is not None:
+                ends.callback(self._proxy.close)
+            while self._namespaces:
+                ends.callback(self._namespaces.pop().stop)
+            self._proxy = None
 
 
 def _held_by(namespace: Object) -> str:

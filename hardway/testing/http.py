@@ -15,6 +15,7 @@ from apimachinery.objects import Object
 
 TIMEOUT = 30.0
 MERGE = "application/merge-patch+json"
+JSON_PATCH = "application/json-patch+json"
 
 
 class ApiError(Exception):

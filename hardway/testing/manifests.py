@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -91,7 +92,13 @@ class Applier:
         """If the object defines a custom resource, wait until the API serves that."""
         if stored["kind"] == "CustomResourceDefinition":
             eventually(lambda: holds(self._api.get(self.path(stored)), "Established"))
+            spec = stored["spec"]
+            for version in (f"{spec['group']}/{each['name']}" for each in spec["versions"] if each["served"]):
+                eventually(functools.partial(self._is_listed, version, spec["names"]["plural"]))
         return stored
+
+    def _is_listed(self, version: str, plural: str) -> bool:
+        return any(each["name"] == plural for each in self._api.get(root(version))["resources"])
 
     def path(self, obj: Object) -> str:
         """The API path of an object. The default namespace is that of the test. Raises ValueError."""

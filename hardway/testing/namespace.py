@@ -7,16 +7,19 @@ import contextlib
 import json
 import os
 import warnings
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from apimachinery.objects import Object
 from hardway.testing import manifests, waiting
-from hardway.testing.http import MERGE
+from hardway.testing.http import JSON_PATCH, MERGE
+from hardway.testing.operators.client import Client
+from hardway.testing.operators.process import Command, Operator
+from hardway.testing.operators.webhooks import Webhook
 from hardway.testing.plane.files import Place
-from hardway.testing.reports.leftovers import LeftOver
+from hardway.testing.reports.leftovers import LeftOver, remove
 from hardway.testing.reports.trace import Trace
 from hardway.testing.waiting import SECONDS, eventually
 
@@ -39,7 +42,9 @@ class Namespace:
         self.url, self.api, self.level = cluster.url, cluster.api, cluster.level
         self.ca_file, self.cert_file, self.key_file = cluster.ca_file, cluster.cert_file, cluster.key_file
         self.kubeconfig = kubeconfig
-        _write_kubeconfig(self)
+        self._write_kubeconfig(json.dumps(self.config(), indent=2))
+        self.clients: builtins.list[Client] = []
+        self._ends = contextlib.ExitStack()
         self._applier = manifests.Applier(self.api, name)
         self.trace = Trace(Place(cluster.folder).audit, name)
 
@@ -73,7 +78,7 @@ class Namespace:
     def patch(self, *arguments: Any) -> Object:
         """`patch(OBJECT, changes)`: a mapping is a merge patch, a list a JSON patch. Returns the object."""
         *which, changes = arguments
-        form = MERGE if isinstance(changes, Mapping) else "application/json-patch+json"
+        form = MERGE if isinstance(changes, Mapping) else JSON_PATCH
         return self.api.request("PATCH", self._path(which), changes, form)
 
     def set_status(self, *arguments: Any) -> Object:
@@ -89,6 +94,7 @@ class Namespace:
         if which:
             self.api.delete(self._path(which), {"propagationPolicy": "Background"})
             return
+        self.stop()
         self.kubeconfig.unlink(missing_ok=True)
         self.cluster.give_up(self.name)
 
@@ -148,9 +154,93 @@ class Namespace:
         patch = {"metadata": {"annotations": _directions(container, given)}}
         self.api.request("PATCH", path, patch, MERGE)
 
+    def client(self, account: str = "", rbac: Any = None) -> Client:
+        """A client with a kubeconfig and faults of its own. `rbac` are manifests with its rules."""
+        self.clients.append(made := Client(self, account, rbac))
+        self._ends.callback(made.close)
+        return made
+
+    def operator(
+        self,
+        command: Command,
+        *,
+        account: str = "",
+        rbac: Any = None,
+        env: Mapping[str, Any] | None = None,
+        cwd: str | Path | None = None,
+    ) -> Operator:
+        """A program as such a client. `{namespace}` in `command` and `env` stands for this namespace."""
+        self.clients.append(made := Operator(self, command, account=account, rbac=rbac, env=env, cwd=cwd))
+        self._ends.callback(made.close)
+        return made
+
+    def webhook(self, source: Any, port: int = 0) -> Webhook:
+        """Install the webhook configurations of manifests for this test. Raises ApiError, ValueError."""
+        made = Webhook(self, port)
+        self._ends.callback(made.close)
+        made.install(source)
+        return made
+
+    def apply_for_test(self, obj: Object) -> None:
+        """Apply an object, also one without a namespace. `stop` brings back what was there before."""
+        applier = manifests.Applier(self.cluster.chores, self.name)
+        before = self.cluster.chores.find(path := applier.path(obj))
+        applier.apply(obj)
+        self._ends.callback(self._restore, path, before)
+        self.cluster.chores.get(applier.collection(obj))  # a list waits for the cache that the API decides by
+
+    def _restore(self, path: str, before: Object | None) -> None:
+        api = self.cluster.chores
+        if before is None:
+            remove(api, path, 0.0)
+            api.find(path.rpartition("/")[0])  # waits for the cache
+        elif api.find(path):
+            parts = {key: value for key, value in before.items() if key not in ("metadata", "status")}
+            changes = [{"op": "add", "path": f"/{key}", "value": value} for key, value in parts.items()]
+            api.request("PATCH", path, changes, JSON_PATCH)
+
+    @contextlib.contextmanager
+    def acting_as(self, client: Client) -> Iterator[None]:
+        """Meanwhile, the file `kubeconfig` has the content of this client's."""
+        self._write_kubeconfig(client.kubeconfig.read_text())
+        try:
+            yield
+        finally:
+            self._write_kubeconfig(json.dumps(self.config(), indent=2))
+
+    def config(self, token: str = "") -> Object:
+        """The kubeconfig of the administrator, or of a token. As JSON it is YAML too."""
+        named = "hardway-testing"
+        cluster = {"server": self.url, "certificate-authority": str(self.ca_file)}
+        admin = {"client-certificate": str(self.cert_file), "client-key": str(self.key_file)}
+        context = {"cluster": named, "user": named, "namespace": self.name}
+        return {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": named,
+            "clusters": [{"name": named, "cluster": cluster}],
+            "users": [{"name": named, "user": {"token": token} if token else admin}],
+            "contexts": [{"name": named, "context": context}],
+        }
+
+    def _write_kubeconfig(self, text: str) -> None:
+        descriptor = os.open(self.kubeconfig, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with os.fdopen(descriptor, "w") as file:
+            file.write(text)
+
     def verify(self) -> None:
-        """Raise Died if a daemon or an operator has ended. pytest calls this after each test."""
+        """Raise Died if a daemon or an operator has ended, and Unmatched if a fault has never applied.
+
+        pytest calls this after each test.
+        """
         waiting.check()
+        for client in self.clients:
+            client.verify()
+
+    def stop(self) -> None:
+        """End the operators and clients of this namespace, and remove their webhooks and rights."""
+        self.clients.clear()
+        self._ends.close()
 
     def check_watches(self) -> None:
         """Warn (`LeftOver`) about watches of this namespace that nobody has closed."""
@@ -178,34 +268,3 @@ def _directions(container: str, given: Mapping[str, Any]) -> dict[str, str | Non
         for word, value in given.items()
         if value is not UNCHANGED
     }
-
-
-def _write_kubeconfig(namespace: Namespace) -> None:
-    """Write the kubeconfig as JSON, which is also YAML. So this process needs no YAML library."""
-    named = "hardway-testing"
-    document = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "current-context": named,
-        "clusters": [
-            {
-                "name": named,
-                "cluster": {"server": namespace.url, "certificate-authority": str(namespace.ca_file)},
-            }
-        ],
-        "users": [
-            {
-                "name": named,
-                "user": {
-                    "client-certificate": str(namespace.cert_file),
-                    "client-key": str(namespace.key_file),
-                },
-            }
-        ],
-        "contexts": [
-            {"name": named, "context": {"cluster": named, "user": named, "namespace": namespace.name}}
-        ],
-    }
-    descriptor = os.open(namespace.kubeconfig, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "w") as file:
-        json.dump(document, file, indent=2)

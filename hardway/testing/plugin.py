@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -10,11 +11,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from hardway.testing.cluster import Cluster, Namespace
+    from hardway.testing.cluster import Cluster
+    from hardway.testing.namespace import Namespace
     from hardway.testing.plane.access import Access
     from hardway.testing.plane.existing import Existing
 
 NAMESPACE: pytest.StashKey[Namespace] = pytest.StashKey()
+READ_AT_IMPORT = "KUBE_CONFIG_DEFAULT_LOCATION"  # of the packages kubernetes and kubernetes_asyncio
+NEEDS = "hardway_needs"
 LEVELS = ("api", "controllers", "nodes")
 LEVEL_HELP = (
     "what runs for the tests: api (the default), controllers (Deployments make pods, garbage is collected), "
@@ -29,6 +33,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--hardway-kubeconfig",
         metavar="FILE",
         help="run the tests against this existing cluster. They get a namespace each, which is deleted",
+    )
+    group.addoption(
+        "--hardway-roles", action="store_true", help="print the least roles that the operators have needed"
     )
     parser.addini("hardway_level", LEVEL_HELP, default="api")
     parser.addini("hardway_install", "manifests that are applied before the first test", type="paths")
@@ -83,7 +90,30 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     result = yield
     if (namespace := item.stash.get(NAMESPACE, None)) is not None:
         namespace.verify()
+        _note_rights(item, namespace)
     return result
+
+
+def _note_rights(item: pytest.Item, namespace: Namespace) -> None:
+    """Warn about refusals. What the clients have needed goes into the report, which also leaves a worker."""
+    from hardway.testing.operators import rights
+
+    requests = [request for client in namespace.clients for request in client.requests()]
+    if missing := rights.missing(requests, namespace.name):
+        item.warn(rights.Refused(f"RBAC has refused requests. These rules are missing: {'; '.join(missing)}"))
+    if item.config.getoption("--hardway-roles"):
+        item.user_properties.append((NEEDS, [[*each] for each in rights.needs(requests, namespace.name)]))
+
+
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    if config.getoption("--hardway-roles"):
+        from hardway.testing.operators import rights
+
+        passed = terminalreporter.stats.get("passed", [])
+        noted = [needs for report in passed for name, needs in report.user_properties if name == NEEDS]
+        roles = rights.roles({rights.Need(*need) for needs in noted for need in needs}, "operator")
+        terminalreporter.section("Hardway: the least roles for the tests that passed")
+        terminalreporter.write_line(roles or "No request came from `hardway.operator` or `hardway.client`.")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -109,10 +139,14 @@ def hardway(
     # Some clients read KUBECONFIG only once, when they are imported. So its value is the same in all tests.
     namespace = hardway_cluster.namespace(kubeconfig=hardway_cluster.folder / f"{os.getpid()}.kubeconfig")
     monkeypatch.setenv("KUBECONFIG", str(namespace.kubeconfig))
+    for name, module in [*sys.modules.items()]:  # they would use the user's own cluster
+        if name.startswith("kubernetes") and READ_AT_IMPORT in getattr(module, "__dict__", ()):
+            monkeypatch.setattr(module, READ_AT_IMPORT, str(namespace.kubeconfig))
     request.node.stash[NAMESPACE] = namespace
     yield namespace
     del request.node.stash[NAMESPACE]
     try:
+        namespace.stop()
         namespace.check_watches()
     finally:
         hardway_cluster.sweep(namespace)

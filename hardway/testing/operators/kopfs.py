@@ -22,12 +22,14 @@ from unittest import mock
 
 import kopf
 from kopf._cogs.helpers import loaders
+from kopf._core.intents import registries
 from kopf.testing import KopfRunner
 
 from hardway.testing import waiting
 
 if TYPE_CHECKING:
     from hardway.testing.namespace import Namespace
+    from hardway.testing.operators.client import Client
 
 STOP_SECONDS = 30
 LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
@@ -50,10 +52,13 @@ _modules: defaultdict[tuple[str, ...], set[str]] = defaultdict(set)
 class Runner(KopfRunner):
     """kopf's own runner. It fails at once if the operator cannot be loaded, or ends."""
 
-    def __init__(self, namespace: Namespace, operators: list[str], test_module: str) -> None:
+    def __init__(
+        self, namespace: Namespace, operators: list[str], test_module: str, client: Client | None
+    ) -> None:
         arguments = ["run", f"--namespace={namespace.name}", "--standalone", *operators]
-        super().__init__(arguments, timeout=STOP_SECONDS, registry=kopf.SmartOperatorRegistry())
+        super().__init__(arguments, timeout=STOP_SECONDS, registry=registries.SmartOperatorRegistry())
         self._operators, self._test_module = tuple(operators), test_module
+        self._namespace, self._client = namespace, client
         self._loaded = threading.Event()
         self._undo = contextlib.ExitStack()
 
@@ -63,9 +68,10 @@ class Runner(KopfRunner):
             undo.callback(kopf.set_default_registry, outside)
             waiting.guards.append(self._check)
             undo.callback(waiting.guards.remove, self._check)
-            with mock.patch.object(
-                loaders, "preload", functools.partial(self._load, loaders.preload, outside)
-            ):
+            if self._client is not None:
+                undo.enter_context(self._namespace.acting_as(self._client))
+            load = functools.partial(self._load, loaders.preload, outside)
+            with mock.patch.object(loaders, "preload", load):
                 super().__enter__()
                 while not self._loaded.wait(waiting.LOOK_AGAIN):
                     self._check()
@@ -91,6 +97,7 @@ class Runner(KopfRunner):
     ) -> None:
         """Load the operator as kopf does. Then add the handlers of its modules that were imported before."""
         parts = vars(self.registry)
+        _imported[:] = [each for each in _imported if each.module in sys.modules]
         before = [*_imported, *_handlers_of(outside)]
         with contextlib.ExitStack() as undo:
             for name, part in parts.items():
@@ -110,9 +117,8 @@ class Runner(KopfRunner):
     def _note(self, part: str, append: Callable[[Any], None], handler: Any) -> None:
         """Register a handler, and note the module whose import does it. Files are run again each time."""
         frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()))
-        module = next(
-            (each.f_globals["__name__"] for each in frames if each.f_code.co_name == "<module>"), ""
-        )
+        running = (each.f_globals["__name__"] for each in frames if each.f_code.co_name == "<module>")
+        module = next(running, "")
         if module and not module.startswith("__kopf_script"):
             _imported.append(Known(part, handler, module))
             _modules[self._operators].add(module)

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from hardway.testing.http import ApiError
+from hardway.testing.operators.client import Client
+from hardway.testing.operators.process import Operator
 from hardway.testing.reports.leftovers import Found, objects
-from hardway.testing.waiting import Died
+from hardway.testing.waiting import Died, tail
 
 if TYPE_CHECKING:
-    from hardway.testing.cluster import Namespace
+    from hardway.testing.namespace import Namespace
 
 MOST = 30
 
@@ -25,11 +27,24 @@ def text(namespace: Namespace) -> str:
             "latest requests": requests,
             "open watches": namespace.trace.open_watches(),
         }
+        for number, client in enumerate(namespace.clients, 1):
+            who = client.title if isinstance(client, Operator) else f"client {number}"
+            parts |= {f"{title} of {who}": lines for title, lines in _of_client(client).items()}
     except Died as error:
         return str(error)
     except (ApiError, OSError) as error:
         return f"the API does not answer: {error}"
     return "\n".join(line for title, lines in parts.items() if lines for line in _part(title, lines))
+
+
+def _of_client(client: Client) -> dict[str, list[str]]:
+    log = tail(client.log_file) if isinstance(client, Operator) else ""
+    return {
+        "faults": [f"{fault}: matched {count} times" for fault, count in client.faults.counts()],
+        "writes and faults": [str(each) for each in client.requests() if each.wrote or each.fault],
+        "missing rules": client.missing_rules(),
+        "log": [line.removeprefix("  ") for line in log.splitlines()],
+    }
 
 
 def _part(title: str, lines: list[str]) -> Iterator[str]:

@@ -78,7 +78,7 @@ class Trace:
         Its requests have the administrator's certificate of this process, or an account of the namespace.
         """
         mine = f"X509SHA256={hashlib.sha256(ssl.PEM_cert_to_DER_cert(_first(certificate))).hexdigest()}"
-        found = {}
+        found: dict[str, None] = {}
         for record in self._of_clients(b'"code":201'):
             about, user = record.get("objectRef") or {}, record["user"]
             ours = mine in user.get("extra", {}).get(CREDENTIAL, ())

@@ -1,0 +1,1 @@
+"""Faults for one client: a proxy in front of the API, and the calls that direct it."""

@@ -1,0 +1,93 @@
+"""Reads and writes the few parts of bodies that the proxy needs, in JSON and in protobuf. Pure."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from apimachinery import errors
+from apiserver.request import info, protobuf
+from hardway.testing.faults.rules import WRITES, Request
+
+MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
+REASONS = {401: "Unauthorized", 403: "Forbidden", 422: "Invalid", 503: "ServiceUnavailable", 504: "Timeout"}
+
+
+def request_of(method: str, target: bytes, body: bytes) -> tuple[Request, str]:
+    """The record of a request, and the resourceVersion in its query."""
+    path, _, query = target.partition(b"?")
+    try:
+        asked = info.parse(method, path.decode("latin-1"), query)
+    except errors.StatusError:  # the API will refuse it
+        return Request(method.lower(), path.decode("latin-1")), ""
+    namespace = "" if asked.resource == "namespaces" else asked.namespace
+    request = Request(asked.verb, asked.path, asked.group, asked.resource, asked.subresource, namespace)
+    sent = decode(body) if asked.verb in WRITES else {}
+    request.name = asked.name or field(sent, "metadata", "name")
+    versions = (field(sent, part, "resourceVersion") for part in ("metadata", "preconditions"))
+    request.conditional = asked.verb != "create" and any(versions)
+    request.dry_run = bool(asked.first("dryRun") or sent.get("dryRun"))
+    return request, asked.first("resourceVersion")
+
+
+def decode(body: bytes) -> dict[str, Any]:
+    """The object in a body; an empty one if there is none."""
+    try:
+        found = protobuf.read(body) if body.startswith(protobuf.MAGIC) else orjson.loads(body)
+    except (ValueError, errors.StatusError):
+        return {}
+    return found if isinstance(found, dict) else {}
+
+
+def field(obj: Any, *path: str) -> str:
+    for key in path:
+        obj = obj.get(key) if isinstance(obj, dict) else None
+    return obj if isinstance(obj, str) else ""
+
+
+def refusal(status: int, request: Request) -> errors.StatusError:
+    """The error with this status, as the API would word it."""
+    about = (request.group, request.resource, request.name)
+    match status:
+        case 404:
+            return errors.not_found(*about)
+        case 409 if request.verb == "create" and not request.subresource:
+            return errors.already_exists(*about)
+        case 409:
+            return errors.conflict(*about, MODIFIED)
+        case 410:
+            return errors.gone("too old resource version")
+        case 429:
+            return errors.too_many_requests("Too many requests, please try again later.")
+        case 500:
+            return errors.internal_error("the test has asked for this error")
+    return errors.status(status, REASONS.get(status, ""), "the test has asked for this error")
+
+
+class Frames:
+    """Cuts the body of a watch between events, so that the proxy can end it cleanly."""
+
+    def __init__(self, content_type: bytes) -> None:
+        self._is_protobuf = content_type.startswith(protobuf.MEDIA_TYPE.encode())
+        self._rest = bytearray()
+
+    def whole(self, piece: bytes) -> bytes:
+        """The events that this piece completes."""
+        self._rest += piece
+        end = 0
+        if self._is_protobuf:
+            while (size := 4 + int.from_bytes(self._rest[end : end + 4])) <= len(self._rest) - end:
+                end += size
+        elif b"\n" in piece:
+            end = self._rest.rindex(b"\n") + 1
+        events = bytes(self._rest[:end])
+        del self._rest[:end]
+        return events
+
+    def expired(self) -> bytes:
+        """The event that tells a client to list again."""
+        status = errors.gone("too old resource version").status
+        if self._is_protobuf:
+            return protobuf.frame("ERROR", status)
+        return orjson.dumps({"type": "ERROR", "object": status}) + b"\n"

@@ -1,0 +1,163 @@
+"""Starts the fault proxy and directs it. It imports only the standard library."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import http.client
+import json
+import subprocess
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from hardway import rooms
+from hardway.testing import waiting
+from hardway.testing.faults.rules import Fault
+from hardway.testing.http import TIMEOUT, ApiError
+
+TOLD_SECONDS = 0.2  # from a broken connection until the process has ended
+
+
+class Unmatched(AssertionError):
+    """A fault has never applied, so the test has not tested what it says."""
+
+
+class Proxy:
+    """The process of the fault proxy. It ends with `close`, or with this process. Raises Died."""
+
+    def __init__(self) -> None:
+        self._log = tempfile.NamedTemporaryFile(prefix="hardway-faults-")  # noqa: SIM115 - until `close`
+        self._process = subprocess.Popen(
+            rooms.command("hardway.testing.faults.server"),
+            env=rooms.environment(),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._log,
+            text=True,
+            start_new_session=True,
+        )
+        assert self._process.stdout is not None
+        self.url = self._process.stdout.readline().strip()
+        if not self.url:
+            with contextlib.closing(self):
+                self._process.wait()
+                self.check()
+        waiting.guards.append(self.check)
+
+    def check(self) -> None:
+        if (status := self._process.poll()) is not None:
+            raise waiting.Died(waiting.death("the fault proxy", status, Path(self._log.name)))
+
+    def call(self, method: str, url: str, body: bytes | None = None) -> dict[str, Any]:
+        """Send a request to a URL of the proxy. Raises ApiError, Died, OSError."""
+        parts = urlsplit(url)
+        try:
+            with contextlib.closing(http.client.HTTPConnection(parts.netloc, timeout=TIMEOUT)) as connection:
+                connection.request(method, f"{parts.path}?{parts.query}", body)
+                answer = connection.getresponse()
+                content: dict[str, Any] = json.load(answer)
+        except OSError:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._process.wait(TOLD_SECONDS)
+            self.check()
+            raise
+        if answer.status >= 400:
+            raise ApiError(answer.status, content)
+        return content
+
+    def close(self) -> None:
+        if self.check in waiting.guards:
+            waiting.guards.remove(self.check)
+        with self._log, self._process:
+            self._process.kill()
+
+
+@dataclass(frozen=True, slots=True)
+class SetFault:
+    """A fault that is set. At the end of a `with` block, it is lifted."""
+
+    faults: Faults
+    number: int
+
+    @property
+    def matched(self) -> int:
+        """How often it has applied."""
+        return self.faults.counts()[self.number][1]
+
+    def wait(self, seconds: float = waiting.SECONDS) -> None:
+        """Wait until it has applied. Raises TimeoutError."""
+        waiting.eventually(lambda: self.matched, seconds)
+
+    def lift(self) -> None:
+        self.faults.lift(self.number)
+
+    def __enter__(self) -> SetFault:
+        return self
+
+    def __exit__(self, *details: object) -> None:
+        self.lift()
+
+
+class Faults:
+    """The faults of one client. Each method takes `name`, `skip` and `times` too. They raise ValueError."""
+
+    def __init__(self, proxy: Proxy, client: str) -> None:
+        self._proxy, self._url = proxy, f"{client}/faults"
+
+    def answer(self, status: int, verb: str = "", resource: str = "", **which: Any) -> SetFault:
+        """Refuse a request. It does not reach the API."""
+        return self.add(Fault("answer", verb, resource, status=status, **which))
+
+    def lose(self, verb: str = "write", resource: str = "", **which: Any) -> SetFault:
+        """Let a request succeed, and close the connection without an answer."""
+        return self.add(Fault("lose", verb, resource, **which))
+
+    def delay(self, seconds: float, verb: str = "", resource: str = "", **which: Any) -> SetFault:
+        """Keep a request from the API for a time."""
+        return self.add(Fault("delay", verb, resource, seconds=seconds, **which))
+
+    def hold(
+        self, resource: str = "", seconds: float | None = None, after: str = "", **which: Any
+    ) -> SetFault:
+        """Hold back the events of watches: from now, or from a request with the verb `after`."""
+        return self.add(Fault("hold", after, resource, seconds=seconds, **which))
+
+    def end_watch(self, resource: str = "", **which: Any) -> SetFault:
+        """End an open watch, or the next one."""
+        return self.add(Fault("end", "", resource, **which))
+
+    def expire_watch(self, resource: str = "", **which: Any) -> SetFault:
+        """End an open watch, or the next one, with the error 410."""
+        return self.add(Fault("expire", "", resource, **which))
+
+    def restart_api(
+        self, seconds: float | None = None, verb: str = "", resource: str = "", **which: Any
+    ) -> SetFault:
+        """End all connections, take no new ones for a time, and then refuse to resume watches."""
+        return self.add(Fault("restart", verb, resource, seconds=seconds, **which))
+
+    def crash(self, verb: str = "write", resource: str = "", **which: Any) -> SetFault:
+        """Let a request succeed, kill the operator before it has the answer, and start it again."""
+        return self.add(Fault("crash", verb, resource, **which))
+
+    def add(self, fault: Fault) -> SetFault:
+        made = self._proxy.call("POST", self._url, json.dumps(dataclasses.asdict(fault)).encode())
+        return SetFault(self, made["number"])
+
+    def lift(self, number: int | None = None) -> None:
+        """End all faults, or one. What they hold back goes on."""
+        self._proxy.call("DELETE", self._url if number is None else f"{self._url}/{number}")
+
+    def counts(self) -> list[tuple[Fault, int]]:
+        """The faults, and how often each has applied."""
+        listed = self._proxy.call("GET", self._url)["faults"]
+        counts = [each.pop("matched") for each in listed]
+        return [*zip(map(Fault.read, listed), counts, strict=True)]
+
+    def verify(self) -> None:
+        """Raise Unmatched if a fault has never applied."""
+        if unmatched := [str(fault) for fault, matched in self.counts() if not matched]:
+            raise Unmatched(f"a fault never matched: {'; '.join(unmatched)}")

@@ -1,0 +1,106 @@
+"""One end of an HTTP/1.1 connection."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Coroutine, Iterable
+from typing import Any
+
+import h11
+
+CHUNK = 1 << 16
+LARGEST_HEAD = 1 << 20
+LARGEST_BODY = 64 << 20
+BROKEN = (OSError, h11.ProtocolError)
+"""The errors of a connection that cannot go on."""
+
+
+class Peer:
+    """Reads and writes HTTP events. Its methods raise one of BROKEN."""
+
+    def __init__(
+        self,
+        role: type[h11.CLIENT] | type[h11.SERVER],
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+    ) -> None:
+        self.http = h11.Connection(role, LARGEST_HEAD)
+        self.reader, self.writer = reader, writer
+
+    async def next(self) -> Any:
+        while (event := self.http.next_event()) is h11.NEED_DATA:
+            if self.http.they_are_waiting_for_100_continue:
+                await self.send(h11.InformationalResponse(status_code=100, headers=[]))
+            self.http.receive_data(await self.reader.read(CHUNK))
+        return event
+
+    async def request(self) -> h11.Request | None:
+        """The next request, or None at the end of the connection."""
+        if self.http.our_state is not h11.IDLE and not self.reuse():
+            return None
+        event = await self.next()
+        return event if isinstance(event, h11.Request) else None
+
+    def reuse(self) -> bool:
+        """Prepare for another request. False if the connection cannot carry one."""
+        done = self.http.our_state is h11.DONE and self.http.their_state is h11.DONE
+        if not done or self.reader.at_eof() or self.writer.is_closing():
+            return False
+        self.http.start_next_cycle()
+        return True
+
+    async def piece(self) -> bytes:
+        """The next piece of the body; b"" at its end."""
+        event = await self.next()
+        return bytes(event.data) if isinstance(event, h11.Data) else b""
+
+    async def body(self) -> bytes:
+        whole = bytearray()
+        while piece := await self.piece():
+            whole += piece
+            if len(whole) > LARGEST_BODY:
+                raise h11.RemoteProtocolError(f"a body has more than {LARGEST_BODY >> 20} MiB", 413)
+        return bytes(whole)
+
+    async def send(self, *events: h11.Event) -> None:
+        """Write the events whole, even if the caller is cancelled."""
+        if self.writer.is_closing():
+            raise ConnectionResetError("the connection is closed")
+        self.writer.write(b"".join(self.http.send(event) or b"" for event in events))
+        await self.writer.drain()
+
+    async def answer(self, status: int, body: bytes, more: Iterable[tuple[str, str]] = ()) -> None:
+        """Send a whole answer in JSON."""
+        headers = [("content-type", "application/json"), ("content-length", str(len(body))), *more]
+        await self.send(h11.Response(status_code=status, headers=headers), h11.Data(body), h11.EndOfMessage())
+
+    async def left(self) -> None:
+        """Return when the other end closes the connection while it waits for an answer."""
+        with contextlib.suppress(OSError):
+            while len(self.http.trailing_data[0]) < LARGEST_HEAD and (data := await self.reader.read(CHUNK)):
+                self.http.receive_data(data)
+
+    async def pour(self, other: Peer) -> None:
+        """After an upgrade: pass all bytes to the other connection."""
+        data = self.http.trailing_data[0]
+        while data := data or await self.reader.read(CHUNK):
+            other.writer.write(data)
+            await other.writer.drain()
+            data = b""
+
+    def close(self) -> None:
+        self.writer.close()
+
+
+async def first(*works: Coroutine[Any, Any, Any]) -> int:
+    """Run until one work ends, and cancel the others. Returns its index, or raises its exception."""
+    try:
+        async with asyncio.TaskGroup() as group:
+            running = [group.create_task(work) for work in works]
+            done, rest = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+            for task in rest:
+                task.cancel()
+    except ExceptionGroup as failed:
+        raise failed.exceptions[0] from None
+    return min(map(running.index, done))

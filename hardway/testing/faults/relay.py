@@ -1,0 +1,175 @@
+"""Passes the requests of one connection to the API, and the answers back, unless a fault is in the way."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import ssl
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+import h11
+import orjson
+
+from componentbase import tlsutil
+from hardway.testing.faults import bodies
+from hardway.testing.faults.peer import BROKEN, Peer, first
+from hardway.testing.faults.rules import WRITES, Request
+from hardway.testing.faults.session import Session, Watch
+from pki.kubeconfig import Kubeconfig
+
+DIAL_SECONDS = 30.0
+# The body is sent whole, and the answer must be readable.
+NOT_PASSED = {b"host", b"content-length", b"transfer-encoding", b"expect", b"accept-encoding"}
+
+
+@dataclass(frozen=True, slots=True)
+class Upstream:
+    """The API, and the credentials that the proxy shows to it."""
+
+    server: str
+    tls: ssl.SSLContext
+    token: str | None = None
+
+    @classmethod
+    def both(cls, config: Kubeconfig) -> tuple[Upstream, Upstream]:
+        """Without and with the credentials of a kubeconfig. Raises ValueError, OSError."""
+        parts = urlsplit(config.server)
+        if parts.scheme != "https" or not parts.hostname or parts.port == 0:
+            raise ValueError(f"the server of the kubeconfig is {config.server!r}; it must be an https URL")
+        bare = tlsutil.client_context(config.ca_pem, insecure=config.insecure)
+        own = tlsutil.client_context(config.ca_pem, config.cert_pem, config.key_pem, insecure=config.insecure)
+        return cls(config.server, bare), cls(config.server, own, config.token)
+
+    async def dial(self) -> Peer:
+        parts = urlsplit(self.server)
+        async with asyncio.timeout(DIAL_SECONDS):
+            streams = await asyncio.open_connection(parts.hostname, parts.port or 443, ssl=self.tls)
+        return Peer(h11.CLIENT, *streams)
+
+    def head(self, asked: h11.Request, body: bytes) -> h11.Request:
+        parts = urlsplit(self.server)
+        headers = [(b"host", parts.netloc.encode())]
+        headers += [(name, value) for name, value in asked.headers if name not in NOT_PASSED]
+        if body or asked.method in (b"POST", b"PUT", b"PATCH"):
+            headers.append((b"content-length", b"%d" % len(body)))
+        if self.token and all(name != b"authorization" for name, _ in headers):
+            headers.append((b"authorization", f"Bearer {self.token}".encode()))
+        return h11.Request(method=asked.method, target=parts.path.encode() + asked.target, headers=headers)
+
+
+class Relay:
+    """One connection of a client, and its connection to the API."""
+
+    def __init__(self, session: Session, client: Peer, upstream: Upstream) -> None:
+        self._session, self._client, self._upstream = session, client, upstream
+        self._api: Peer | None = None
+
+    async def run(self) -> None:
+        """Serve until one side ends the connection, or a fault does."""
+        session, epoch = self._session, self._session.epoch
+        session.connections += 1
+        try:
+            with contextlib.suppress(*BROKEN):
+                if session.admits():
+                    await first(self._serve(), session.until(lambda: session.epoch != epoch))
+        finally:
+            session.connections -= 1
+            self._client.close()
+            self._hang_up()
+
+    def _hang_up(self) -> None:
+        if self._api is not None:
+            self._api.close()
+            self._api = None
+
+    async def _serve(self) -> None:
+        """An exchange that leaves its answer incomplete ends the connection."""
+        while asked := await self._client.request():
+            body = await self._client.body()
+            request, version = bodies.request_of(asked.method.decode(), asked.target, body)
+            self._session.waiting += 1
+            try:
+                answer = await self._ask(request, self._upstream.head(asked, body), body)
+            finally:
+                self._session.waiting -= 1
+                self._session.record(request)
+            if answer is None:
+                continue
+            if self._session.after(request):
+                await self._pass(request, version, *answer)
+            else:
+                await self._session.until(lambda: not self._session.crashed)
+
+    async def _ask(
+        self, request: Request, head: h11.Request, body: bytes
+    ) -> tuple[Peer, h11.Response | h11.InformationalResponse, bytes | None] | None:
+        """The API's answer, with its body if that is short. None if a fault has answered."""
+        if status := await self._session.before(request):
+            error = bodies.refusal(status, request)
+            request.status, request.message = status, error.message
+            await self._client.answer(status, orjson.dumps(error.status), error.headers.items())
+            return None
+        if (api := self._api) is None or not api.reuse():
+            self._hang_up()
+            api = self._api = await self._upstream.dial()
+        await api.send(head, h11.Data(body), h11.EndOfMessage())
+        answer = await api.next()
+        while answer.status_code < 200 and answer.status_code != 101:
+            answer = await api.next()
+        request.status = answer.status_code
+        is_write = request.verb in WRITES and request.subresource != "proxy"
+        if request.status == 101 or (request.status < 400 and not is_write):
+            return api, answer, None
+        content = await api.body()
+        if request.status >= 400:
+            request.message = bodies.field(bodies.decode(content), "message")
+        elif request.verb == "create" and not request.name:
+            request.name = bodies.field(bodies.decode(content), "metadata", "name")
+        return api, answer, content
+
+    async def _pass(
+        self,
+        request: Request,
+        version: str,
+        api: Peer,
+        answer: h11.Response | h11.InformationalResponse,
+        content: bytes | None,
+    ) -> None:
+        client = self._client
+        if content is not None:
+            await client.send(answer, h11.Data(content), h11.EndOfMessage())
+            return
+        await client.send(answer)
+        if request.status == 101:
+            await first(client.pour(api), api.pour(client))
+        elif request.verb == "watch":
+            await self._watch(Watch(request), version, api, dict(answer.headers).get(b"content-type", b""))
+        elif await first(self._copy(api), client.left()) == 0:
+            await client.send(h11.EndOfMessage())
+
+    async def _copy(self, api: Peer) -> None:
+        while piece := await api.piece():
+            await self._client.send(h11.Data(piece))
+
+    async def _watch(self, watch: Watch, version: str, api: Peer, content_type: bytes) -> None:
+        session, frames = self._session, bodies.Frames(content_type)
+
+        async def copy() -> None:
+            while piece := await api.piece():
+                if events := frames.whole(piece):
+                    await session.release(watch)
+                    await self._client.send(h11.Data(events))
+
+        session.opened(watch, version)
+        try:
+            ended = functools.partial(session.until, lambda: watch.ending)
+            if not watch.ending and await first(self._client.left(), copy(), ended()) == 0:
+                return
+        finally:
+            session.watches.discard(watch)
+        if watch.ending:
+            self._hang_up()
+        last = frames.expired() if watch.ending == "expire" else b""
+        await self._client.send(h11.Data(last), h11.EndOfMessage())

@@ -1,0 +1,168 @@
+"""What a fault is, which requests it concerns, and the record of a request. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+WRITES = ("create", "update", "patch", "delete", "deletecollection")
+VERBS = ("get", "list", "watch", *WRITES, "write")
+ACTIONS = ("answer", "lose", "delay", "hold", "end", "expire", "restart", "crash")
+AFTER = ("lose", "restart", "crash")
+"""The actions that follow a request which has succeeded. Only such requests count for them."""
+LONGEST = 3600.0
+
+
+@dataclass(slots=True)
+class Request:
+    """A request of a client. A request for another path than a resource has no `resource`."""
+
+    verb: str
+    path: str = ""
+    group: str = ""
+    resource: str = ""
+    subresource: str = ""
+    namespace: str = ""
+    name: str = ""
+    conditional: bool = False
+    """True if it names a resourceVersion, so that it can meet a conflict."""
+    dry_run: bool = False
+    time: float = 0.0
+    status: int = 0
+    """The status of the API or of the fault; 0 if there was none."""
+    message: str = ""
+    fault: str = ""
+
+    @property
+    def target(self) -> str:
+        """The resource as faults name it: `deployments.apps/status`."""
+        qualified = f"{self.resource}.{self.group}" if self.group else self.resource
+        return f"{qualified}/{self.subresource}" if self.subresource else qualified
+
+    @property
+    def wrote(self) -> bool:
+        return self.verb in WRITES and bool(self.resource) and 200 <= self.status < 300 and not self.dry_run
+
+    def __str__(self) -> str:
+        what = " ".join(part for part in (self.verb, self.target or self.path, self.name) if part)
+        said = f": {self.message}" if self.message else ""
+        return f"{self.status or '---'} {what}{said}" + (f"  <- {self.fault}" if self.fault else "")
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """What to `do` with the requests that match. An empty text matches all. Raises ValueError."""
+
+    do: str
+    verb: str = ""
+    resource: str = ""
+    name: str = ""
+    skip: int = 0
+    times: int | None = 1
+    """None: until the fault is lifted."""
+    status: int | None = None
+    seconds: float | None = None
+
+    def __post_init__(self) -> None:
+        for flawed, message in self._flaws():
+            if flawed:
+                raise ValueError(message)
+
+    def _flaws(self) -> list[tuple[bool, str]]:
+        texts = all(isinstance(each, str) for each in (self.resource, self.name))
+        timed = self.do in ("delay", "hold", "restart")
+        return [
+            (self.do not in ACTIONS, f"do is {self.do!r}; it must be one of {', '.join(ACTIONS)}"),
+            (self.verb not in ("", *VERBS), f"verb is {self.verb!r}; it must be one of {', '.join(VERBS)}"),
+            (not texts, "resource and name must be texts"),
+            (
+                texts and self.resource != self.resource.lower(),
+                f"resource is {self.resource!r}; it must be a plural in lower case, such as configmaps",
+            ),
+            (not _within(self.skip, 0, math.inf, int), "skip must be a whole number, 0 or more"),
+            (self.times is not None and not _within(self.times, 1, math.inf, int), "times must be 1 or more"),
+            (self.do == "answer" and not _within(self.status, 400, 599, int), "status must be 400 to 599"),
+            (self.do != "answer" and self.status is not None, f"{self.do} takes no status"),
+            (not timed and self.seconds is not None, f"{self.do} takes no seconds"),
+            (
+                (self.do == "delay" or self.seconds is not None)
+                and not _within(self.seconds, 0, LONGEST, float),
+                f"seconds must be a number from 0 to {LONGEST:g}",
+            ),
+            (
+                self.do in ("end", "expire") and self.verb not in ("", "watch"),
+                f"{self.do} is only for watches",
+            ),
+            (
+                self.do == "hold" and self.verb in ("", "watch") and bool(self.skip or self.name),
+                "hold takes skip and name only with the verb of a request that starts it",
+            ),
+        ]
+
+    @classmethod
+    def read(cls, given: Any) -> Fault:
+        """The fault in a JSON object. Raises ValueError."""
+        known = [field.name for field in dataclasses.fields(cls)]
+        if not isinstance(given, Mapping) or "do" not in given:
+            raise ValueError('a fault is an object such as {"do": "lose", "verb": "create"}')
+        if unknown := sorted(set(given) - set(known)):
+            raise ValueError(f"a fault has no field {unknown[0]!r}, only {', '.join(known)}")
+        return cls(**given)
+
+    @property
+    def at_once(self) -> bool:
+        """True if it begins when it is set, and not with a request."""
+        if self.do == "hold":
+            return self.verb in ("", "watch")
+        return self.do == "restart" and not (self.verb or self.resource or self.name or self.skip)
+
+    def matches(self, request: Request) -> bool:
+        verbs = WRITES if self.verb == "write" else (self.verb or request.verb,)
+        if self.do in ("end", "expire"):
+            verbs = ("watch",)
+        return request.verb in verbs and self.name in ("", request.name) and self.covers(request)
+
+    def covers(self, request: Request) -> bool:
+        """True if the request is for this resource. As in RBAC, a subresource must be named."""
+        if not self.resource:
+            return bool(request.resource)
+        qualified, _, subresource = self.resource.partition("/")
+        resource, dot, group = qualified.partition(".")
+        same_group = not dot or group == request.group
+        return resource == request.resource and same_group and subresource in ("*", request.subresource)
+
+    def __str__(self) -> str:
+        action = f"{self.do} {self.status}" if self.status else self.do
+        which = " ".join(part for part in (self.verb, self.resource, self.name) if part)
+        return action + (f" on {which}" if which else "") + (f", after {self.skip}" if self.skip else "")
+
+
+def _within(value: Any, least: float, most: float, kind: type) -> bool:
+    return type(value) in (int, kind) and least <= value <= most
+
+
+@dataclass(slots=True, eq=False)
+class Armed:
+    """A fault that is set, and its counts."""
+
+    fault: Fault
+    seen: int = 0
+    matched: int = 0
+    """How often the client has felt it."""
+    lifted: bool = False
+
+    def takes(self, request: Request) -> bool:
+        """Count a request. True if the fault applies to it."""
+        if self.lifted or self.fault.at_once or not self.fault.matches(request):
+            return False
+        self.seen += 1
+        after = self.seen - self.fault.skip
+        return after > 0 and (self.fault.times is None or after <= self.fault.times)
+
+
+def first_taker(faults: list[Armed], actions: tuple[str, ...], request: Request) -> Armed | None:
+    """The oldest fault of these actions that applies. Younger ones wait for the next request."""
+    return next((each for each in faults if each.fault.do in actions and each.takes(request)), None)

@@ -1,0 +1,166 @@
+"""The fault proxy: `python -m hardway.testing.faults.server`. It prints its URL, and ends with its input.
+
+The URL contains a secret. Whoever knows it can add clients: each has a port, a kubeconfig and faults of its
+own. docs/testing.md lists the requests.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import functools
+import hmac
+import secrets
+import sys
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qs, urlsplit
+
+import h11
+import orjson
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from apimachinery import yamldoc
+from componentbase import tasks, tlsutil
+from hardway.testing.faults.peer import BROKEN, Peer
+from hardway.testing.faults.relay import Relay, Upstream
+from hardway.testing.faults.rules import Fault
+from hardway.testing.faults.session import Session
+from hardway.testing.plane.certificates import LOOPBACK
+from pki import kubeconfig
+from pki.ca import Authority, certificate_pem, key_pem
+from pki.certs import Profile
+
+POLL_SECONDS = 20.0
+Answer = tuple[int, dict[str, Any]]
+
+
+def _pair(authority: Authority, profile: Profile) -> tuple[bytes, bytes]:
+    key = ec.generate_private_key(ec.SECP256R1())
+    return certificate_pem(authority.issue(profile, key)), key_pem(key)
+
+
+class Proxy:
+    """The clients, and the requests that direct them."""
+
+    def __init__(self) -> None:
+        self.url = ""
+        self._secret = secrets.token_urlsafe(16)
+        self._authority = Authority.create("hardway-faults", ec.generate_private_key(ec.SECP256R1()))
+        self._credentials = _pair(self._authority, Profile(common_name="client"))
+        self._tls = tlsutil.server_context(*_pair(self._authority, LOOPBACK), self._authority.pem)
+        self._clients: dict[str, tuple[Session, asyncio.Server]] = {}
+
+    async def run(self) -> None:
+        server = await asyncio.start_server(self._directed, "127.0.0.1", 0)
+        self.url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/{self._secret}"
+        print(self.url, flush=True)
+        owner = asyncio.StreamReader()
+        await asyncio.get_running_loop().connect_read_pipe(
+            lambda: asyncio.StreamReaderProtocol(owner), sys.stdin
+        )
+        await owner.read()
+
+    async def _directed(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        peer = Peer(h11.SERVER, reader, writer)
+        with contextlib.suppress(*BROKEN), contextlib.closing(peer):
+            while asked := await peer.request():
+                body = await peer.body()
+                try:
+                    status, content = await self._route(asked.method.decode(), asked.target.decode(), body)
+                except (ValueError, OSError) as error:
+                    status, content = 400, {"message": str(error)}
+                await peer.answer(status, orjson.dumps(content))
+
+    async def _route(self, method: str, target: str, body: bytes) -> Answer:
+        url = urlsplit(target)
+        secret, *path = url.path.strip("/").split("/")
+        match method, path if hmac.compare_digest(secret.encode(), self._secret.encode()) else None:
+            case "POST", ["clients"]:
+                return 201, await self._add(body)
+            case "GET", ["unmatched"]:
+                return _verdict([name for each, _ in self._clients.values() for name in each.unmatched()])
+            case "DELETE", ["clients", name] if name in self._clients:
+                session, listener = self._clients[name]
+                listener.close()
+                session.close()
+                return _verdict(session.unmatched())
+            case _, ["clients", name, *rest] if name in self._clients and not self._clients[name][0].closed:
+                if found := await _of_client(self._clients[name][0], method, rest, url.query, body):
+                    return found
+        return 404, {"message": f"the fault proxy has no {method} /{'/'.join(path)}"}
+
+    async def _add(self, body: bytes) -> dict[str, Any]:
+        """Add a client that has the rights of a kubeconfig, and its default namespace."""
+        given = yamldoc.load(body)
+        try:
+            upstreams = Upstream.both(kubeconfig.parse(given, Path.cwd()))
+            (context,) = [each for each in given["contexts"] if each["name"] == given["current-context"]]
+        except (AttributeError, LookupError, TypeError):
+            raise ValueError("the body must be a kubeconfig") from None
+        session = Session()
+        serve = functools.partial(_connected, session, upstreams)
+        listener = await asyncio.start_server(serve, "127.0.0.1", 0, ssl=self._tls)
+        self._clients[name := str(len(self._clients))] = session, listener
+        server = f"https://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
+        own = kubeconfig.build("hardway-faults", server, self._authority.pem, *self._credentials)
+        own["contexts"][0]["context"]["namespace"] = context["context"].get("namespace") or "default"
+        return {
+            "url": f"{self.url}/clients/{name}",
+            "server": server,
+            "kubeconfig": orjson.dumps(own).decode(),
+        }
+
+
+async def _connected(
+    session: Session,
+    upstreams: tuple[Upstream, Upstream],
+    reader: asyncio.StreamReader,
+    writer: asyncio.StreamWriter,
+) -> None:
+    """Only a connection with the proxy's client certificate gets the rights of the kubeconfig."""
+    known = bool(writer.get_extra_info("peercert"))
+    await Relay(session, Peer(h11.SERVER, reader, writer), upstreams[known]).run()
+
+
+async def _of_client(
+    session: Session, method: str, path: list[str], query: str, body: bytes
+) -> Answer | None:
+    match method, path:
+        case "POST", ["faults"]:
+            return 201, {"number": session.add(Fault.read(orjson.loads(body)))}
+        case "GET", ["faults"]:
+            listed = [dataclasses.asdict(each.fault) | {"matched": each.matched} for each in session.faults]
+            return 200, {"faults": listed}
+        case "DELETE", ["faults"]:
+            session.lift(session.faults)
+        case "DELETE", ["faults", number] if number.isdigit() and int(number) < len(session.faults):
+            session.lift([session.faults[int(number)]])
+        case "GET", ["requests"]:
+            requests = session.requests(int(parse_qs(query).get("from", ["0"])[0]))
+            watched = sorted({watch.request.target for watch in session.watches})
+            return 200, {
+                "requests": requests,
+                "next": session.recorded,
+                "busy": session.busy,
+                "watched": watched,
+            }
+        case "GET", ["crash"]:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(POLL_SECONDS):
+                    await session.until(lambda: session.crashed or session.closed)
+            return 200, {"crashed": session.crashed}
+        case "DELETE", ["crash"]:
+            session.cut()
+        case _:
+            return None
+    return 200, {}
+
+
+def _verdict(unmatched: list[str]) -> Answer:
+    return (409, {"message": f"a fault never matched: {'; '.join(unmatched)}"}) if unmatched else (200, {})
+
+
+if __name__ == "__main__":
+    sys.exit(tasks.run(Proxy().run))

@@ -1,0 +1,201 @@
+"""The state of one client of the proxy: its faults, its watches and its requests."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import math
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from hardway.testing.faults.rules import AFTER, Armed, Fault, Request, first_taker
+
+KEPT = 100_000  # requests
+MOST_FAULTS = 1000
+RESTART_SECONDS = 1.0
+
+
+@dataclass(slots=True, eq=False)
+class Watch:
+    request: Request
+    ending: str = ""
+    """`end` or `expire`, once a fault has hit it."""
+    held: bool = False
+
+
+@dataclass(slots=True, eq=False)
+class Pause:
+    """A time in which watches are held back, or the API is away."""
+
+    armed: Armed
+    until: float
+    target: str = ""
+    """The resource of the request that began it, if one did."""
+
+    @property
+    def lasts(self) -> bool:
+        return not self.armed.lifted and time.monotonic() < self.until
+
+    def holds(self, watch: Watch) -> bool:
+        same = self.target == watch.request.target if self.target else self.armed.fault.covers(watch.request)
+        return self.lasts and same
+
+
+class Session:
+    """Decides what happens to the requests of one client."""
+
+    def __init__(self) -> None:
+        self.faults: list[Armed] = []
+        self.watches: set[Watch] = set()
+        self.connections = 0
+        self.waiting = 0
+        """The requests without an answer yet."""
+        self.epoch = 0
+        """Connections end when this changes."""
+        self.crashed = self.closed = False
+        self._journal: deque[Request] = deque(maxlen=KEPT)
+        self.recorded = 0
+        self._holds: list[Pause] = []
+        self._away: Pause | None = None
+        self._forgotten: set[str] = set()  # the resources whose history a restart has taken
+        self._changed = asyncio.Event()
+
+    async def until(self, wanted: Callable[[], object]) -> None:
+        while not wanted():
+            await self._changed.wait()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+    def add(self, fault: Fault) -> int:
+        """Set a fault. Returns its number. Raises ValueError."""
+        if len(self.faults) >= MOST_FAULTS:
+            raise ValueError(f"a client can have {MOST_FAULTS} faults at most")
+        self.faults.append(armed := Armed(fault))
+        if fault.at_once and fault.do == "hold":
+            self._holds.append(self._pause(armed, math.inf))
+        elif fault.at_once:
+            armed.matched += self.connections
+            self._restart(armed)
+        elif fault.do in ("end", "expire"):
+            for watch in self.watches:
+                self._end([armed], watch)
+        return len(self.faults) - 1
+
+    def lift(self, faults: list[Armed]) -> None:
+        for armed in faults:
+            armed.lifted = True
+        self._notify()
+
+    def unmatched(self) -> list[str]:
+        return [str(each.fault) for each in self.faults if not each.matched]
+
+    def record(self, request: Request) -> None:
+        request.time = time.time()
+        self._journal.append(request)
+        self.recorded += 1
+
+    def requests(self, start: int) -> list[Request]:
+        """The requests from this number on, in the order of their answers."""
+        return [*itertools.islice(reversed(self._journal), max(0, self.recorded - start))][::-1]
+
+    @property
+    def busy(self) -> bool:
+        """True while the client waits for something that will come."""
+        away = self._away is not None and self._away.lasts
+        return bool(self.waiting or self.crashed or away or any(watch.held for watch in self.watches))
+
+    def admits(self) -> bool:
+        """False while the API restarts."""
+        if self._away is None or not self._away.lasts:
+            return True
+        self._away.armed.matched += 1
+        return False
+
+    async def before(self, request: Request) -> int | None:
+        """Apply the faults that come before the API. Returns the status with which to refuse the request."""
+        await self.until(lambda: not self.crashed)
+        if request.verb == "list":
+            self._forgotten.discard(request.target)
+        if delay := first_taker(self.faults, ("delay",), request):
+            _hit(delay, request)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(delay.fault.seconds):
+                    await self.until(lambda: delay.lifted)
+        if armed := first_taker(self.faults, ("hold",), request):
+            _mark(armed, request)
+            self._holds.append(self._pause(armed, math.inf, request.target.partition("/")[0]))
+        if armed := first_taker(self.faults, ("answer",), request):
+            _hit(armed, request)
+            return armed.fault.status
+        return None
+
+    def after(self, request: Request) -> bool:
+        """Apply the faults that follow a request. Returns False if its answer is lost."""
+        if request.status >= 400 or (armed := first_taker(self.faults, AFTER, request)) is None:
+            return True
+        _hit(armed, request)
+        if armed.fault.do == "restart":
+            self._restart(armed)
+        elif armed.fault.do == "crash":
+            self.crashed = True
+            self._notify()
+        return False
+
+    def opened(self, watch: Watch, version: str) -> None:
+        """Note a new watch that begins at a resourceVersion."""
+        self.watches.add(watch)
+        if watch.request.target in self._forgotten and version not in ("", "0"):
+            watch.ending = "expire"
+        self._forgotten.discard(watch.request.target)
+        self._end(self.faults, watch)
+
+    async def release(self, watch: Watch) -> None:
+        """Wait until an event of this watch may pass."""
+        self._holds = [each for each in self._holds if each.lasts]
+        for each in self._holds:
+            each.armed.matched += each.holds(watch)
+        watch.held = True
+        await self.until(lambda: not self.crashed and not any(each.holds(watch) for each in self._holds))
+        watch.held = False
+
+    def cut(self) -> None:
+        """End all connections. After a crash, the client may then begin again."""
+        self.epoch += 1
+        self.crashed = False
+        self._notify()
+
+    def close(self) -> None:
+        self.closed = True
+        self._journal.clear()
+        self.cut()
+
+    def _end(self, faults: list[Armed], watch: Watch) -> None:
+        if not watch.ending and (armed := first_taker(faults, ("end", "expire"), watch.request)):
+            _hit(armed, watch.request)
+            watch.ending = armed.fault.do
+            self._notify()
+
+    def _restart(self, armed: Armed) -> None:
+        self._away = self._pause(armed, RESTART_SECONDS)
+        self._forgotten |= {watch.request.target for watch in self.watches}
+        self.cut()
+
+    def _pause(self, armed: Armed, default: float, target: str = "") -> Pause:
+        seconds = default if armed.fault.seconds is None else armed.fault.seconds
+        if seconds < math.inf:  # a timer may fire a little early
+            asyncio.get_running_loop().call_later(seconds + 0.01, self._notify)
+        return Pause(armed, time.monotonic() + seconds, target)
+
+
+def _mark(armed: Armed, request: Request) -> None:
+    request.fault = f"{request.fault}, {armed.fault.do}".removeprefix(", ")
+
+
+def _hit(armed: Armed, request: Request) -> None:
+    armed.matched += 1
+    _mark(armed, request)

@@ -1,0 +1,151 @@
+"""An operator in any language, as a process with a kubeconfig and faults of its own."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shlex
+import signal
+import subprocess
+import threading
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from hardway.testing import waiting
+from hardway.testing.http import ApiError
+from hardway.testing.operators.client import Client
+
+if TYPE_CHECKING:
+    from hardway.testing.namespace import Namespace
+
+STOP_SECONDS = 5.0
+LIFELINE = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & exec "$@" 3<&-'
+"""Runs a command. Its process group is killed when the input ends, so also when the test is killed."""
+IN_CLUSTER = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
+Command = str | Sequence[str | Path]
+
+
+class Operator(Client):
+    """It runs during a `with` block, or from `start` to the end of the test."""
+
+    def __init__(
+        self,
+        namespace: Namespace,
+        command: Command,
+        *,
+        account: str = "",
+        rbac: Any = None,
+        env: Mapping[str, Any] | None = None,
+        cwd: str | Path | None = None,
+    ) -> None:
+        words = shlex.split(command) if isinstance(command, str) else [*map(str, command)]
+        if not words:
+            raise ValueError("the command of the operator is empty")
+        super().__init__(namespace, account, rbac)
+        self.title = f"the operator `{shlex.join(words)}`"
+        self.starts = 0
+        self.log_file = self.kubeconfig.with_suffix(".log")
+        self._words = [word.replace("{namespace}", namespace.name) for word in words]
+        self._environment, self._cwd = self._settings(env or {}), cwd
+        self._process: subprocess.Popen[bytes] | None = None
+        self._lock = threading.RLock()
+        self._crashes = threading.Thread(target=self._follow_crashes, name="hardway-crashes", daemon=True)
+        self._crashes.start()
+        waiting.guards.append(self.check)
+
+    def _settings(self, given: Mapping[str, Any]) -> dict[str, str]:
+        name = self.namespace.name
+        inherited = {key: value for key, value in os.environ.items() if key not in IN_CLUSTER}
+        direct = f"127.0.0.1,{inherited.get('NO_PROXY') or inherited.get('no_proxy', '')}".rstrip(",")
+        ours = {"KUBECONFIG": str(self.kubeconfig), "POD_NAMESPACE": name, "WATCH_NAMESPACE": name}
+        ours |= {"NO_PROXY": direct, "no_proxy": direct, "PYTHONUNBUFFERED": "1"}
+        return inherited | ours | {key: str(each).replace("{namespace}", name) for key, each in given.items()}
+
+    @property
+    def log(self) -> str:
+        """All that it has printed, over all starts."""
+        return self.log_file.read_text(errors="replace") if self.starts else ""
+
+    def start(self) -> Self:
+        with self._lock, self.log_file.open("ab") as log:
+            if self._process is None:
+                self._process = subprocess.Popen(
+                    ["/bin/sh", "-c", LIFELINE, "sh", *self._words],
+                    env=self._environment,
+                    cwd=self._cwd,
+                    stdin=subprocess.PIPE,
+                    stdout=log,
+                    stderr=log,
+                    start_new_session=True,
+                )
+                self.starts += 1
+        return self
+
+    def stop(self, seconds: float = STOP_SECONDS) -> None:
+        """Send SIGTERM, and kill it after some seconds."""
+        with self._lock:
+            if self._process is not None and self._process.poll() is None:
+                os.killpg(self._process.pid, signal.SIGTERM)
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    self._process.wait(seconds)
+            self.kill()
+
+    def kill(self) -> None:
+        """Kill it with all its children."""
+        with self._lock:
+            if self._process is not None:
+                with self._process as process:  # this ends its input, and waits
+                    if process.poll() is None:
+                        os.killpg(process.pid, signal.SIGKILL)
+                self._process = None
+
+    def restart(self) -> None:
+        """Kill it and start it again."""
+        with self._lock:
+            running = self._process is not None
+            self.kill()
+            self._proxy.call("DELETE", f"{self._control}/crash")
+            if running:
+                self.start()
+
+    def status(self) -> int | None:
+        """Its exit status, if it has ended by itself."""
+        with self._lock:
+            return None if self._process is None else self._process.poll()
+
+    def check(self) -> None:
+        """Raise Died if it has ended by itself."""
+        if (status := self.status()) is not None:
+            raise waiting.Died(waiting.death(self.title, status, self.log_file))
+
+    def tolerate_death(self) -> None:
+        """Let waits go on after it has ended. The caller looks at `status`."""
+        if self.check in waiting.guards:
+            waiting.guards.remove(self.check)
+
+    def _follow_crashes(self) -> None:
+        with contextlib.suppress(
+            ApiError, OSError, waiting.Died
+        ):  # the client is closed, or the proxy is gone
+            while True:
+                if self._proxy.call("GET", f"{self._control}/crash")["crashed"]:
+                    self.restart()
+
+    def close(self) -> None:
+        self.tolerate_death()
+        self.kill()
+        super().close()
+        self._crashes.join()
+        self.log_file.unlink(missing_ok=True)
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
+        try:
+            if kind is None:
+                self.check()
+                self.verify()
+        finally:
+            self.stop()

@@ -1,0 +1,97 @@
+"""Gives the webhook of a test a port and a certificate, and tells the API to call it there."""
+
+from __future__ import annotations
+
+import base64
+import copy
+import shutil
+import socket
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from apimachinery.objects import Object
+from hardway.testing import manifests, waiting
+from hardway.testing.plane.files import EXISTING
+from hardway.testing.plane.ports import reserve
+
+if TYPE_CHECKING:
+    from hardway.testing.namespace import Namespace
+
+KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+
+
+class Webhook:
+    """Where the webhook must listen, and with which certificate.
+
+    `cert_dir` has the files `tls.crt`, `tls.key` and `ca.crt`, like a mounted Secret.
+    """
+
+    host = "127.0.0.1"
+
+    def __init__(self, namespace: Namespace, port: int = 0) -> None:
+        if namespace.level == EXISTING:
+            raise ValueError(
+                "the API of an existing cluster cannot call a webhook on this machine's loopback"
+            )
+        self._namespace = namespace
+        self._reserved = reserve()
+        self.port: int = port or self._reserved.getsockname()[1]
+        self.url = f"https://{self.host}:{self.port}"
+        self.cert_dir = Path(tempfile.mkdtemp(prefix="webhook-", dir=namespace.cluster.folder))
+        pki = namespace.cluster.folder / "pki"
+        self.cert_file = Path(shutil.copy(pki / "loopback.pem", self.cert_dir / "tls.crt"))
+        self.key_file = Path(shutil.copy(pki / "loopback-key.pem", self.cert_dir / "tls.key"))
+        self.ca_file = Path(shutil.copy(pki / "ca.pem", self.cert_dir / "ca.crt"))
+
+    def install(self, source: Any) -> None:
+        """Apply the webhook configurations of manifests, and the definitions that convert by a webhook."""
+        bundle = base64.b64encode(self.ca_file.read_bytes()).decode()
+        found = [pointed(each, self.url, bundle, self._namespace.name) for each in manifests.read(source)]
+        if not any(found):
+            raise ValueError(f"the manifests have no {', no '.join(KINDS)} and no conversion by a webhook")
+        for obj in filter(None, found):
+            self._namespace.apply_for_test(obj)
+
+    def wait(self, seconds: float = waiting.SECONDS) -> None:
+        """Wait until the webhook listens. Raises TimeoutError, Died."""
+
+        def listens() -> bool:
+            with socket.socket() as probe:
+                probe.settimeout(seconds)
+                return probe.connect_ex((self.host, self.port)) == 0
+
+        try:
+            waiting.eventually(listens, seconds)
+        except TimeoutError:
+            raise TimeoutError(f"no webhook listens on {self.url} after {seconds:g} s") from None
+
+    def close(self) -> None:
+        self._reserved.close()
+        shutil.rmtree(self.cert_dir)
+
+
+def pointed(obj: Object, url: str, bundle: str, namespace: str) -> Object | None:
+    """The object with its webhooks at `url`, or None if it has none. Admission is only for this namespace."""
+    obj = copy.deepcopy(obj)
+    conversion = (obj.get("spec") or {}).get("conversion") or {}
+    if obj["kind"] in KINDS:
+        hooks = obj.get("webhooks") or []
+        metadata = obj.setdefault("metadata", {})
+        metadata["name"] = f"{metadata.get('name', 'webhook')}-{namespace}"
+        own = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [namespace]}
+        for hook in hooks:
+            hook.setdefault("sideEffects", "None")
+            hook.setdefault("admissionReviewVersions", ["v1"])
+            selector = hook["namespaceSelector"] = hook.get("namespaceSelector") or {}
+            selector["matchExpressions"] = [*(selector.get("matchExpressions") or []), own]
+    elif obj["kind"] == "CustomResourceDefinition" and conversion.get("strategy") == "Webhook":
+        hooks = [conversion.setdefault("webhook", {})]
+    else:
+        return None
+    for hook in hooks:
+        given = hook.get("clientConfig") or {}
+        path = (given.get("service") or {}).get("path") or urlsplit(given.get("url") or "").path
+        hook["clientConfig"] = {"url": url + path, "caBundle": bundle}
+    return obj

@@ -1,0 +1,283 @@
+"""The fault proxy, as a client sees it."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import http.client
+import json
+import random
+import ssl
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from apiserver.request import protobuf
+from componentbase import tlsutil
+from hardway.testing import ApiError, Client, Died, Namespace, Unmatched, eventually
+from hardway.testing.faults import bodies
+from hardway.testing.faults.rules import Fault, Request
+from pki import kubeconfig
+
+
+def config_map(name: str) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
+
+
+class Caller:
+    """Sends each request once, on a connection of its own."""
+
+    def __init__(self, client: Client, stack: contextlib.ExitStack) -> None:
+        self.client, self.faults, self._stack = client, client.faults, stack
+        config = kubeconfig.load(client.kubeconfig)
+        self.tls = tlsutil.client_context(config.ca_pem, config.cert_pem, config.key_pem)
+        self.maps = f"/api/v1/namespaces/{client.namespace.name}/configmaps"
+
+    def send(
+        self, method: str, path: str, body: bytes | None = None, **headers: str
+    ) -> http.client.HTTPResponse:
+        connection = http.client.HTTPSConnection(self.client.url[8:], context=self.tls, timeout=60)
+        self._stack.callback(connection.close)
+        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        connection.request(method, path, body, {"content-type": "application/json", **headers})
+        return self._stack.enter_context(connection.getresponse())
+
+    def create(self, name: str) -> http.client.HTTPResponse:
+        return self.send("POST", self.maps, json.dumps(config_map(name)).encode())
+
+    def watch(self, version: str = "", **headers: str) -> http.client.HTTPResponse:
+        return self.send("GET", f"{self.maps}?watch=true&resourceVersion={version}", **headers)
+
+
+@pytest.fixture
+def caller(hardway: Namespace) -> Iterator[Caller]:
+    with contextlib.ExitStack() as stack:
+        yield Caller(hardway.client(), stack)
+
+
+def names(namespace: Namespace) -> list[str]:
+    return [each["metadata"]["name"] for each in namespace.list("v1", "ConfigMap")]
+
+
+@pytest.mark.parametrize(
+    ("status", "reason"), [(409, "AlreadyExists"), (429, "TooManyRequests"), (500, "InternalError")]
+)
+def test_refusals_are_counted_and_write_nothing(
+    hardway: Namespace, caller: Caller, status: int, reason: str
+) -> None:
+    caller.faults.answer(status, "create", "configmaps", skip=1, times=2)
+    hardway.create(config_map("other"))
+    answers = [caller.create(name) for name in "abcd"]
+    assert [each.status for each in answers] == [201, status, status, 201]
+    assert json.load(answers[1])["reason"] == reason
+    assert answers[1].getheader("Retry-After") == ("1" if status == 429 else None)
+    assert names(hardway) == ["a", "d", "other"]
+    assert [each.name for each in caller.client.writes()] == ["a", "d"]
+
+
+def test_an_answer_is_lost_only_after_a_write(hardway: Namespace, caller: Caller) -> None:
+    hardway.create(config_map("a"))
+    caller.faults.lose("create")
+    assert caller.create("a").status == 409
+    with pytest.raises(ConnectionError):
+        caller.create("b")
+    assert names(hardway) == ["a", "b"]
+    assert str(caller.client.requests()[-1]) == "201 create configmaps b  <- lose"
+
+
+def test_a_delayed_request_is_overtaken(hardway: Namespace, caller: Caller) -> None:
+    with ThreadPoolExecutor() as pool:
+        with caller.faults.delay(600, "create", name="a") as delay:
+            late = pool.submit(caller.create, "a")
+            delay.wait()
+            assert caller.create("b").status == 201
+            assert names(hardway) == ["b"]
+        assert late.result().status == 201
+
+
+def test_a_held_watch_catches_up_in_order(hardway: Namespace, caller: Caller) -> None:
+    watch = caller.watch()
+    with caller.faults.hold("configmaps") as hold:
+        for name in "ab":
+            hardway.create(config_map(name))
+        hold.wait()
+        assert caller.client.news().busy
+    assert [json.loads(watch.readline())["object"]["metadata"]["name"] for _ in "ab"] == ["a", "b"]
+
+
+def test_held_events_are_lost_if_the_watch_expires(hardway: Namespace, caller: Caller) -> None:
+    watch = caller.watch()
+    hold = caller.faults.hold("configmaps", after="create")
+    caller.create("a")
+    hold.wait()
+    caller.faults.expire_watch("configmaps")
+    (event,) = map(json.loads, watch.read().splitlines())
+    assert (event["type"], event["object"]["code"]) == ("ERROR", 410)
+
+
+def test_the_open_watch_and_the_next_one_end(caller: Caller) -> None:
+    watch = caller.watch()
+    caller.faults.end_watch("configmaps", times=2)
+    assert watch.read() == caller.watch().read() == b""
+    third = caller.watch()
+    caller.create("a")
+    assert json.loads(third.readline())["type"] == "ADDED"
+
+
+def test_a_restart_ends_connections_and_the_history(hardway: Namespace, caller: Caller) -> None:
+    version = hardway.create(config_map("a"))["metadata"]["resourceVersion"]
+    watch = caller.watch(version)
+    with caller.faults.restart_api(600):
+        with pytest.raises(http.client.IncompleteRead):
+            watch.read()
+        with pytest.raises((ConnectionError, ssl.SSLError)):
+            caller.create("b")
+        assert names(hardway) == ["a"]
+    assert json.load(caller.watch(version))["object"]["code"] == 410
+
+
+def test_protobuf_is_understood(caller: Caller) -> None:
+    watch = caller.watch(accept=protobuf.MEDIA_TYPE)
+    forms = {"content_type": protobuf.MEDIA_TYPE, "accept": protobuf.MEDIA_TYPE}
+    body = protobuf.write({**config_map(""), "metadata": {"generateName": "a-"}})
+    made = protobuf.read(caller.send("POST", caller.maps, body, **forms).read())
+    assert [each.name for each in caller.client.writes()] == [made["metadata"]["name"]]
+    assert b"ADDED" in watch.read(int.from_bytes(watch.read(4)))
+    caller.faults.expire_watch()
+    assert watch.read() == bodies.Frames(protobuf.MEDIA_TYPE.encode()).expired()
+
+
+def test_an_upgrade_passes(caller: Caller) -> None:
+    key = base64.b64encode(bytes(16)).decode()
+    upgrade = {"connection": "Upgrade", "upgrade": "websocket", "sec_websocket_version": "13"}
+    caller.create("a")
+    answer = caller.watch(**upgrade, sec_websocket_key=key)
+    assert answer.status == 101
+    assert b'"ADDED"' in answer.fp.read(40)
+
+
+@pytest.mark.filterwarnings("ignore:RBAC has refused")
+def test_only_the_kubeconfig_has_its_rights(caller: Caller) -> None:
+    caller.tls = tlsutil.client_context(kubeconfig.load(caller.client.kubeconfig).ca_pem)
+    assert caller.create("a").status == 403
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body", "said"),
+    [
+        ("POST", "{url}/clients", b"[]", "must be a kubeconfig"),
+        ("POST", "{url}/clients", b"a: b", "current-context"),
+        ("POST", "{url}x/clients", b"", "has no POST /clients"),
+        ("POST", "{url}/clients/none/faults", b"", "has no POST"),
+    ],
+)
+def test_a_bad_direction_is_named(hardway: Namespace, method: str, path: str, body: bytes, said: str) -> None:
+    proxy = hardway.cluster.proxy
+    with pytest.raises(ApiError, match=said):
+        proxy.call(method, path.format(url=proxy.url), body)
+
+
+def test_a_fault_that_never_matched_fails(hardway: Namespace) -> None:
+    with pytest.raises(Unmatched, match="never matched: lose on create secrets"), hardway.client() as client:
+        client.faults.lose("create", "secrets")
+    hardway.stop()
+
+
+CREATOR = """\
+import os, sys, time
+from pathlib import Path
+from componentbase import tlsutil
+from pki import kubeconfig
+from urllib.request import Request, urlopen
+config = kubeconfig.load(os.environ["KUBECONFIG"])
+tls = tlsutil.client_context(config.ca_pem, config.cert_pem, config.key_pem)
+url = f"{config.server}/api/v1/namespaces/{sys.argv[1]}/configmaps"
+body = b'{"metadata": {"generateName": "a-"}}'
+urlopen(Request(url, body, {"content-type": "application/json"}), context=tls)
+print("answered")
+time.sleep(600)
+"""
+
+
+def test_a_crash_comes_between_write_and_answer(hardway: Namespace) -> None:
+    operator = hardway.operator([sys.executable, "-c", CREATOR, "{namespace}"])
+    operator.faults.crash("create")
+    with operator:
+        eventually(lambda: "answered" in operator.log)
+    assert (operator.starts, len(names(hardway)), operator.log) == (2, 2, "answered\n")
+
+
+@pytest.mark.parametrize(
+    ("command", "said"), [("sh -c 'echo oh no; exit 3'", "(?s)status 3.*oh no"), ("./none", "(?s)127.*none")]
+)
+def test_a_dead_operator_ends_a_wait(hardway: Namespace, command: str, said: str) -> None:
+    with pytest.raises(Died, match=said), hardway.operator(command):
+        eventually(bool)
+
+
+def test_the_children_of_an_operator_end_with_it(hardway: Namespace) -> None:
+    with hardway.operator("sh -c '(trap \"\" TERM; exec sleep 600) & echo $!; wait'") as operator:
+        status = Path(f"/proc/{int(eventually(lambda: operator.log))}/status")
+
+    def is_gone() -> bool:
+        try:
+            return "zombie" in status.read_text()
+        except OSError:
+            return True
+
+    eventually(is_gone)
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ({"do": "break"}, "do is 'break'"),
+        ({"do": "lose", "verb": "post"}, "verb is 'post'"),
+        ({"do": "lose", "resource": "ConfigMap"}, "plural in lower case"),
+        ({"do": "lose", "resource": 1}, "must be texts"),
+        ({"do": "lose", "count": 1}, "no field 'count'"),
+        ({"do": "lose", "times": 0}, "times"),
+        ({"do": "lose", "skip": "1"}, "skip"),
+        ({"do": "lose", "status": 500}, "takes no status"),
+        ({"do": "answer", "status": 200}, "400 to 599"),
+        ({"do": "delay"}, "seconds"),
+        ({"do": "delay", "seconds": float("nan")}, "seconds"),
+        ({"do": "expire", "verb": "list"}, "only for watches"),
+        ([], "is an object"),
+    ],
+)
+def test_a_bad_fault_is_named(given: Any, said: str) -> None:
+    with pytest.raises(ValueError, match=said):
+        Fault.read(given)
+
+
+@pytest.mark.parametrize(
+    ("resource", "matched"),
+    [
+        ("", ["", "status"]),
+        ("deployments", [""]),
+        ("deployments.apps", [""]),
+        ("deployments.other", []),
+        ("deployments/status", ["status"]),
+        ("deployments.apps/*", ["", "status"]),
+    ],
+)
+def test_a_subresource_must_be_named(resource: str, matched: list[str]) -> None:
+    fault = Fault("lose", "write", resource)
+    requests = [Request("update", "", "apps", "deployments", each) for each in ("", "status")]
+    assert [each.subresource for each in requests if fault.matches(each)] == matched
+
+
+@pytest.mark.parametrize("form", [b"application/json", protobuf.WATCH_MEDIA_TYPE.encode()])
+def test_a_watch_is_cut_only_between_events(form: bytes) -> None:
+    chance, frames = random.Random(1), bodies.Frames(form)
+    event = frames.expired()
+    rest, passed = event * 50, b""
+    while rest:
+        size = chance.randint(1, 3 * len(event)) if chance.random() < 0.5 else 1
+        passed, rest = passed + frames.whole(rest[:size]), rest[size:]
+        assert len(passed) == (50 * len(event) - len(rest)) // len(event) * len(event)
