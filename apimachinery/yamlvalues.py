@@ -106,7 +106,7 @@ class _Reader:
                 raise ValueError(f"unknown anchor '{event.anchor}' referenced")
             return self._copy(self._anchors[event.anchor])
         if kind is yaml.ScalarEvent:
-            value = _scalar(event)
+            value = scalar(event)
         elif depth >= MAX_DEPTH:
             raise ValueError(f"the document is nested deeper than {MAX_DEPTH} levels")
         elif kind is yaml.MappingStartEvent:
@@ -130,7 +130,7 @@ class _Reader:
                 for name, item in _merged(value):
                     self._put(out, name, item, name, line)
             else:
-                self._put(out, _json_key(key, value), value, key, line)
+                self._put(out, json_key(key, value), value, key, line)
         return out
 
     def _put(self, out: dict[str, Any], name: str, value: Any, key: Any, line: int) -> None:
@@ -169,7 +169,8 @@ def _merged(value: Any) -> list[tuple[str, Any]]:
     return [item for each in maps for item in each.items()]
 
 
-def _json_key(key: Any, value: Any) -> str:
+def json_key(key: Any, value: Any) -> str:
+    """The text of a key. Raises ValueError, which shows the member's value."""
     if isinstance(key, str):
         return key
     if isinstance(key, bool):
@@ -180,7 +181,8 @@ def _json_key(key: Any, value: Any) -> str:
     raise ValueError(f"unsupported map key: {shown}, value: {value}")
 
 
-def _scalar(event: Any) -> Any:
+def scalar(event: Any) -> Any:
+    """The value of a scalar's event. Raises ValueError."""
     text, tag = event.value, event.tag or ""
     if not text.isascii() and _HALF.search(text):
         raise ValueError("found invalid Unicode character escape code")

@@ -25,9 +25,9 @@ from componentbase import tlsutil
 from deploy.access.control import Control
 from deploy.hosts.restarts import STABLE
 from deploy.plan.state import State
-from deploy.plan.units import TABLE
 from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES, Host, Topology, parse
+from deploy.topologyfields import UNITS
 
 OUTSIDE = "127.0.0.1:26443"
 SETTLE, IDLE = 20.0, 30.0
@@ -151,7 +151,7 @@ def main() -> None:
         before = {pid: cpu_seconds(pid) for pid in processes}
         time.sleep(IDLE)
         busy = {pid: max(cpu_seconds(pid) - before[pid], 0.0) / IDLE for pid in processes}
-        units = sum(len(TABLE[host.role]) for host in topology.hosts)
+        units = sum(len(UNITS[host.role]) for host in topology.hosts)
         back = restarts(lab)
     limit = interpreter_seconds(units)
     print(f"{'measure':44} {'value':>12} {'beside':>12}  {'ratio':>6}")

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import yaml
+
+from apimachinery.userfiles.nodes import Invalid, Node, decoded, reading
+from apimachinery.userfiles.shapes import Anything, Field, ListOf, Record, Shape, Switch, Text
+
 
 class KubeconfigError(OSError, ValueError):
-    """The kubeconfig is unusable; the message names the file and the field."""
+    """The kubeconfig is unusable; the message names the file, the line and the field."""
 
 
 @dataclass(frozen=True)
@@ -67,92 +71,124 @@ def build(
 
 def dump(document: Mapping[str, Any]) -> bytes:
     """YAML with the fields in the given order."""
-    import yaml
-
     return yaml.dump(dict(document), Dumper=yaml.CSafeDumper, sort_keys=False).encode()
 
 
-def _named(document: Mapping[str, Any], section: str, name: str, inner: str) -> Mapping[str, Any]:
-    for entry in document.get(section) or []:
-        if entry.get("name") == name:
-            value = entry.get(inner) or {}
-            if isinstance(value, Mapping):
-                return value
-    raise KubeconfigError(f"{section}: no entry named {name!r}")
+def _optional(shape: Shape, names: str) -> list[Field]:
+    """Fields that may be absent or empty, as all are in client-go."""
+    return [Field(name, shape, None, optional=True) for name in names.split()]
 
 
-def _data(entry: Mapping[str, Any], field: str, base: Path) -> bytes | None:
-    """The content of `<field>-data` (base64), or of the file that `<field>` names.
+def _entries(inner: str) -> ListOf:
+    """A list of named entries. Only those in use are checked further: others may be for other tools."""
+    return ListOf(Record(*_optional(Anything(), f"name {inner}")))
 
-    The file name is relative to the kubeconfig.
-    """
-    if encoded := entry.get(f"{field}-data"):
+
+UNSUPPORTED = "exec auth-provider username password as as-uid as-groups as-user-extra"
+CONFIG = Record(
+    *_optional(Text(), "apiVersion kind current-context"),
+    *(Field(f"{inner}s", _entries(inner), ()) for inner in ("cluster", "user", "context")),
+    *_optional(Anything(), "preferences extensions"),
+)
+ENTRIES = {
+    "context": Record(*_optional(Text(), "cluster user namespace"), *_optional(Anything(), "extensions")),
+    "cluster": Record(
+        *_optional(
+            Text(), "server tls-server-name proxy-url certificate-authority certificate-authority-data"
+        ),
+        *_optional(Switch(), "insecure-skip-tls-verify disable-compression"),
+        *_optional(Anything(), "extensions"),
+    ),
+    "user": Record(
+        *_optional(Text(), "client-certificate client-certificate-data client-key client-key-data"),
+        *_optional(Text(), "token tokenFile"),
+        *_optional(Anything(), f"extensions {UNSUPPORTED}"),
+    ),
+}
+
+
+@dataclass(frozen=True)
+class _Entry:
+    """The content of one cluster, user or context. Relative file names start at `base`."""
+
+    where: str
+    fields: Mapping[str, Any]
+    base: Path
+
+    def invalid(self, field: str, problem: str) -> Invalid:
+        return Invalid(f"{self.where}.{field}", problem)
+
+    def file(self, field: str) -> bytes | None:
+        """The content of the file that a field names."""
         try:
-            return base64.b64decode(encoded, validate=True)
-        except (binascii.Error, ValueError) as error:
-            raise KubeconfigError(f"{field}-data: not base64") from error
-    if name := entry.get(field):
-        return (base / str(name)).read_bytes()
-    return None
+            return (self.base / self.fields[field]).read_bytes() if self.fields[field] else None
+        except (OSError, ValueError) as error:
+            raise self.invalid(field, f"cannot be read: {error}") from None
+
+    def data(self, field: str) -> bytes | None:
+        """The content of `<field>-data`, base64 in any number of lines, or of the file in `field`."""
+        if not (encoded := self.fields[f"{field}-data"]):
+            return self.file(field)
+        try:
+            return base64.b64decode("".join(encoded.split()), validate=True)
+        except ValueError:
+            raise self.invalid(f"{field}-data", "not base64") from None
 
 
-def _refuse_unsupported(user: Mapping[str, Any]) -> None:
-    for field in ("exec", "auth-provider", "username", "password", "as"):
-        if user.get(field):
-            raise KubeconfigError(f"users[].user.{field}: not supported")
-
-
-def _proxy(cluster: Mapping[str, Any]) -> str:
-    url = str(cluster.get("proxy-url") or "")
-    if url and not re.match(r"http://[^/]", url):
-        raise KubeconfigError("clusters[].cluster.proxy-url: only http:// proxies are supported")
-    return url
-
-
-def parse(document: Mapping[str, Any], base: Path) -> Kubeconfig:
-    """The current context of `document`.
-
-    Relative file names start at `base`. Raises KubeconfigError, OSError.
-    """
-    current = document.get("current-context")
-    if not current:
-        raise KubeconfigError("current-context: must be set")
-    context = _named(document, "contexts", current, "context")
-    cluster = _named(document, "clusters", context.get("cluster", ""), "cluster")
-    user = _named(document, "users", context["user"], "user") if context.get("user") else {}
-    _refuse_unsupported(user)
-    if not cluster.get("server"):
-        raise KubeconfigError("clusters[].cluster.server: must be set")
-    token = user.get("token")
-    if not token and (token_file := user.get("tokenFile")):
-        token = (base / token_file).read_text().strip()
-    return Kubeconfig(
-        server=str(cluster["server"]).rstrip("/"),
-        ca_pem=_data(cluster, "certificate-authority", base),
-        cert_pem=_data(user, "client-certificate", base),
-        key_pem=_data(user, "client-key", base),
-        token=token,
-        insecure=bool(cluster.get("insecure-skip-tls-verify", False)),
-        server_name=str(cluster.get("tls-server-name") or ""),
-        proxy=_proxy(cluster),
+def _entry(root: Node, inner: str, name: str | None, asker: str, base: Path) -> _Entry:
+    """The cluster, user or context that the field `asker` names."""
+    listed = root.value.get(f"{inner}s", Node([])).value or ()
+    found = [at for at, each in enumerate(listed) if "name" in each.value and each.value["name"].text == name]
+    if not found:
+        raise Invalid(asker, f"{inner}s: no entry named {name!r}" if name else "must be set")
+    if len(found) > 1:
+        raise Invalid(f"{inner}s[{found[1]}].name", f"{name} appears twice")
+    where = f"{inner}s[{found[0]}].{inner}"
+    return _Entry(
+        where, Field(inner, ENTRIES[inner], {}).read(listed[found[0]].value.get(inner), where), base
     )
 
 
+def _current(root: Node, base: Path) -> Kubeconfig:
+    context = _entry(root, "context", CONFIG.read(root, "")["current-context"], "current-context", base)
+    cluster = _entry(root, "cluster", context.fields["cluster"], f"{context.where}.cluster", base)
+    user = _Entry("", ENTRIES["user"].read(Node({}), ""), base)
+    if context.fields["user"]:
+        user = _entry(root, "user", context.fields["user"], f"{context.where}.user", base)
+    for field in UNSUPPORTED.split():
+        if user.fields[field]:
+            raise user.invalid(field, "not supported")
+    if not cluster.fields["server"]:
+        raise cluster.invalid("server", "must be set")
+    proxy = cluster.fields["proxy-url"] or ""
+    if proxy and not re.match(r"http://[^/]", proxy):
+        raise cluster.invalid("proxy-url", "only http:// proxies are supported")
+    return Kubeconfig(
+        server=cluster.fields["server"].rstrip("/"),
+        ca_pem=cluster.data("certificate-authority"),
+        cert_pem=user.data("client-certificate"),
+        key_pem=user.data("client-key"),
+        token=user.fields["token"] or decoded(user.file("tokenFile") or b"").strip() or None,
+        insecure=bool(cluster.fields["insecure-skip-tls-verify"]),
+        server_name=cluster.fields["tls-server-name"] or "",
+        proxy=proxy,
+    )
+
+
+def parse(document: Mapping[str, Any], base: Path) -> Kubeconfig:
+    """The current context of `document`. Relative file names start at `base`. Raises KubeconfigError."""
+    with reading(Node.of(document), KubeconfigError) as root:
+        return _current(root, base)
+
+
 def load(path: str | Path) -> Kubeconfig:
-    """Read the current context of the kubeconfig at `path`.
+    """Read the current context of the kubeconfig at `path`. Raises KubeconfigError, OSError."""
+    with reading(Path(path), KubeconfigError) as root:
+        return _current(root, Path(path).parent)
 
-    Raises KubeconfigError for bad content, OSError.
-    """
-    import yaml
 
-    path = Path(path)
-    try:
-        document = yaml.load(path.read_bytes(), yaml.CSafeLoader)
-    except yaml.YAMLError as error:
-        raise KubeconfigError(f"{path}: not YAML") from error
-    if not isinstance(document, Mapping):
-        raise KubeconfigError(f"{path}: not a kubeconfig")
-    try:
-        return parse(document, path.parent)
-    except KubeconfigError as error:
-        raise KubeconfigError(f"{path}: {error}") from error
+def read_all(path: Path) -> dict[str, Any]:
+    """The whole document of a kubeconfig, to change it. It may be empty. Raises KubeconfigError, OSError."""
+    with reading(path, KubeconfigError, empty=Node({})) as root:
+        CONFIG.read(root, "")
+        return dict(root.plain())

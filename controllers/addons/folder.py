@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from apimachinery import objects as o
-from apimachinery import yamldoc
-from apimachinery.errors import StatusError
 from apimachinery.objects import Object
+from apimachinery.userfiles import nodes
+from apimachinery.userfiles.nodes import Invalid, Node
+from apimachinery.userfiles.shapes import Field, Text, members, wrong
 from controllers.addons.plan import DEFAULT_NAMESPACE, MODE_LABEL, MODES
 
 SUFFIXES = (".yaml", ".yml", ".json")
@@ -87,53 +88,71 @@ def _claim(owners: dict[tuple[str, ...], str], file: str, objects: Sequence[Obje
 
 def parse(content: bytes) -> list[Object]:
     """The objects of one manifest, each with its mode. Raises BadManifest."""
-    objects = parse_unlabelled(content)
-    for obj in objects:
-        mode = o.labels(obj).get(MODE_LABEL)
-        if mode is None:
-            raise BadManifest(f"{described(obj)} has no label {MODE_LABEL}")
-        if mode not in MODES:
-            raise BadManifest(f"{described(obj)}: {MODE_LABEL} is {mode!r}, must be {' or '.join(MODES)}")
-    return objects
+    return parse_checked(content, "", _has_mode)
 
 
-def parse_unlabelled(content: bytes) -> list[Object]:
-    """The objects of one manifest, with or without a mode. Raises BadManifest."""
+def _has_mode(node: Node) -> None:
+    metadata = node.value["metadata"].plain()
+    mode = (metadata.get("labels") or {}).get(MODE_LABEL)
+    if mode is None:
+        raise Invalid("metadata.labels", f"{described(node.plain())} has no label {MODE_LABEL}")
+    if mode not in MODES:
+        raise Invalid(f"metadata.labels.{MODE_LABEL}", f"is {mode!r}, must be {' or '.join(MODES)}")
+
+
+def parse_checked(content: bytes, file: str, check: Callable[[Node], None]) -> list[Object]:
+    """The objects of one manifest, each of which passes `check`.
+
+    Raises BadManifest, with `file`, the line and the field.
+    """
+    objects: dict[tuple[str, ...], Object] = {}
+    node = None
     try:
-        documents, duplicates = yamldoc.parse_all(content)
-    except StatusError as error:
-        raise BadManifest(error.message) from None
-    if duplicates:
-        raise BadManifest(f"yaml: {duplicates[0]}")
-    objects = [obj for document in documents if document is not None for obj in _flattened(document)]
-    seen: set[tuple[str, ...]] = set()
-    for obj in objects:
-        if identity(obj) in seen:
-            raise BadManifest(f"{described(obj)} is defined twice")
-        seen.add(identity(obj))
-    return objects
+        waiting = deque(nodes.documents(content, for_api=True))
+        while waiting:
+            node = waiting.popleft()
+            if (items := _items(node)) is not None:
+                waiting.extendleft(reversed(items))
+                continue
+            _check_names(node)
+            check(node)
+            obj = node.plain()
+            if objects.setdefault(identity(obj), obj) is not obj:
+                raise Invalid("metadata.name", f"{described(obj)} is defined twice")
+    except Invalid as error:
+        raise BadManifest(nodes.located(error, file, node)) from None
+    return list(objects.values())
 
 
-def _flattened(document: Any) -> Iterator[Object]:
-    """The object, or the items of a List. Raises BadManifest."""
-    if not isinstance(document, dict):
-        raise BadManifest(f"{str(document)[:40]!r} is not an object")
-    for part in ("apiVersion", "kind"):
-        if not isinstance(document.get(part), str) or not document[part]:
-            raise BadManifest(f"an object has no {part}")
-    if document["kind"].endswith("List") and isinstance(document.get("items"), list):
-        for item in document["items"]:
-            yield from _flattened(item)
-        return
-    metadata = document.get("metadata")
-    if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str) or not metadata["name"]:
-        raise BadManifest(f"a {document['kind']} has no metadata.name")
-    if not isinstance(metadata.get("namespace") or "", str):
-        raise BadManifest(f"{described(document)}: metadata.namespace must be a string")
-    labels = metadata.get("labels") or {}
-    if not isinstance(labels, dict) or not all(isinstance(value, str) for value in labels.values()):
-        raise BadManifest(f"{described(document)}: metadata.labels must map strings to strings")
-    yield document
+def _items(node: Node) -> list[Node] | None:
+    """The items of a List, or None for an object. Raises Invalid for anything else."""
+    if not isinstance(node.value, dict):
+        raise wrong(node, "", "an object", "{shown} is not {title}")
+    Field("apiVersion", Text()).read(node.value.get("apiVersion"), "apiVersion")
+    kind = Field("kind", Text()).read(node.value.get("kind"), "kind")
+    items = node.value["items"].value if kind.endswith("List") and "items" in node.value else None
+    return items if isinstance(items, list) else None
+
+
+def _check_names(node: Node) -> None:
+    """Check the fields by which the manager knows an object. Raises Invalid."""
+    metadata = members(node.value.get("metadata", Node({})), "metadata")
+    if "name" not in metadata:
+        raise Invalid("metadata.name", "required")
+    labels = metadata.get("labels", Node(None))
+    texts = {
+        "apiVersion": node.value["apiVersion"],
+        "kind": node.value["kind"],
+        "metadata.name": metadata["name"],
+    }
+    for where, member in texts.items():
+        if not isinstance(member.value, str) or not member.value:
+            raise wrong(member, where, "text (put it in quotes)")
+    if not isinstance(metadata.get("namespace", Node("")).value or "", str):
+        raise wrong(metadata["namespace"], "metadata.namespace", "text (put it in quotes)")
+    for key, member in members(labels, "metadata.labels").items() if labels.value else ():
+        if not isinstance(member.value, str):
+            raise wrong(member, f"metadata.labels.{key}", "text (put it in quotes)")
 
 
 def identity(obj: Object) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from apimachinery import yamldoc
 from apimachinery.objects import Object
+from apimachinery.userfiles import manifests, nodes
 from controllers.addons import folder as files
 from controllers.addons.folder import BadManifest, described, identity
 from controllers.addons.plan import MODE_LABEL, RECONCILE
@@ -58,8 +59,8 @@ def add(folders: Folders, file: str, mode: str | None) -> str:
         return f"{name}: the next `hardway up` brings it back"
     if name in addons.names():
         raise ValueError(f"{name} is the name of one of the lab's own add-ons, which `hardway up` writes")
+    content = labelled(file, mode)
     try:
-        content = labelled(Path(file).read_bytes(), mode)
         objects = files.parse(content)
         if not objects:
             raise BadManifest("it has no objects")
@@ -72,12 +73,13 @@ def add(folders: Folders, file: str, mode: str | None) -> str:
     return f"{name}: {len(objects)} object{'s' if len(objects) != 1 else ''}, kept in place from now on"
 
 
-def labelled(content: bytes, mode: str | None) -> bytes:
+def labelled(file: str, mode: str | None) -> bytes:
     """The manifest with a mode on each object: `mode`, or Reconcile where there is none.
 
-    A manifest that already has them stays as it is, with its comments.
+    A manifest that already has them stays as it is, with its comments. Raises BadManifest, OSError.
     """
-    objects = files.parse_unlabelled(content)
+    content = nodes.content_of(Path(file))
+    objects = files.parse_checked(content, file, manifests.check)
     changed = False
     for obj in objects:
         labels = obj["metadata"].get("labels") or {}

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import yaml
 
+from apimachinery.userfiles import nodes
 from deploy import topology
 from deploy.plan import folder, sizes
 from deploy.plan.state import State
@@ -23,8 +24,12 @@ KEPT = "topology.yaml"
 
 def read(path: Path) -> sizes.Document:
     """Read and check a topology file. Raises TopologyError, OSError."""
-    topology.load(path)
-    document: sizes.Document = yaml.safe_load(path.read_bytes())
+    loaded = topology.load(path)
+    document: sizes.Document = nodes.document(nodes.content_of(path)).plain()
+    # `sizes` needs these values, however the file spells them.
+    document["network"] = {**(document.get("network") or {}), "router": str(loaded.network.router)}
+    for entry, host in zip(document["hosts"], loaded.hosts, strict=True):
+        entry.update(name=host.name, role=host.role, address=host.address)
     return document
 
 

@@ -7,6 +7,7 @@ and undo a fault that another one applied. `deploy.chaos.active` applies, record
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -54,6 +55,8 @@ class Parameter:
             number = float(str(text))
         except ValueError:
             raise CatalogueError(f"{self.name}: {text!r} is not a number") from None
+        if not math.isfinite(number):
+            raise CatalogueError(f"{self.name}: {text!r} is not a number")
         if (self.least is not None and number < self.least) or (self.most is not None and number > self.most):
             raise CatalogueError(f"{self.name}: {text} is not between {self.least:g} and {self.most:g}")
         return number

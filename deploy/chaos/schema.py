@@ -1,6 +1,6 @@
 """Parses scenarios: a load, a schedule of faults, and checks. A scenario is one YAML file. Pure.
 
-    name: leader-killed                  file name without .yaml
+    name: leader-killed                  for the report
     title: The store's leader is killed every few seconds
     why: |                               explanation for the report
     seed: 1                              optional
@@ -14,25 +14,26 @@
     expect:                              checks beyond ALWAYS
     - writes-continue
 
-An invalid field is refused with its path.
+An invalid field is refused with its line and its path.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import yaml
-
+from apimachinery.userfiles.nodes import Invalid, Node, reading
+from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Parsed, Record, Text, Whole
 from componentbase.flags import parse_duration
 from deploy.chaos import targets
 from deploy.chaos.catalogue import FAULTS, CatalogueError, Entry, Value
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
+LONGEST = 366 * 24 * 3600.0
 
 # ALWAYS is checked in every scenario, ASKED on request. The values are the meanings for the report.
 ALWAYS: Mapping[str, str] = {
@@ -111,177 +112,130 @@ class Scenario:
         return (*ALWAYS, *self.expect)
 
 
-class _Fields:
-    """A mapping of the file. It returns typed fields, and `done` refuses fields that were not asked for."""
-
-    def __init__(self, path: str, value: object) -> None:
-        if not isinstance(value, Mapping):
-            raise ScenarioError(f"{path or 'the scenario'}: must be a mapping")
-        self.path, self.value, self.seen = path, value, set[str]()
-
-    def where(self, key: str) -> str:
-        return f"{self.path}.{key}" if self.path else key
-
-    def take(self, key: str, default: Any = ...) -> Any:
-        self.seen.add(key)
-        if key in self.value:
-            return self.value[key]
-        if default is ...:
-            raise ScenarioError(f"{self.where(key)}: required")
-        return default
-
-    def text(self, key: str, default: Any = ...) -> str:
-        value = self.take(key, default)
-        if not isinstance(value, str) or (not value and default is ...):
-            raise ScenarioError(f"{self.where(key)}: must be a text")
-        return value
-
-    def whole(self, key: str, default: int, least: int, most: int) -> int:
-        value = self.take(key, default)
-        if not isinstance(value, int) or isinstance(value, bool) or not least <= value <= most:
-            raise ScenarioError(f"{self.where(key)}: must be a whole number from {least} to {most}")
-        return value
-
-    def seconds(self, key: str, default: Any = ...) -> float:
-        value = self.take(key, default)
-        if value is default:
-            return float(value)
-        try:
-            seconds = parse_duration(str(value))
-        except ValueError:
-            raise ScenarioError(
-                f"{self.where(key)}: {value!r} is not a duration such as 10s or 1m30s"
-            ) from None
-        if seconds < 0:
-            raise ScenarioError(f"{self.where(key)}: must not be negative")
-        return seconds
-
-    def items(self, key: str, default: Any = ...) -> list[Any]:
-        value = self.take(key, default)
-        if not isinstance(value, Sequence) or isinstance(value, str):
-            raise ScenarioError(f"{self.where(key)}: must be a list")
-        return list(value)
-
-    def done(self) -> None:
-        for key in self.value:
-            if key not in self.seen:
-                raise ScenarioError(f"{self.where(str(key))}: unknown field")
+Fields = Mapping[str, Any]
 
 
-def _step(path: str, value: object, *, scheduled: bool) -> Step:
-    fields = _Fields(path, value)
-    fault = fields.text("fault")
-    if fault not in FAULTS:
-        raise ScenarioError(f"{path}.fault: no fault is called {fault!r} (there are {', '.join(FAULTS)})")
-    target = fields.text("target")
+def _seconds(text: str) -> float:
+    """A duration as Go writes it. A number alone would leave its unit open."""
+    seconds = parse_duration(text.replace(" ", ""))
+    if not 0 <= seconds <= LONGEST:
+        raise ValueError(text)
+    return seconds
+
+
+SECONDS = Parsed("a duration such as 10s or 1m30s, from 0s to a year", _seconds)
+PREPARED = Record(
+    Field("fault", Choice(tuple(FAULTS))),
+    Field("target", Text()),
+    Field("with", MapOf(Parsed("a number or text", str), Text(), "PARAMETER"), {}),
+)
+SCHEDULED = Record(
+    *PREPARED.fields.values(),
+    Field("at", SECONDS),
+    Field("for", SECONDS, None),
+    Field("every", SECONDS, 0.0),
+    Field("times", Whole(1, 1000), 1),
+    Field("until", Choice(UNTIL), None, optional=True),
+)
+WORKLOAD = Record(
+    Field("storeClients", Whole(1, 64), Work.store_clients),
+    Field("storeKeys", Whole(2, 64), Work.store_keys),
+    Field("apiWriters", Whole(1, 32), Work.api_writers),
+    Field("replicas", Whole(1, 50), Work.replicas),
+    Field("toleration", SECONDS, Work.toleration),
+    Field("pause", SECONDS, Work.pause),
+)
+SCENARIO = Record(
+    Field("name", Text("a lower-case label of at most 40 characters", NAME)),
+    Field("title", Text()),
+    Field("why", Text(), "", optional=True),
+    Field("length", SECONDS),
+    Field("faults", ListOf(SCHEDULED)),
+    Field("expect", ListOf(Text()), ()),
+    Field("prepare", ListOf(PREPARED), ()),
+    Field("workload", WORKLOAD, {}),
+    Field("seed", Whole(0, 2**31 - 1), 1),
+)
+
+
+def _prepared(where: str, given: Fields) -> Step:
     try:
-        targets.check(target)
+        targets.check(given["target"])
+        return Step(0.0, given["fault"], given["target"], values=FAULTS[given["fault"]].values(given["with"]))
     except targets.TargetError as error:
-        raise ScenarioError(f"{path}.target: {error}") from None
-    given = fields.take("with", {})
-    if not isinstance(given, Mapping):
-        raise ScenarioError(f"{path}.with: must be a mapping")
-    try:
-        values = FAULTS[fault].values(given)
+        raise Invalid(f"{where}.target", str(error)) from None
     except CatalogueError as error:
-        raise ScenarioError(f"{path}.with: {error}") from None
-    if not scheduled:
-        fields.done()
-        return Step(0.0, fault, target, values=values)
-    step = _times(fields, Step(fields.seconds("at"), fault, target, values=values))
-    fields.done()
-    return step
+        raise Invalid(f"{where}.with", str(error)) from None
 
 
-def _times(fields: _Fields, step: Step) -> Step:
-    """Parse the times of a step. Refuses contradictions."""
-    duration = fields.seconds("for") if "for" in fields.value else None
-    every, times = fields.seconds("every", 0.0), fields.whole("times", 1, 1, 1000)
-    until = fields.text("until", "") or None
-    if duration is None and step.entry.lasting:
-        raise ScenarioError(f"{fields.where('for')}: required, since {step.fault} lasts until it is undone")
-    if duration == 0.0:
-        raise ScenarioError(f"{fields.where('for')}: must be longer than nothing")
-    if times > 1 and not every:
-        raise ScenarioError(f"{fields.where('every')}: required with `times`")
-    if every and times == 1:
-        raise ScenarioError(f"{fields.where('times')}: required with `every`")
-    if until is not None and until not in UNTIL:
-        raise ScenarioError(f"{fields.where('until')}: {until!r} is not one of {', '.join(UNTIL)}")
-    if until is not None and (duration is None or times > 1):
-        raise ScenarioError(f"{fields.where('until')}: needs `for` as its limit, and no `times`")
-    return Step(step.at, step.fault, step.target, duration, step.values, every, times, until)
+def _scheduled(where: str, given: Fields, length: float) -> Step:
+    """A step with its times. Refuses contradictions."""
+    step = _prepared(where, given)
+    at, duration, every, times, until = (given[key] for key in ("at", "for", "every", "times", "until"))
+    for key, is_wrong, problem in (
+        (
+            "for",
+            duration is None and step.entry.lasting,
+            f"required, since {step.fault} lasts until it is undone",
+        ),
+        ("for", duration == 0.0, "must be longer than nothing"),
+        ("every", times > 1 and not every, "required with `times`"),
+        ("times", every and times == 1, "required with `every`"),
+        ("until", until and (duration is None or times > 1), "needs `for` as its limit, and no `times`"),
+        ("at", at + every * (times - 1) > length, f"begins after `length` ({length:g} s) is over"),
+    ):
+        if is_wrong:
+            raise Invalid(f"{where}.{key}", problem)
+    return Step(at, step.fault, step.target, duration, step.values, every, times, until)
 
 
-def _work(value: object) -> Work:
-    fields = _Fields("workload", value)
-    usual = Work()
-    work = Work(
-        store_clients=fields.whole("storeClients", usual.store_clients, 1, 64),
-        store_keys=fields.whole("storeKeys", usual.store_keys, 2, 64),
-        api_writers=fields.whole("apiWriters", usual.api_writers, 1, 32),
-        replicas=fields.whole("replicas", usual.replicas, 1, 50),
-        toleration=int(fields.seconds("toleration", usual.toleration)),
-        pause=fields.seconds("pause", usual.pause),
+def _work(given: Fields) -> Work:
+    return Work(
+        store_clients=given["storeClients"],
+        store_keys=given["storeKeys"],
+        api_writers=given["apiWriters"],
+        replicas=given["replicas"],
+        toleration=int(given["toleration"]),
+        pause=given["pause"],
     )
-    fields.done()
-    return work
 
 
-def _expect(fields: _Fields) -> tuple[str, ...]:
-    names = [str(name) for name in fields.items("expect", [])]
-    for index, name in enumerate(names):
+def _expect(names: tuple[str, ...]) -> tuple[str, ...]:
+    for at, name in enumerate(names):
         if name in ALWAYS:
-            raise ScenarioError(f"expect[{index}]: {name} holds in every scenario; it need not be asked for")
+            raise Invalid(f"expect[{at}]", f"{name} holds in every scenario; it need not be asked for")
         if name not in ASKED:
-            raise ScenarioError(f"expect[{index}]: {name!r} is not one of {', '.join(ASKED)}")
-        if names.index(name) != index:
-            raise ScenarioError(f"expect[{index}]: {name} appears twice")
-    return tuple(names)
+            raise Invalid(f"expect[{at}]", f"{name!r} is not one of {', '.join(ASKED)}")
+        if names.index(name) != at:
+            raise Invalid(f"expect[{at}]", f"{name} appears twice")
+    return names
 
 
-def _steps(fields: _Fields, key: str, default: Any = ..., *, scheduled: bool) -> Iterator[Step]:
-    for index, value in enumerate(fields.items(key, default)):
-        yield _step(f"{key}[{index}]", value, scheduled=scheduled)
+def _read(source: Path | Node) -> Scenario:
+    with reading(source, ScenarioError) as root:
+        given = SCENARIO.read(root, "")
+        length = given["length"]
+        return Scenario(
+            name=given["name"],
+            title=given["title"],
+            why=given["why"].strip(),
+            length=length,
+            steps=tuple(_scheduled(f"faults[{at}]", each, length) for at, each in enumerate(given["faults"])),
+            expect=_expect(given["expect"]),
+            prepare=tuple(_prepared(f"prepare[{at}]", each) for at, each in enumerate(given["prepare"])),
+            work=_work(given["workload"]),
+            seed=given["seed"],
+        )
 
 
 def parse(document: object) -> Scenario:
     """Parse the content of a scenario file. Raises ScenarioError."""
-    fields = _Fields("", document)
-    name = fields.text("name")
-    if not NAME.fullmatch(name):
-        raise ScenarioError(f"name: {name!r} must be a lower-case label of at most 40 characters")
-    scenario = Scenario(
-        name=name,
-        title=fields.text("title"),
-        why=fields.text("why", "").strip(),
-        length=fields.seconds("length"),
-        steps=tuple(_steps(fields, "faults", scheduled=True)),
-        expect=_expect(fields),
-        prepare=tuple(_steps(fields, "prepare", [], scheduled=False)),
-        work=_work(fields.take("workload", {})),
-        seed=fields.whole("seed", 1, 0, 2**31 - 1),
-    )
-    fields.done()
-    if not scenario.steps:
-        raise ScenarioError("faults: at least one is needed")
-    for index, step in enumerate(scenario.steps):
-        if step.at + step.every * (step.times - 1) > scenario.length:
-            raise ScenarioError(f"faults[{index}].at: begins after `length` ({scenario.length:g} s) is over")
-    return scenario
+    return _read(Node.of(document))
 
 
 def load(path: Path) -> Scenario:
-    """Read a scenario file. Raises ScenarioError (with the file's name), OSError."""
-    try:
-        scenario = parse(yaml.safe_load(path.read_bytes()))
-    except yaml.YAMLError as error:
-        raise ScenarioError(f"{path}: not YAML: {error}") from error
-    except ScenarioError as error:
-        raise ScenarioError(f"{path}: {error}") from None
-    if path.stem.lstrip("0123456789-") != scenario.name:
-        raise ScenarioError(f"{path}: name: {scenario.name!r} is not the file's")
-    return scenario
+    """Read a scenario file. Raises ScenarioError (with file, line and field), OSError."""
+    return _read(path)
 
 
 def shipped() -> list[Scenario]:
@@ -291,7 +245,7 @@ def shipped() -> list[Scenario]:
 
 def find(name: str) -> Scenario:
     """Find a shipped scenario by name, or read a file by path. Raises ScenarioError, OSError."""
-    if name.endswith((".yaml", ".yml")):
+    if name.lower().endswith((".yaml", ".yml", ".json")) or "/" in name:
         return load(Path(name))
     known = {scenario.name: scenario for scenario in shipped()}
     if name not in known:

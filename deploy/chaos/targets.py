@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
-from deploy.plan.units import TABLE
+from deploy.topologyfields import UNITS
 
 
 class TargetError(ValueError):
@@ -115,7 +115,7 @@ def split(spec: str) -> tuple[str, str | None]:
     who, slash, unit = spec.partition("/")
     if not who or (slash and not unit):
         raise TargetError(f"{spec!r} is not <host> or <host>/<unit>")
-    known = sorted({name for names in TABLE.values() for name in names})
+    known = sorted({name for names in UNITS.values() for name in names})
     if unit and unit not in known:
         raise TargetError(f"no unit is called {unit!r} (there are {', '.join(known)})")
     return who, unit or None

@@ -19,7 +19,8 @@ from deploy.chaos.catalogue import FAULTS, Entry
 from deploy.machines import plan
 from deploy.machines.ssh import HostTrouble, command_line, explain, user_of
 from deploy.operate.status import table
-from deploy.topology import MACHINE, Host, Topology
+from deploy.topology import Host, Topology
+from deploy.topologyfields import MACHINE
 
 LONGEST = 3600.0  # seconds; a machine that nobody reaches any more must not stay broken for ever
 STARTED = "in force"

@@ -27,7 +27,8 @@ from componentbase import log
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.machines import approval, facts, install, joined
 from deploy.machines.package import INSTALLER, Package
-from deploy.topology import HOST_NAME, Host
+from deploy.topology import Host
+from deploy.topologyfields import HOST_NAME
 
 logger = logging.getLogger(__name__)
 SCRIPT = Path(__file__).with_name("join.py")
@@ -103,7 +104,7 @@ class Door:
         document = json.loads(self.text)
         if not HOST_NAME.fullmatch(host.name):
             raise Refused(
-                f"{host.name!r} is no name for a node: give one of at most 15 small letters, digits and `-` "
+                f"{host.name!r} is no name for a node: give one of at most 52 small letters, digits and `-` "
                 "at the end of the command"
             )
         if ipaddress.ip_address(host.address) not in ipaddress.ip_network(document["network"]):

@@ -9,7 +9,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import IO
 
-from deploy.topology import MACHINE, Host
+from deploy.topology import Host
+from deploy.topologyfields import MACHINE
 
 # A dead connection is noticed after 15 s. Nothing may ask for a password: many hosts are asked at once.
 OPTIONS = ("BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=5", "ServerAliveCountMax=3")

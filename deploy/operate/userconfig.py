@@ -9,6 +9,8 @@ from typing import Any
 
 import yaml
 
+from pki import kubeconfig
+
 SECTIONS = ("clusters", "users", "contexts")
 Document = dict[str, Any]
 
@@ -56,14 +58,9 @@ def merged(document: Mapping[str, Any], cluster: Mapping[str, Any], name: str) -
 def _read(file: Path) -> Document:
     """Parse a kubeconfig; a missing file is empty. Raises ValueError if it is not one, OSError."""
     try:
-        found = yaml.load(file.read_bytes(), yaml.CSafeLoader)
+        return kubeconfig.read_all(file)
     except FileNotFoundError:
         return {}
-    except yaml.YAMLError as error:
-        raise ValueError(f"{file}: not YAML: {error}") from error
-    if found is not None and not isinstance(found, dict):
-        raise ValueError(f"{file}: is no kubeconfig")
-    return found or {}
 
 
 def _write(file: Path, document: Document) -> None:

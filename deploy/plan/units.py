@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from deploy.topology import API_PORT, Host, Topology, TopologyError
+from deploy.topologyfields import UNITS
 
 ETC = "/etc/kubernetes"
 PKI = f"{ETC}/pki"
@@ -283,21 +284,6 @@ def _override(unit: Unit, topology: Topology) -> Unit:
     return replace(unit, package=None, program=override.exec)
 
 
-TABLE: Mapping[str, tuple[str, ...]] = {
-    "controller": (
-        "etcdlite",
-        "apiserver",
-        "controllers",
-        "scheduler",
-        "cloudcontroller",
-        "metricsserver",
-        "addonmanager",
-    ),
-    "worker": ("containerd", "kubelet", "kubeproxy", "overlay"),
-    "balancer": ("haproxy",),
-}
-
-
 def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
     """The names of the units on `host`.
 
@@ -306,7 +292,7 @@ def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
     absent = {"containerd"} if topology.runtime == "embedded" else set()
     if not topology.network.is_overlay:
         absent.add("overlay")
-    names = TABLE["worker" if topology.runs_pods(host) else host.role]
+    names = UNITS["worker" if topology.runs_pods(host) else host.role]
     return tuple(name for name in names if name not in absent)
 
 
@@ -325,18 +311,14 @@ def static_units(topology: Topology, host: Host) -> tuple[Unit, ...]:
     """
     if not topology.has_static_pods or host.role != "controller":
         return ()
-    for name in TABLE["controller"]:
+    for name in UNITS["controller"]:
         if name in topology.units and topology.units[name].exec is not None:
             raise TopologyError(f"units.{name}.exec: not with `controlPlane: pods`, whose pods run an image")
-    return _built(topology, host, TABLE["controller"], "")
+    return _built(topology, host, UNITS["controller"], "")
 
 
 def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: str) -> tuple[Unit, ...]:
-    """The units with these names, as the topology changes them. Raises TopologyError."""
-    known = {name for names in TABLE.values() for name in names}
-    for name in topology.units:
-        if name not in known:
-            raise TopologyError(f"units.{name}: no such unit (there are {', '.join(sorted(known))})")
+    """The units with these names, as the topology changes them."""
     builders: dict[str, Callable[[Topology, Host], Unit]] = {
         "etcdlite": _etcd,
         "apiserver": _apiserver,

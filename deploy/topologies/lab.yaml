@@ -1,6 +1,6 @@
 # The cluster of "Kubernetes the hard way" on one machine: three controllers, three workers, one load balancer.
 # Every host is a set of namespaces. A bridge in an outer network namespace connects them. The machine's own network sees
-# only `outside`, the address of the load balancer.
+# only `outside`, the address of the load balancer. docs/topology.md has all fields.
 name: lab
 outside: 127.0.0.1:6443
 
@@ -24,11 +24,10 @@ runtime: auto                   # containerd, or embedded: plain processes, with
 controlPlane: units
 
 # Mirrors, CAs and plain HTTP of image registries:
-#   registries:
-#     docker.io: {mirrors: ["https://mirror.example.org"]}
-#     registry.example.org: {ca: /etc/ssl/example-ca.pem}
-#     "registry.example.org:5000": {plainHTTP: true}
-registries: {}
+# registries:
+#   docker.io: {mirrors: ["https://mirror.example.org"]}
+#   registry.example.org: {ca: /etc/ssl/example-ca.pem}
+#   "registry.example.org:5000": {plainHTTP: true}
 
 # The port of the cluster's own registry: `docker push localhost:5000/app:1`, then `image: localhost:5000/app:1`.
 localRegistry: auto             # 5000, or another for another name; or a port; or none
@@ -43,11 +42,9 @@ hosts:
   - {name: balancer, role: balancer, address: 10.240.0.30}
 
 # Any unit can be replaced by another program with the same flags. Any flag can be set, or dropped with null:
-#   units:
-#     etcdlite: {exec: /usr/bin/etcd}
-#     controllers: {flags: {node-monitor-grace-period: 16s}}
-units: {}
+# units:
+#   etcdlite: {exec: /usr/bin/etcd}
+#   controllers: {flags: {node-monitor-grace-period: 16s}}
 
 # Fields of the kubelets' KubeletConfiguration, which override those of the lab:
-#   kubelet: {shutdownGracePeriod: 10s, shutdownGracePeriodCriticalPods: 3s}
-kubelet: {}
+# kubelet: {shutdownGracePeriod: 10s, shutdownGracePeriodCriticalPods: 3s}

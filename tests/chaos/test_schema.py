@@ -36,15 +36,15 @@ def test_a_good_one() -> None:
 @pytest.mark.parametrize(
     ("path", "value", "words"),
     [
-        (("name",), "Not A Label", "name: 'Not A Label' must be"),
+        (("name",), "Not A Label", "name: must be a lower-case label"),
         (("title",), None, "title: required"),
         (("length",), "soon", "length: 'soon' is not a duration"),
-        (("length",), "-1s", "length: must not be negative"),
+        (("length",), "-1s", "length: '-1s' is not a duration .* from 0s"),
         (("colour",), "red", "colour: unknown field"),
-        (("faults",), [], "faults: at least one"),
+        (("faults",), [], "faults: must not be empty"),
         (("faults",), "kill", "faults: must be a list"),
         (("faults", 0), "kill", r"faults\[0\]: must be a mapping"),
-        (("faults", 0, "fault"), "tickle", r"faults\[0\].fault: no fault is called 'tickle'"),
+        (("faults", 0, "fault"), "tickle", r"faults\[0\].fault: must be one of kill, .*, not 'tickle'"),
         (("faults", 0, "fault"), None, r"faults\[0\].fault: required"),
         (("faults", 0, "target"), "leader/nginx", r"faults\[0\].target: no unit is called 'nginx'"),
         (("faults", 0, "colour"), "red", r"faults\[0\].colour: unknown field"),
@@ -57,7 +57,7 @@ def test_a_good_one() -> None:
         (("faults", 1, "with"), {"pace": 1}, r"faults\[1\].with: delay: no parameter 'pace'"),
         (("faults", 1, "with"), {"ms": "fast"}, r"faults\[1\].with: ms: 'fast' is not a number"),
         (("faults", 1, "with"), {"ms": 0}, r"faults\[1\].with: ms: 0 is not between 1 and 10000"),
-        (("faults", 1, "until"), "bored", r"faults\[1\].until: 'bored' is not one of"),
+        (("faults", 1, "until"), "bored", r"faults\[1\].until: must be one of pods-moved, not 'bored'"),
         (("faults", 0, "until"), "pods-moved", r"faults\[0\].until: needs `for`"),
         (("expect",), ["luck"], r"expect\[0\]: 'luck' is not one of"),
         (("expect",), ["linearizable"], r"expect\[0\]: linearizable holds in every scenario"),
@@ -83,21 +83,20 @@ def test_refused_by_path(path: tuple[str | int, ...], value: object, words: str)
 
 
 def test_not_even_a_mapping() -> None:
-    with pytest.raises(ScenarioError, match="the scenario: must be a mapping"):
+    with pytest.raises(ScenarioError, match="must be a mapping, not a list"):
         schema.parse([1])
 
 
 def test_a_file_says_which_it_is(tmp_path: Path) -> None:
     file = tmp_path / "07-other.yaml"
     file.write_text("name: good")
-    with pytest.raises(ScenarioError, match=r"07-other.yaml: title: required"):
+    with pytest.raises(ScenarioError, match=r"07-other.yaml:1: title: required"):
         schema.load(file)
     file.write_text("a: [")
-    with pytest.raises(ScenarioError, match=r"07-other.yaml: not YAML"):
+    with pytest.raises(ScenarioError, match=r"07-other.yaml:1: not YAML"):
         schema.load(file)
     file.write_text("{name: good, title: t, length: 2s, faults: [{at: 0s, fault: kill, target: all}]}")
-    with pytest.raises(ScenarioError, match="'good' is not the file's"):
-        schema.load(file)
+    assert schema.load(file).name == "good"
 
 
 def test_what_ships() -> None:

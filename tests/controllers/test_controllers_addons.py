@@ -133,19 +133,19 @@ def test_files_are_read_as_people_save_them(text: str, names: list[str]) -> None
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("a: [1", "yaml: "),
+        ("a: [1", "line 1: not YAML: "),
         ("just words", "'just words' is not an object"),
-        ("kind: ConfigMap", "an object has no apiVersion"),
-        ("apiVersion: v1", "an object has no kind"),
-        ("apiVersion: v1\nkind: ConfigMap", "a ConfigMap has no metadata.name"),
-        ("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: 5}", "a ConfigMap has no metadata.name"),
+        ("kind: ConfigMap", "line 1: apiVersion: required"),
+        ("apiVersion: v1", "line 1: kind: required"),
+        ("apiVersion: v1\nkind: ConfigMap", "metadata.name: required"),
+        ("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: 5}", "line 3: metadata.name: must be text"),
         (
             GOOD.replace("Reconcile", "Always"),
-            "ConfigMap settings: .* is 'Always', must be Reconcile or EnsureExists",
+            f"{MODE_LABEL}: is 'Always', must be Reconcile or EnsureExists",
         ),
         (GOOD.replace(MODE_LABEL, "app"), f"ConfigMap settings has no label {MODE_LABEL}"),
-        (GOOD.replace("Reconcile", "true"), "labels must map strings to strings"),
-        (GOOD + "kind: Secret\n", "key .*kind.* already set"),
+        (GOOD.replace("Reconcile", "true"), f"metadata.labels.{MODE_LABEL}: must be text"),
+        (GOOD + "kind: Secret\n", "kind: appears twice, first in line 2"),
         (GOOD + "---\n" + GOOD, "ConfigMap settings is defined twice"),
     ],
 )

@@ -81,7 +81,7 @@ def test_the_same_object_cannot_be_in_two_add_ons(
     [
         (("add", "absent.yaml"), "No such file or directory: 'absent.yaml'"),
         (("add", "EMPTY"), "bad.yaml: it has no objects"),
-        (("add", "BROKEN"), "bad.yaml: yaml: "),
+        (("add", "BROKEN"), "bad.yaml:1: not YAML: "),
         (("add", "LAB"), "20-cluster-dns is the name of one of the lab's own add-ons"),
         (("remove", "absent"), "no add-on is called 'absent' (there are none)"),
         (("remove", "20-cluster-dns"), "20-cluster-dns cannot be removed: the cluster needs it"),
@@ -164,7 +164,7 @@ class Answers(Api):
             'absent: ConfigMap nowhere/once: 404: namespaces "nowhere" not found',
         ),
         (ONCE.replace("ConfigMap", "Widget"), "absent: Widget once: the API has no Widget in v1"),
-        (PLAIN, f"bad file: ConfigMap settings has no label {MODE_LABEL}"),
+        (PLAIN, f"bad file: line 4: metadata.labels: ConfigMap settings has no label {MODE_LABEL}"),
     ],
 )
 def test_the_list_says_what_is_wrong(cluster: Cluster, text: str, state: str) -> None:

@@ -107,7 +107,7 @@ def test_a_broken_topology_is_one_line(tmp_path: Path, capsys: pytest.CaptureFix
     path = tmp_path / "bad.yaml"
     path.write_text("name: lab\n")
     assert main(["--topology", str(path), "status"]) == 1
-    assert capsys.readouterr().err == f"hardway: {path}: network: required\n"
+    assert capsys.readouterr().err == f"hardway: {path}:1: hosts: required\n"
 
 
 def test_status_of_a_cluster_that_is_down(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -44,9 +44,9 @@ def test_each_cluster_has_a_port_of_its_own() -> None:
     assert without.local_registry_name == "" and "registry-port" not in plan.gateway(without, {}, "").flags
 
 
-@pytest.mark.parametrize("value", [True, None, 80, 70000, "5000", "localhost:5000", {}])
+@pytest.mark.parametrize("value", [True, None, 80, 70000, "localhost:5000", {}])
 def test_other_settings_are_refused_by_name(value: object) -> None:
-    with pytest.raises(TopologyError, match="localRegistry: must be auto, none, or a port"):
+    with pytest.raises(TopologyError, match=r"localRegistry: .* auto, none, or a port"):
         parse({**LAB, "localRegistry": value})
 
 

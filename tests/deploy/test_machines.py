@@ -65,7 +65,7 @@ def test_the_address_of_a_machine_is_that_of_its_url() -> None:
         ({"controlPlane": "pods"}, "controlPlane: pods: not supported"),
         ({"outside": "127.0.0.1:6443"}, "outside: must be 10.0.0.30:6443"),
         ({"network": {**NETWORK, "loadBalancers": "10.9.0.0/24"}}, "network.loadBalancers: not supported"),
-        ({"hosts": [*HOSTS[1:], {**HOSTS[0], "machine": "10.0.0.10"}]}, "is not ssh://"),
+        ({"hosts": [*HOSTS[1:], {**HOSTS[0], "machine": "http://10.0.0.10"}]}, "is not ssh://"),
         (
             {"hosts": [*HOSTS[1:], {"name": "a", "role": "controller", "address": "10.0.0.9"}]},
             "a has no machine",

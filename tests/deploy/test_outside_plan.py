@@ -31,9 +31,9 @@ def test_the_default_is_what_the_machine_reaches() -> None:
     ("network", "said"),
     [
         ({"outside": "internet"}, "network.outside: must be one of machine, none"),
-        ({"outsideAllow": ["everything"]}, "network.outsideAllow: must be a list of loopback, linkLocal"),
-        ({"outsideAllow": "loopback"}, "network.outsideAllow: must be a list"),
-        ({"outsideAllow": [{}]}, "network.outsideAllow: must be a list"),
+        ({"outsideAllow": ["everything"]}, r"outsideAllow\[0\]: must be one of loopback, linkLocal"),
+        ({"outsideAllow": {"loopback": True}}, "network.outsideAllow: must be a list"),
+        ({"outsideAllow": [{}]}, r"outsideAllow\[0\]: must be one of"),
     ],
 )
 def test_what_is_refused(network: dict[str, Any], said: str) -> None:

@@ -22,8 +22,9 @@ from deploy.hosts import staticpods
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State
-from deploy.plan.units import TABLE, Unit, static_units, unit_names, units_for
+from deploy.plan.units import Unit, static_units, unit_names, units_for
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
+from deploy.topologyfields import UNITS
 from kubelet.pods.static import static_pod
 from pki import layout
 from pki.ca import utc_now
@@ -150,7 +151,7 @@ def test_renewed_certificates_reach_units_and_static_pods(tmp_path: Path) -> Non
     assert renew() == []
     before = (root / staticpods.manifest_path("etcdlite").lstrip("/")).read_bytes()
     layout.generate(run.state.root, PODS.cluster_names())
-    assert renew() == ["kubelet", "kubeproxy", *TABLE["controller"]]
+    assert renew() == ["kubelet", "kubeproxy", *UNITS["controller"]]
     assert "stop etcdlite" not in supervisor.asked
     assert (root / staticpods.manifest_path("etcdlite").lstrip("/")).read_bytes() != before
     assert renew() == []
@@ -165,7 +166,7 @@ def test_daemons_are_found_by_their_network_and_command() -> None:
         assert list(staticpods.processes(one.pid, [Unit(name="other", package="cod")])) == []
 
 
-@pytest.mark.parametrize(("asked", "has"), [(PODS, TABLE["controller"]), (LAB, TABLE["worker"])])
+@pytest.mark.parametrize(("asked", "has"), [(PODS, UNITS["controller"]), (LAB, UNITS["worker"])])
 def test_a_cluster_that_is_up_must_go_down_first(
     tmp_path: Path, asked: Topology, has: tuple[str, ...]
 ) -> None:

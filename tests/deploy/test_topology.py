@@ -51,23 +51,23 @@ def network(**fields: Any) -> Callable[[dict[str, Any]], object]:
     ("change", "message"),
     [
         (lambda d: d.pop("name"), "name: required"),
-        (lambda d: d.update(name="A lab"), "name: 'A lab' must be a lower-case label"),
+        (lambda d: d.update(name="A lab"), "name: must be a lower-case label"),
         (lambda d: d.update(colour="red"), "colour: unknown field"),
         (lambda d: d.update(controlPlane="pod"), "controlPlane: must be one of units, pods"),
-        (lambda d: d.update(hosts=[]), "hosts: must be a non-empty list"),
-        (lambda d: d.update(network=[]), r"network\.: must be a mapping"),
+        (lambda d: d.update(hosts=[]), "hosts: must not be empty"),
+        (lambda d: d.update(network=[1]), r"network: must be a mapping"),
         (lambda d: d["hosts"].pop(), "hosts: exactly one balancer is needed"),
         (lambda d: d.update(hosts=d["hosts"][3:]), "hosts: at least one controller is needed"),
         (host(0, name="a-name-of-16-char"), r"hosts\[0\].name: .* at most 15 characters"),
-        (host(1, role="master"), r"hosts\[1\].role: 'master' is not one of controller, worker, balancer"),
+        (host(1, role="master"), r"hosts\[1\].role: must be one of controller, worker, balancer, not"),
         (host(2, address="10.240.0.300"), r"hosts\[2\].address: '10.240.0.300' is not an IPv4 address"),
         (
             host(2, address="10.9.0.3"),
             r"hosts\[2\].address: 10.9.0.3 must be a free address of 10.240.0.0/24",
         ),
         (host(2, address="10.240.0.1"), r"hosts\[2\].address: 10.240.0.1 must be a free address"),
-        (host(2, address="10.240.0.10"), "hosts: address 10.240.0.10 appears twice"),
-        (host(2, name="controller-0"), "hosts: name controller-0 appears twice"),
+        (host(2, address="10.240.0.10"), r"hosts\[2\].address: 10.240.0.10 appears twice"),
+        (host(2, name="controller-0"), r"hosts\[2\].name: controller-0 appears twice"),
         (host(3, podCIDR="10.9.0.0/24"), r"hosts\[3\].podCIDR: must be a /24 of network.pods"),
         (host(3, memory="1G"), r"hosts\[3\].memory: unknown field"),
         (
@@ -81,9 +81,12 @@ def network(**fields: Any) -> Callable[[dict[str, Any]], object]:
         (network(podNetwork="vxlan"), "network.podNetwork: must be one of routes, overlay"),
         (network(pods="vxlan"), "network.pods: 'vxlan' is not an IPv4 network"),
         (lambda d: d.update(outside="127.0.0.1"), "outside: '127.0.0.1' is not address:port"),
-        (lambda d: d.update(outside="localhost:6443"), "outside: 'localhost' is not an IPv4 address"),
+        (lambda d: d.update(outside="moon:6443"), "outside: 'moon:6443' is not address:port"),
         (lambda d: d.update(units={"etcdlite": {"cmd": "x"}}), r"units.etcdlite.cmd: unknown field"),
-        (lambda d: d.update(units={"etcdlite": {"flags": []}}), r"units.etcdlite.flags: must be a mapping"),
+        (
+            lambda d: d.update(units={"etcdlite": {"flags": ["v"]}}),
+            r"units.etcdlite.flags: must be a mapping",
+        ),
     ],
 )
 def test_refusals(change: Callable[[dict[str, Any]], object], message: str) -> None:
@@ -108,8 +111,8 @@ def test_the_way_between_pods(fields: dict[str, str], way: str) -> None:
 def test_the_file_is_named(tmp_path: Path) -> None:
     path = tmp_path / "broken.yaml"
     path.write_text("name: [")
-    with pytest.raises(TopologyError, match=r"broken\.yaml: not YAML"):
+    with pytest.raises(TopologyError, match=r"broken\.yaml:1: not YAML"):
         load(path)
     path.write_text("name: lab")
-    with pytest.raises(TopologyError, match=r"broken\.yaml: network: required"):
+    with pytest.raises(TopologyError, match=r"broken\.yaml:1: hosts: required"):
         load(path)

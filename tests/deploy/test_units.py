@@ -7,7 +7,7 @@ import json
 import pytest
 
 from deploy.plan.units import Unit, packages_of, units_for
-from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
+from deploy.topology import TOPOLOGIES, Topology, UnitOverride, load
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 
@@ -90,11 +90,6 @@ def test_flags_are_set_and_dropped() -> None:
     argv = units("controller-0", overridden(etcdlite=override))["etcdlite"].argv
     assert argv[-1] == "--heartbeat-interval=50"
     assert not any(argument.startswith("--client-cert-auth") for argument in argv)
-
-
-def test_an_unknown_unit_is_refused() -> None:
-    with pytest.raises(TopologyError, match=r"units\.etcd: no such unit \(there are addonmanager, apiserver"):
-        units("controller-0", overridden(etcd=UnitOverride("/usr/bin/etcd")))
 
 
 def test_a_unit_is_warm_or_foreign() -> None:

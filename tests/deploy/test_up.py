@@ -14,12 +14,12 @@ from deploy.access.goals import Reporter, pursue
 from deploy.bringup import held
 from deploy.bringup.up import DNS_APPLIED, Raise, UpError
 from deploy.plan.state import State
-from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load
+from deploy.topologyfields import UNITS
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 CONTROLLER = LAB.by_role("controller")[0]
-EARLIER = TABLE["controller"][:-1]
+EARLIER = UNITS["controller"][:-1]
 
 
 class Up(Raise):
@@ -37,7 +37,7 @@ class Up(Raise):
 @pytest.mark.parametrize(
     ("has", "services", "refused", "warned"),
     [
-        (TABLE["controller"], (), False, False),
+        (UNITS["controller"], (), False, False),
         (EARLIER, (), False, True),
         (EARLIER, EARLIER, True, False),
         ((), (), True, False),

@@ -14,8 +14,8 @@ from deploy.plan import configs, steps
 from deploy.plan.configs import CNI_CONF, Machine
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, StepError
-from deploy.plan.units import TABLE
 from deploy.topology import TOPOLOGIES, Host, load
+from deploy.topologyfields import UNITS
 from pki.layout import Part, generate
 
 LAB = load(TOPOLOGIES / "lab.yaml")
@@ -61,7 +61,7 @@ def test_a_part_of_the_steps_plans_a_part_of_the_files(tmp_path: Path) -> None:
         return {*run.files(host, inventory, MACHINE), *(unit.name for unit in run.units(host))}
 
     everything = planned(99)
-    units = TABLE[host.role]
+    units = UNITS[host.role]
     assert everything == {*Raise(LAB, state, Reporter()).files(host, inventory, MACHINE), *units}
     assert planned(2) == set()
     assert planned(3) == {"/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/etc/hardway/host.env"}

@@ -54,8 +54,8 @@ def test_repr_shows_no_secret() -> None:
         ({**config({}), "clusters": []}, "clusters: no entry named 'c'"),
         ({**config({}), "users": []}, "users: no entry named 'u'"),
         (config({}, {"server": ""}), "server: must be set"),
-        (config({"exec": {"command": "aws"}}), r"users\[\].user.exec: not supported"),
-        (config({"username": "a", "password": "b"}), r"users\[\].user.username: not supported"),
+        (config({"exec": {"command": "aws"}}), r"users\[0\].user.exec: not supported"),
+        (config({"username": "a", "password": "b"}), r"users\[0\].user.username: not supported"),
         (config({"client-key-data": "%%%"}), "client-key-data: not base64"),
     ],
 )
@@ -64,9 +64,9 @@ def test_refusals(document: dict[str, Any], message: str, tmp_path: Path) -> Non
         parse(document, tmp_path)
 
 
-@pytest.mark.parametrize(("text", "message"), [("[", "not YAML"), ("- a", "not a kubeconfig")])
+@pytest.mark.parametrize(("text", "message"), [("[", "not YAML"), ("- a", "must be a mapping")])
 def test_the_file_is_named(text: str, message: str, tmp_path: Path) -> None:
     path = tmp_path / "broken"
     path.write_text(text)
-    with pytest.raises(KubeconfigError, match=f"broken: {message}"):
+    with pytest.raises(KubeconfigError, match=f"broken:1: {message}"):
         load(path)

@@ -1,0 +1,198 @@
+"""The fields of a topology file, each with its type, default and meaning. Pure.
+
+`deploy.topology` reads files by this declaration, and `deploy.topologydoc` writes docs/topology.md from it.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from apimachinery.userfiles.nodes import Invalid, Node
+from apimachinery.userfiles.shapes import (
+    Anything,
+    Choice,
+    Field,
+    ListOf,
+    MapOf,
+    Parsed,
+    Record,
+    Switch,
+    Text,
+    Whole,
+    wrong,
+)
+
+RUNTIMES = ("auto", "containerd", "embedded")
+CONTROL_PLANES = ("units", "pods")
+PROXY_MODES = ("nftables", "iptables", "userspace")
+POD_NETWORKS = ("routes", "overlay")  # the ways of packets between the pods of different nodes
+OUTSIDE = ("machine", "none")
+GUARDED = ("loopback", "linkLocal")  # closed unless `network.outsideAllow` lists them
+USUAL_PODS = ipaddress.IPv4Network("10.200.0.0/16")
+USUAL_SERVICES = ipaddress.IPv4Network("10.32.0.0/24")
+# The roles of hosts, with the units that such a host can have.
+UNITS: Mapping[str, tuple[str, ...]] = {
+    "controller": (
+        "etcdlite",
+        "apiserver",
+        "controllers",
+        "scheduler",
+        "cloudcontroller",
+        "metricsserver",
+        "addonmanager",
+    ),
+    "worker": ("containerd", "kubelet", "kubeproxy", "overlay"),
+    "balancer": ("haproxy",),
+}
+# The name of a lab's host is also that of its port on the bridge. IFNAMSIZ allows 15 characters.
+SHORT_NAME = re.compile(r"[a-z]([a-z0-9-]{0,13}[a-z0-9])?")
+# `system:node:NAME` is the common name of a certificate, which has at most 64 characters.
+HOST_NAME = re.compile(r"[a-z]([a-z0-9-]{0,50}[a-z0-9])?")
+DOMAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]{0,252}")
+# An image registry as it is written in image names, and the URL of a mirror.
+REGISTRY = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?")
+MIRROR = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?(/[A-Za-z0-9._/-]*)?")
+# The way onto a machine: ssh://USER@ADDRESS:PORT. User and port may be absent. None begins like an option.
+MACHINE = re.compile(r"ssh://(?:(\w[\w.-]*)@)?(\w[\w.-]*)(?::([0-9]{1,5}))?", re.ASCII)
+FLAG_NAME = re.compile(r"-{0,2}\w[\w.-]*", re.ASCII)
+
+
+def _machine(text: str) -> str:
+    url = "ssh://" + text.removeprefix("ssh://").removesuffix("/")
+    way = MACHINE.fullmatch(url)
+    if way is None or not 0 < int(way[3] or 22) < 65536:
+        raise ValueError(text)
+    return url
+
+
+def _address_and_port(text: str) -> tuple[str, int]:
+    address, _, port = text.rpartition(":")
+    if not 0 < int(port) < 65536:
+        raise ValueError(text)
+    return str(ipaddress.IPv4Address("127.0.0.1" if address == "localhost" else address)), int(port)
+
+
+def _range_or(*words: str) -> Parsed:
+    return Parsed(
+        f"an IPv4 network, {' or '.join(words)}",
+        lambda text: text.lower() if text.lower() in words else ipaddress.IPv4Network(text),
+    )
+
+
+def _registry_port(text: str) -> str | int:
+    if text.lower() in ("auto", "none"):
+        return text.lower()
+    if not 1024 <= int(text) < 65536:
+        raise ValueError(text)
+    return int(text)
+
+
+@dataclass(frozen=True)
+class FlagValue:
+    """The text of a flag, as it is written. Lists and mappings are joined as Kubernetes' flags have them."""
+
+    title: str = "a value, a list of values, a mapping of them, or null"
+
+    def read(self, node: Node, where: str) -> str | None:
+        if isinstance(node.value, list):
+            return ",".join(self._one(each, where) for each in node.value)
+        if isinstance(node.value, dict):
+            return ",".join(f"{key}={self._one(each, where)}" for key, each in node.value.items())
+        return None if node.value is None else self._one(node, where)
+
+    def _one(self, node: Node, where: str) -> str:
+        if node.value is None or isinstance(node.value, dict | list):
+            raise wrong(node, where, "a single value in each item")
+        if "\0" in node.text:
+            raise Invalid(where, "a command line cannot have a NUL")
+        is_switch = isinstance(node.value, bool) and len(node.text) > 1  # `y` and `n` are letters
+        return str(node.value).lower() if is_switch else node.text
+
+
+ADDRESS = Parsed("an IPv4 address", ipaddress.IPv4Address)
+RANGE = Parsed("an IPv4 network", ipaddress.IPv4Network)
+PATH = Text("the full path of a file", re.compile(r"/[^\0]*"))
+
+# fmt: off
+UNIT = Record(
+    Field("exec", Text("a program"), None, optional=True,
+          meaning="Another program that gets the same flags, such as `/usr/bin/etcd`."),
+    Field("flags", MapOf(FlagValue(), Text("the name of a flag", FLAG_NAME), "FLAG"), {},
+          meaning="Flags to set. `null` drops one. `[A, B]` gives `A,B`, and `{A: true}` gives `A=true`."),
+)
+UNIT_CHANGES = MapOf(UNIT, Choice(sorted(name for names in UNITS.values() for name in names)), "UNIT")
+HOST = Record(
+    Field("name", Text("a lower-case label of at most 52 characters", HOST_NAME),
+          meaning="The name of the host and of its node. In a lab it has at most 15 characters."),
+    Field("role", Choice(tuple(UNITS)),
+          meaning="What the host runs. A cluster has one balancer, and at least one controller."),
+    Field("address", ADDRESS, None, usually="that in `machine`",
+          meaning="Its address, in the network of `network.router`."),
+    Field("machine", Parsed("ssh://USER@ADDRESS:PORT", _machine), "", optional=True,
+          meaning="The way onto a [machine of your own](machines.md). All hosts have one, or none has. "
+          "`ssh://`, user and port may be absent. With a name or an alias of ssh, add `address`."),
+    Field("podCIDR", RANGE, None, optional=True, usually="assigned by the controller-manager",
+          meaning="The addresses of this node's pods."),
+)
+NETWORK = Record(
+    Field("router", Parsed("an address with a prefix", ipaddress.IPv4Interface), None,
+          usually="the first free address in the /24 of the first host",
+          meaning="The hosts' subnet, with the address of their gateway."),
+    Field("pods", _range_or(*POD_NETWORKS), USUAL_PODS,
+          meaning="The addresses of all pods. A word is short for `podNetwork` with the default range."),
+    Field("nodeMaskSize", Whole(1, 30, "/"), 24,
+          meaning="The prefix length of each node's part of `pods`."),
+    Field("services", RANGE, USUAL_SERVICES,
+          meaning="The cluster IPs of Services."),
+    Field("clusterDNS", ADDRESS, None, usually="the tenth address of `services`",
+          meaning="The address of the DNS server of pods."),
+    Field("clusterDomain", Text("a domain name", DOMAIN), "cluster.local",
+          meaning="The domain of Services and pods."),
+    Field("loadBalancers", _range_or("auto", "none"), "none", optional=True,
+          meaning="Addresses for Services of type LoadBalancer. `auto` takes a range of this machine's "
+          "loopback that depends on `name`: 127.240.1.0/27 for `lab`."),
+    Field("proxyMode", Choice(PROXY_MODES), "nftables",
+          meaning="How kube-proxy forwards the packets of Services."),
+    Field("podNetwork", Choice(POD_NETWORKS), "routes",
+          meaning="The way between the pods of two nodes. `overlay` puts their packets into UDP (VXLAN)."),
+    Field("outside", Choice(OUTSIDE), "machine",
+          meaning="What pods and hosts reach outside the lab: the same as this machine, or nothing. "
+          "`HARDWAY_OUTSIDE=none` closes the way, whatever the file says."),
+    Field("outsideAllow", ListOf(Choice(GUARDED)), (),
+          meaning="Also open the machine's loopback services, or 169.254.0.0/16 (metadata of clouds)."),
+)
+REGISTRY_WAY = Record(
+    Field("mirrors", ListOf(Text("a URL: https://HOST or http://HOST", MIRROR)), (),
+          meaning="Mirrors, which are tried first."),
+    Field("ca", PATH, "", optional=True,
+          meaning="The CA that signs for the registry and its mirrors."),
+    Field("plainHTTP", Switch(), False,
+          meaning="The registry has no TLS."),
+)
+TOPOLOGY = Record(
+    Field("name", Text("a lower-case label of at most 15 characters", SHORT_NAME),
+          meaning="The name of the cluster."),
+    Field("hosts", ListOf(HOST),
+          meaning="The hosts."),
+    Field("network", NETWORK, {},
+          meaning="The address plan. Its ranges must not overlap."),
+    Field("outside", Parsed("address:port", _address_and_port), None,
+          usually="`127.0.0.1:6443`; on machines, port 6443 of the balancer",
+          meaning="Where this machine reaches the API. The address may be `localhost`."),
+    Field("runtime", Choice(RUNTIMES), "auto",
+          meaning="What runs containers. `auto` is containerd with root and its packages, else `embedded`."),
+    Field("controlPlane", Choice(CONTROL_PLANES), "units",
+          meaning="`pods` runs the daemons of the controllers as static pods, as kubeadm does."),
+    Field("localRegistry", Parsed("auto, none, or a port from 1024 to 65535", _registry_port), "auto",
+          meaning="The port of the cluster's own registry. `auto` is 5000 for `lab`, and none on machines."),
+    Field("registries", MapOf(REGISTRY_WAY, Text("a host, with its port if it has one", REGISTRY), "HOST"),
+          {}, meaning="Ways to image registries, by their names in the names of images."),
+    Field("units", UNIT_CHANGES, {},
+          meaning="Changes to the [daemons](hosts.md) of all hosts."),
+    Field("kubelet", MapOf(Anything(), Text(), "FIELD"), {},
+          meaning="Fields of the kubelets' KubeletConfiguration. The kubelet checks them when it starts."),
+)
+# fmt: on
