@@ -10,6 +10,11 @@ CHECKS := $(VENV)/.check-packages
 TESTS  := $(VENV)/.test-packages
 READY  := $(VENV)/.ready
 
+# With sudo, the environment and the generated files still belong to the user whose checkout this is.
+OWNER    := $(shell stat -c %U $(firstword $(wildcard $(VENV)) .))
+AS_OWNER := $(shell [ "$$(id -u)" = 0 ] && [ "$(OWNER)" = "$$SUDO_USER" ] && echo runuser -u $(OWNER) --)
+PIP      := $(AS_OWNER) $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps
+
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler webui
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
@@ -116,27 +121,24 @@ $(READY): pyproject.toml requirements.lock hatch_build.py $(shell find proto -na
 	@flock Makefile sh -c '[ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
 
 environment:
-	@test -x $(BIN)/pip || $(PYTHON) environment.py create $(VENV)
-	@# The second core compiles our modules meanwhile.
-	@$(BIN)/python -m compileall -qq $(PACKAGES) & $(BIN)/python environment.py install requirements.lock; code=$$?; wait; exit $$code
-	@$(BIN)/python hatch_build.py > /dev/null
-	@# And it compiles what a cluster imports of other packages.
-	@$(BIN)/python -m deploy.bringup.warm & $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .; code=$$?; wait; exit $$code
-	@touch $(READY)
+	@test -x $(BIN)/pip || $(AS_OWNER) $(PYTHON) environment.py create $(VENV)
+	@$(PIP) -r requirements.lock
+	@$(AS_OWNER) $(BIN)/python hatch_build.py > /dev/null
+	@$(PIP) --no-build-isolation --editable .
+	@$(AS_OWNER) $(BIN)/python -m compileall -qq $(PACKAGES)
+	@$(AS_OWNER) touch $(READY)
 
 $(SYSTEM): $(READY) deploy/system/packages.py deploy/system/debs.py
-	@# The second core packs the image of cluster DNS meanwhile.
-	@$(BIN)/python -m deploy.images.standard & $(BIN)/hardway install-packages; code=$$?; wait; exit $$code
-	@$(BIN)/python -m deploy.images.stock
-	@touch $@
+	@$(BIN)/hardway install-packages
+	@$(AS_OWNER) $(BIN)/python -m deploy.images.standard
+	@$(AS_OWNER) $(BIN)/python -m deploy.images.stock
+	@$(AS_OWNER) touch $@
 
 $(CHECKS): $(READY) requirements-test.lock
-	@$(BIN)/python environment.py install requirements-test.lock
-	@# Tests have deadlines, so no module is compiled in one. A template of a package may be no valid module.
-	@$(BIN)/python -m compileall -qq -j 0 $(VENV)/lib || true
-	@touch $@
+	@$(PIP) -r requirements-test.lock
+	@$(AS_OWNER) touch $@
 
 $(TESTS): $(CHECKS) deploy/system/packages.py deploy/system/debs.py
 	@$(BIN)/hardway install-packages --tests
-	@$(BIN)/python -m deploy.images.stock
-	@touch $@
+	@$(AS_OWNER) $(BIN)/python -m deploy.images.stock
+	@$(AS_OWNER) touch $@

@@ -12,6 +12,7 @@ from types import MappingProxyType
 from deploy.access import runtimes
 from deploy.access.api import APIError, Unreachable
 from deploy.access.control import HostDown, Refused
+from deploy.bringup import rights
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.up import UpError
 from deploy.commands import parsing, table
@@ -76,13 +77,22 @@ def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], in
     if command.alone is not None:
         return command.alone(arguments)
     topology, state = locate(command, arguments)
+    try:
+        return _on_the_cluster(command, Context(topology, state, arguments), again)
+    finally:
+        if not command.only_reads(arguments):
+            rights.share(state, starts=command.creates or command.name == "lab")
+
+
+def _on_the_cluster(command: Command, context: Context, again: Callable[[], int]) -> int:
+    topology, state, arguments = context.topology, context.state, context.arguments
     if topology.on_machines:
         if command.machines is None:
             raise ValueError(f"{command.name}: not supported yet for a cluster on machines")
-        return command.machines(Context(topology, state, arguments))
+        return command.machines(context)
     if command.lab is None:
         raise ValueError(f"{command.name}: only for hosts with a `machine`; those here are simulated")
-    if rootless.wanted() and not command.outside:
+    if rootless.wanted() and not command.outside and not rights.runs_as_root(state.root):
         return rootless.run(state.root, again)
     topology, runtime = runtimes.settled(topology, state)
     topology, closed = router.settled(topology)
@@ -95,6 +105,8 @@ def _explained(error: Exception) -> str:
     """The text for an error. Commands that talk to the API first read its certificates, which `up` makes."""
     if isinstance(error, FileNotFoundError) and Path(str(error.filename)).parent.name == "pki":
         return "there is no cluster yet: `hardway up` makes it"
+    if isinstance(error, PermissionError) and error.filename and os.geteuid() != 0:
+        return f"{error.filename}: this account may not use it; run the command with sudo"
     return str(error)
 
 
@@ -106,11 +118,13 @@ def main(argv: Sequence[str] | None = None, others: Mapping[str, str] = NONE) ->
     try:
         return _run(commands[arguments.verb], arguments, lambda: main(argv, others))
     except EXPECTED as error:
-        print(f"hardway: {_explained(error)}", file=sys.stderr)
+        print(f"hardway: {_explained(error)}", *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print("hardway: interrupted; run the same command again to go on", file=sys.stderr)
         return 130
+    finally:
+        rights.give_back()
 
 
 if __name__ == "__main__":

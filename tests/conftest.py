@@ -14,10 +14,11 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, settings
 
+from deploy.system import packages
 from tests import blocking, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
-os.environ["PATH"] += ":/usr/sbin:/sbin"  # an ordinary user's lacks haproxy and nft
+os.environ["PATH"] = packages.search_path(os.environ["PATH"])  # with unpacked programs, haproxy and nft
 
 PARTS = {
     "slow": "needs no cluster, and takes more than 2 s",

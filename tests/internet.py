@@ -22,6 +22,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric import ec
 from dnslib import QTYPE, RCODE, RR, A, DNSRecord
 
+from componentbase import installed
 from pki.ca import Authority, certificate_pem, key_pem, utc_now
 from pki.certs import Profile, Usage
 from tests.e2e.registry import Registry, image
@@ -90,7 +91,7 @@ def expired_registry(folder: Path) -> socketserver.BaseServer:
 
 def main(folder: Path) -> None:
     """Serve until killed."""
-    Registry.manifest, Registry.held = image("/bin/busybox", WEB_SERVER)
+    Registry.manifest, Registry.held = image(str(installed.busybox()), WEB_SERVER)
     registry = http.server.ThreadingHTTPServer((REGISTRY, 443), Registry)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder / "ca.pem", folder / "key.pem")

@@ -17,6 +17,8 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import installed
+
 ROOT = Path(__file__).resolve().parents[1]
 RELEASES = ("c2e36aa", "aa5f57c")
 PREFIX = "needs "
@@ -65,6 +67,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
 """A machine has these or not."""
 
 PROVIDED: Mapping[str, Callable[[], bool]] = {
+    "busybox": lambda: installed.busybox() is not None,
     "root": lambda: os.geteuid() == 0,
 }
 """CI provides these, as it does every program and path."""

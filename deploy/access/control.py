@@ -17,6 +17,7 @@ from typing import Any
 
 from deploy.system import namespaces
 
+ASKS_FOR_A_SOCKET = b'{"command": "socket"}\n'
 TIMEOUT = 5.0
 REFRESH_TIMEOUT = 1.0
 LIMIT = 1 << 20
@@ -101,9 +102,20 @@ class Control:
             preexec_fn=lambda: namespaces.enter(pid, processes=False),
         )
 
-    def dial(self, port: int, timeout: float) -> socket.socket:
-        """Connect to a port of the host's loopback. Raises HostDown, OSError."""
-        return namespaces.dial(f"/proc/{self.pid()}/ns/net", "127.0.0.1", port, timeout)
+    def dial(self, port: int, timeout: float, address: str = "127.0.0.1") -> socket.socket:
+        """Connect to a port from inside the host. Raises HostDown, OSError."""
+        if os.geteuid() == 0:
+            return namespaces.dial(f"/proc/{self.pid()}/ns/net", address, port, timeout)
+        return namespaces.connected(self._socket(), address, port, timeout)
+
+    def _socket(self) -> socket.socket:
+        """A new TCP socket of the host's network, from its supervisor. Only root could enter that network."""
+        with self._connect() as connection:
+            connection.sendall(ASKS_FOR_A_SOCKET)
+            descriptors = socket.recv_fds(connection, LIMIT, 1, socket.MSG_CMSG_CLOEXEC)[1]
+        if not descriptors:
+            raise PermissionError(f"host {self.host} was started by an earlier version: use sudo")
+        return socket.socket(fileno=descriptors[0])
 
     def stop(self, unit: str, number: int = signal.SIGTERM) -> None:
         """End a unit and wait until it has ended. Raises HostDown, Refused."""

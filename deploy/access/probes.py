@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import http.client
 import json
-import secrets
 import socket
 import ssl
-import struct
 from pathlib import Path
+
+from dnslib import DNSError, DNSRecord
 
 from deploy.system import namespaces
 
@@ -40,9 +40,13 @@ def fetch(
 
 
 def get(
-    sock: socket.socket, address: str, path: str, context: ssl.SSLContext | None = None
+    sock: socket.socket,
+    address: str,
+    path: str,
+    context: ssl.SSLContext | None = None,
+    body: bytes | None = None,
 ) -> tuple[int, bytes]:
-    """Send GET `path` over an open connection, and end it. Returns the status code and the body.
+    """Send GET, or with `body` POST, over an open connection, and end it. Returns status code and body.
 
     Raises OSError, http.client.HTTPException.
     """
@@ -50,7 +54,7 @@ def get(
         sock = context.wrap_socket(sock, server_hostname=address)
     connection = _Dialled(address, sock)
     try:
-        connection.request("GET", path)
+        connection.request("GET" if body is None else "POST", path, body)
         response = connection.getresponse()
         return response.status, response.read()
     finally:
@@ -80,27 +84,17 @@ def etcd_lacking(namespace: str | Path) -> str | None:
     return None if status == 200 and healthy else f"/health: {body[:200].decode(errors='replace').strip()}"
 
 
-def dns_query(name: str, identifier: int) -> bytes:
-    """A DNS query for the IPv4 addresses of `name`, with recursion desired (RFC 1035 section 4.1)."""
-    header = struct.pack(">HHHHHH", identifier, 0x0100, 1, 0, 0, 0)
-    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.rstrip(".").split("."))
-    return header + labels + b"\0" + struct.pack(">HH", 1, 1)
-
-
 def dns_lacking(namespace: str | Path, server: str, name: str) -> str | None:
     """None if the DNS server `server` has an address of `name`, asked over UDP inside `namespace`."""
-    identifier = secrets.randbelow(1 << 16)
+    query = DNSRecord.question(name)
     with namespaces.socket_in(namespace, socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.settimeout(0.3)
         try:
             sock.connect((server, 53))
-            sock.send(dns_query(name, identifier))
-            answer = sock.recv(1500)
-        except OSError as error:
+            sock.send(query.pack())
+            answer = DNSRecord.parse(sock.recv(1500))
+        except (OSError, DNSError) as error:
             return f"{name} at {server}: {str(error) or type(error).__name__}"
-    if len(answer) < 12:
-        return f"{name} at {server}: the answer is too short"
-    echoed, flags, _, count = struct.unpack(">HHHH", answer[:8])
-    if echoed != identifier or flags & 0xF or count == 0:
-        return f"{name} at {server}: code {flags & 0xF}, {count} answers"
+    if answer.header.id != query.header.id or answer.header.rcode or not answer.rr:
+        return f"{name} at {server}: code {answer.header.rcode}, {len(answer.rr)} answers"
     return None

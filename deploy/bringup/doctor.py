@@ -13,16 +13,18 @@ import platform
 import socket
 import subprocess
 import sys
-import tempfile
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from componentbase import linux
+from componentbase import installed
+from deploy.access.control import Control
+from deploy.bringup import trouble
+from deploy.bringup.finding import Finding
 from deploy.outside import claim
 from deploy.plan.configs import Machine
-from deploy.system import cgroups, interpreters, namespaces, packages, rootless
+from deploy.plan.state import State
+from deploy.system import cgroups, debs, interpreters, kernel, packages, places, rootless, trials
 from deploy.topology import Topology
 
 CAP_SYS_RESOURCE = 24
@@ -32,18 +34,8 @@ INOTIFY_FILE = Path("/proc/sys/fs/inotify/max_user_instances")
 ROUTES = ("ip", "-4", "-json", "route", "show", "table", "all")  # a VPN often has a table of its own
 WIDEST_NETWORK = 8  # bits; wider routes are default routes, which a VPN may write as two halves
 MEMORY_NEEDED = 2 << 30
+OLDEST_CONTAINERD = (1, 6)
 PROFILED = ("x86_64", "aarch64")  # machines for which the embedded runtime has a seccomp profile
-
-
-@dataclass(frozen=True)
-class Finding:
-    """The result of one check. If it is not `ok` and `fatal`, `up` stops. `remedy` is a command or advice."""
-
-    name: str
-    ok: bool
-    detail: str
-    remedy: str = ""
-    fatal: bool = True
 
 
 def has_capability(number: int) -> bool:
@@ -62,6 +54,8 @@ def machine() -> Machine:
         python=str(Path(sys.executable).parent),
         search=search_domains(Path("/etc/resolv.conf")),
         seccomp=filters_calls(),
+        cni=str(installed.cni_folder()),
+        bridge_filter=kernel.filters_bridges(),
     )
 
 
@@ -80,24 +74,6 @@ def search_domains(path: Path) -> tuple[str, ...]:
     return tuple(found[-1]) if found else ()
 
 
-def in_child(action: Callable[[], None]) -> str:
-    """Run `action` in a forked child. Returns its error, or the empty string if it succeeded."""
-    read, write = os.pipe()
-    pid = os.fork()
-    if pid == 0:
-        os.close(read)
-        try:
-            action()
-        except BaseException as error:
-            os.write(write, str(error).encode()[:4000] or b"failed")
-        os._exit(0)
-    os.close(write)
-    with os.fdopen(read, "rb") as pipe:
-        text = pipe.read().decode(errors="replace")
-    os.waitpid(pid, 0)
-    return text
-
-
 def _python() -> Finding:
     version = ".".join(map(str, sys.version_info[:3]))
     return Finding(
@@ -110,38 +86,25 @@ def _root() -> Finding:
         detail = f"not needed: root of a user namespace, outside uid {rootless.user_outside()}"
         return Finding("root", True, detail)
     root = os.geteuid() == 0
-    detail = "running as root" if root else f"running as uid {os.geteuid()}"
-    return Finding("root", root, detail, "run it with sudo")
+    detail = "running as root" if root else f"running as uid {os.geteuid()}: the kernel is not tried"
+    return Finding("root", root, detail, "run it with sudo for all checks", fatal=False)
 
 
 def _namespaces() -> Finding:
-    error = in_child(lambda: linux.unshare(namespaces.HOST_NAMESPACES))
-    advice = "the kernel or the container around this shell forbids namespaces: use a machine of your own"
+    error = trials.host_namespaces()
+    advice = (
+        "the kernel or the container around this shell forbids namespaces: a container needs --privileged"
+    )
     return Finding("namespaces", not error, error or "network, mount, UTS, IPC and PID can be made", advice)
 
 
 def _overlay(state: Path) -> Finding:
-    """Try an overlay mount: some file systems cannot be its upper layer (overlayfs itself, NFS)."""
-    existing = next(path for path in (state, *state.parents) if path.exists())
-
-    def attempt() -> None:
-        linux.unshare(linux.CLONE_NEWNS)
-        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
-        with tempfile.TemporaryDirectory(dir=existing, prefix=".hardway-") as name:
-            base = Path(name)
-            for part in ("lower", "upper", "work", "merged"):
-                (base / part).mkdir()
-            data = f"lowerdir={base / 'lower'},upperdir={base / 'upper'},workdir={base / 'work'}"
-            linux.mount("overlay", base / "merged", "overlay", data=data)
-            try:
-                (base / "merged" / "probe").touch()
-            finally:
-                linux.unmount(base / "merged")
-
-    error = in_child(attempt)
-    return Finding(
-        "overlayfs", not error, error or f"works on {existing}", "choose --state on ext4, xfs or btrfs"
-    )
+    folder = trouble.existing(state)
+    error = trials.overlay(folder)
+    advice = "choose --state on ext4, xfs or btrfs; in a container, on a volume"
+    if error and "overlay" not in Path("/proc/filesystems").read_text():
+        advice = "sudo modprobe overlay"
+    return Finding("overlayfs", not error, error or f"works on {folder}", advice)
 
 
 def _cgroups(topology: Topology) -> Finding:
@@ -149,24 +112,96 @@ def _cgroups(topology: Topology) -> Finding:
     if not found.roots and topology.runtime == "embedded":
         detail = "none that this user may write: pods run without limits on CPU and memory"
         return Finding("cgroups", False, detail, "run it as root to have limits", fatal=False)
-    detail = f"version {found.version}: {', '.join(path.name or 'unified' for path in found.roots)}"
-    return Finding("cgroups", bool(found.roots), detail, "mount cgroup2 on /sys/fs/cgroup")
+    if not found.roots:
+        advice = "mount cgroup2 on /sys/fs/cgroup; a container needs --privileged"
+        return Finding("cgroups", False, "none can be written", advice)
+    if error := trials.cgroup(found):
+        advice = "in a container, start it anew: a program has made its cgroup threaded"
+        return Finding("cgroups", False, f"a process cannot join a new group: {error}", advice)
+    if absent := cgroups.lacking(found):
+        detail = f"no controller for {', '.join(absent)}: those limits of pods do not hold"
+        advice = f"boot with cgroup_enable={absent[0]}; for a container, let the machine delegate it"
+        return Finding("cgroups", False, detail, advice, fatal=False)
+    return Finding("cgroups", True, f"version {found.version}, with {', '.join(cgroups.LIMITS)}")
 
 
 def _packages(topology: Topology) -> Finding:
     runtime, mode = topology.runtime, topology.network.proxy_mode
-    absent = packages.fatal(packages.missing(runtime=runtime, proxy_mode=mode))
+    absent = packages.missing(runtime=runtime, proxy_mode=mode)
+    absent = [each for each in absent if each is not packages.OUTSIDE]  # it has a finding of its own
     if not absent:
-        return Finding("packages", True, f"{len(packages.needed(runtime, mode))} present")
+        return Finding("packages", True, "all are present")
     detail = "absent: " + ", ".join(f"{package.name} ({package.purpose})" for package in absent)
-    return Finding(
-        "packages",
-        False,
-        detail,
-        "hardway install-packages    (or: apt-get install "
-        + " ".join(package.name for package in absent)
-        + ")",
+    fatal = any(not package.optional for package in absent)
+    return Finding("packages", False, detail, "hardway install-packages", fatal=fatal)
+
+
+def _programs(topology: Topology) -> Finding:
+    """Run the programs that hosts start. One may be there and lack a library, or be for another processor."""
+    commands = [(str(installed.busybox()), "true"), ("haproxy", "-v")]
+    commands += [("runc", "--version")] if topology.runtime == "containerd" else []
+    try:
+        for command in commands:
+            packages.says(*command)
+    except OSError as error:
+        return Finding("programs", False, str(error), "install that program again")
+    return Finding("programs", True, f"{', '.join(Path(each[0]).name for each in commands)} run")
+
+
+def containerd(said: str) -> Finding:
+    """The judgement of a containerd that prints `said` for --version. Pure."""
+    version = packages.version_in(said)
+    name = ".".join(map(str, version))
+    advice = (
+        "put a containerd 1.7 or newer first into the PATH, or choose `runtime: embedded` in the topology"
     )
+    if version and version < OLDEST_CONTAINERD:
+        return Finding("containerd", False, f"{name} does not serve CRI v1", advice)
+    if version and version < packages.WHOLE_LOGS:
+        detail = f"{name} can lose the last lines of a container's log"
+        return Finding("containerd", False, detail, advice, fatal=False)
+    return Finding(
+        "containerd", True, f"{name or 'of unknown version'}, CNI plugins in {installed.cni_folder()}"
+    )
+
+
+def _containerd(topology: Topology) -> Finding:
+    own = topology.units.get("containerd")
+    try:
+        return containerd(packages.says(own.exec if own and own.exec else "containerd", "--version"))
+    except OSError as error:
+        return Finding("containerd", False, str(error), "install it again")
+
+
+def _stand_ins() -> Finding:
+    there = debs.is_at_hand(debs.WANTED)
+    detail = "at hand" if there else "nginx, the toolbox and the local registry need a download at first use"
+    return Finding("offline", there, detail, "hardway install-packages", fatal=False)
+
+
+def _network(topology: Topology) -> Finding:
+    if error := trials.links():
+        return Finding(
+            "network", False, f"no bridge or veth pair: {error}", "sudo modprobe --all bridge veth"
+        )
+    if topology.network.proxy_mode == "nftables" and (error := trials.rules()):
+        advice = "sudo modprobe --all nft_fib_ipv4 nft_numgen nft_masq, or `network: {proxyMode: userspace}`"
+        return Finding("network", False, f"the kernel refuses kube-proxy's rules: {error}", advice)
+    return Finding("network", True, "bridges, veth pairs and packet filters can be made")
+
+
+def _bridge_filter() -> Finding:
+    if kernel.filters_bridges():
+        return Finding("bridge filter", True, f"{kernel.BRIDGE_FILTER} is loaded")
+    why = "loading it needs root" if rootless.inside() else kernel.modprobe("--dry-run", kernel.BRIDGE_FILTER)
+    if not why:
+        return Finding("bridge filter", True, f"`up` loads {kernel.BRIDGE_FILTER}")
+    detail = (
+        f"no {kernel.BRIDGE_FILTER} ({why}): pods of one node talk through the node's routes instead, "
+        "and one with NET_RAW or NET_ADMIN can get around a neighbour's NetworkPolicy"
+    )
+    advice = f"if that matters: sudo modprobe {kernel.BRIDGE_FILTER} on the machine, then down and up"
+    return Finding("bridge filter", False, detail, advice, fatal=False)
 
 
 def inotify_used() -> int:
@@ -188,23 +223,14 @@ def _inotify(topology: Topology) -> Finding:
         "inotify",
         limit - used >= needed,
         detail,
-        f"sysctl -w fs.inotify.max_user_instances={limit * 4}",
+        f"sudo sysctl -w fs.inotify.max_user_instances={limit * 4}",
         fatal=False,
     )
 
 
 def _tunnels() -> Finding:
-    """Try to create a VXLAN device in a network namespace of its own."""
-
-    def attempt() -> None:
-        linux.unshare(linux.CLONE_NEWNET)
-        words = ["ip", "link", "add", "probe", "type", "vxlan", "id", "1", "dstport", "4789"]
-        done = subprocess.run(words, capture_output=True, text=True, timeout=10, check=False)
-        if done.returncode != 0:
-            raise OSError(done.stderr.strip())
-
-    error = in_child(attempt)
-    advice = "modprobe vxlan, or choose `network: {podNetwork: routes}`"
+    error = trials.links(trials.TUNNEL)
+    advice = "sudo modprobe vxlan, or choose `network: {podNetwork: routes}`"
     return Finding("tunnels", not error, error or "VXLAN devices can be made", advice)
 
 
@@ -294,7 +320,10 @@ def speed() -> Finding:
         return Finding("speed", True, "no faster Python found", fatal=False)
     python, times = found
     detail = f"{python} is {times:.1f} times as fast in a short test as this Python, which runs the daemons"
-    advice = f"hardway down; rm -r .venv; make up PYTHON={python}"
+    anew = (
+        f"rm -r .venv; make up PYTHON={python}" if places.is_checkout() else f"install it anew with {python}"
+    )
+    advice = f"hardway down; {anew}"
     return Finding("speed", False, detail, advice, fatal=False)
 
 
@@ -310,14 +339,23 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
     yield _python()
     root = _root()
     yield root
-    yield _packages(topology)
-    yield _cgroups(topology)
+    yield (present := _packages(topology))
+    if complete := present.ok or not present.fatal:
+        yield _programs(topology)
+        if topology.runtime == "containerd":
+            yield _containerd(topology)
+    yield (disk := trouble.disk(state, trouble.room(state)))
     if root.ok:
-        yield _namespaces()
-        yield _overlay(state)
-        if topology.network.is_overlay:
-            yield _tunnels()
-    yield capability_note()
+        yield _cgroups(topology)
+        yield (possible := _namespaces())
+        if possible.ok and (disk.ok or not disk.fatal):
+            yield _overlay(state)
+        if possible.ok and complete:
+            yield _network(topology)
+            if topology.network.is_overlay:
+                yield _tunnels()
+        yield _bridge_filter()
+        yield capability_note()
     yield _inotify(topology)
     yield _memory()
     yield addresses(topology)
@@ -326,15 +364,24 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
         yield load_balancers(topology)
 
 
-def render(findings: list[Finding]) -> str:
-    """The findings as text: one line each, and a line with the remedy for each problem."""
-    lines: list[str] = []
-    for finding in findings:
-        mark = "ok  " if finding.ok else ("FAIL" if finding.fatal else "warn")
-        lines.append(f"{mark}  {finding.name:<17} {finding.detail}")
-        if not finding.ok and finding.remedy:
-            lines.append(f"      {'':<17} -> {finding.remedy}")
-    return "\n".join(lines)
+def before_start(topology: Topology, state: Path, *, cluster_up: bool) -> list[Finding]:
+    """Load the kernel's modules, and run the checks. A running cluster keeps the network that it has."""
+    if not cluster_up and not rootless.inside():
+        kernel.load_bridge_filter()
+    return list(examine(topology, state, cluster_up=cluster_up))
+
+
+def report(topology: Topology, state: State, closed: str) -> list[Finding]:
+    """All findings of `hardway doctor`. `closed` says why the way out is closed, if it is."""
+    balancer = topology.by_role("balancer")[0].name
+    up = Control(balancer, state.socket(balancer)).is_up()
+    findings = [
+        *examine(topology, state.root, cluster_up=up),
+        outside(topology, closed),
+        _stand_ins(),
+        speed(),
+    ]
+    return [*findings, *trouble.crashes(topology, state)]
 
 
 def thread_count() -> int:

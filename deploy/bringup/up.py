@@ -27,6 +27,7 @@ from deploy.addons import applying
 from deploy.addons.folders import Folders
 from deploy.bringup import doctor, held, podnetwork, renewal, updates, warm
 from deploy.bringup.crashloop import Watch
+from deploy.bringup.finding import render
 from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images, start_building
 from deploy.bringup.launch import Launch
 from deploy.hosts import network, staticpods
@@ -47,7 +48,7 @@ from deploy.plan.units import (
     unit_names,
     units_for,
 )
-from deploy.system import cgroups
+from deploy.system import cgroups, kernel
 from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig, layout
 from pki.layout import Inventory
@@ -105,10 +106,10 @@ class Raise:
     def preflight(self, down: Sequence[Host]) -> None:
         """Check the machine first. Raises UpError, which names everything that is missing."""
         cluster_up = not any(host.role == "balancer" for host in down)
-        findings = list(doctor.examine(self.topology, self.state.root, cluster_up=cluster_up))
+        findings = doctor.before_start(self.topology, self.state.root, cluster_up=cluster_up)
         fatal = [finding for finding in findings if not finding.ok and finding.fatal]
         if fatal:
-            raise UpError("this machine cannot carry the lab yet:\n" + doctor.render(fatal))
+            raise UpError("this machine cannot carry the lab yet:\n" + render(fatal))
         for finding in findings:
             if not finding.ok:
                 self.report.step(f"warning: {finding.name}: {finding.detail} -> {finding.remedy}")
@@ -446,7 +447,8 @@ class Raise:
             if not cidr:
                 return "the node has no podCIDR yet"
             root = self.root(host)
-            text = configs.cni_conflist(cidr, self.topology.network.pod_mtu).encode()
+            routed = not kernel.filters_bridges()
+            text = configs.cni_conflist(cidr, self.topology.network.pod_mtu, routed=routed).encode()
             hosts.write_files(root, {configs.CNI_CONF: (text, configs.mode(configs.CNI_CONF))})
         except (Unreachable, APIError, HostDown, OSError) as error:
             return str(error)

@@ -12,7 +12,7 @@ from deploy.commands.context import Context
 from deploy.machines import backup as on_machines
 from deploy.machines.up import Up
 from deploy.operate import backup
-from deploy.system import namespaces
+from deploy.system import invoker, namespaces
 from deploy.topology import Host
 
 
@@ -32,6 +32,7 @@ def save(context: Context) -> int:
         return namespaces.inside(pid, ["sh", "-c", script])
 
     backup.save(context.topology, context.state, context.arguments.file, way)
+    invoker.give_to_sudoer(context.arguments.file)
     print(backup.SAVED.format(file=context.arguments.file))
     return 0
 
@@ -56,6 +57,7 @@ def restore(context: Context) -> int:
 
 def save_on_machines(context: Context) -> int:
     on_machines.save(context.topology, context.state, context.arguments.file)
+    invoker.give_to_sudoer(context.arguments.file)
     print(backup.SAVED.format(file=context.arguments.file))
     return 0
 

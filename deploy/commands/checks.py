@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
-import shlex
-import sys
 
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Reporter
 from deploy.bringup import doctor
+from deploy.bringup.finding import render
 from deploy.commands.context import Context
 from deploy.machines import firewalls
 from deploy.machines.ssh import HostTrouble
@@ -21,7 +19,7 @@ from deploy.topology import Host
 
 
 def status(context: Context) -> int:
-    print(Looker(context.topology, context.state).report())
+    print(Looker(context.topology, context.state).report().text())
     return 0
 
 
@@ -69,10 +67,8 @@ def doctor_options(parser: argparse.ArgumentParser) -> None:
 def examine(context: Context) -> int:
     if context.arguments.host:
         raise ValueError("doctor --host: only for hosts with a `machine`; those here are simulated")
-    up = context.control(context.topology.by_role("balancer")[0]).is_up()
-    findings = list(doctor.examine(context.topology, context.state.root, cluster_up=up))
-    findings += [doctor.outside(context.topology, context.closed), doctor.speed()]
-    print(doctor.render(findings))
+    findings = doctor.report(context.topology, context.state, context.closed)
+    print(render(findings))
     return 1 if any(not finding.ok and finding.fatal for finding in findings) else 0
 
 
@@ -94,12 +90,5 @@ def install_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--tests", action="store_true", help="also those that only the tests need")
 
 
-def install_packages(context: Context) -> int:
-    root = os.geteuid() == 0  # without root, there is no containerd
-    absent = packages.missing(runtime="containerd" if root else "embedded", tests=context.arguments.tests)
-    if not absent:
-        print("every package is present")
-    elif not root:
-        print("not root; run: " + shlex.join(packages.install_command(absent)), file=sys.stderr)
-        return 1 if packages.fatal(absent) else packages.install([])
-    return packages.install(absent)
+def install_packages(arguments: argparse.Namespace) -> int:
+    return packages.provide(tests=arguments.tests)

@@ -6,18 +6,17 @@ import argparse
 import os
 from pathlib import Path
 
-from deploy import ROOT, topology
-from deploy.bringup import clusters
+from deploy import topology
+from deploy.bringup import clusters, rights
 from deploy.commands.command import Command
 from deploy.plan.state import State
+from deploy.system import places
 from deploy.topology import Topology
 
 
 def state_for(chosen: Path | None, name: str) -> State:
-    """The state directory: the flag, else $HARDWAY_STATE, else `.state/<name>` beside the source."""
-    from_environment = os.environ.get("HARDWAY_STATE")
-    beside = ROOT.parents[1] if ROOT.name == "rooms" else ROOT  # an installation, or a checkout
-    root = chosen or (Path(from_environment) if from_environment else beside / ".state" / name)
+    """The state directory: the flag, else $HARDWAY_STATE, else the usual place."""
+    root = chosen or Path(os.environ.get("HARDWAY_STATE") or places.state(name))
     return State(name, root.absolute())
 
 
@@ -30,8 +29,16 @@ def _topology_file(command: Command, arguments: argparse.Namespace, root: Path) 
 
 
 def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, State]:
-    """The cluster of a command. Sets `arguments.topology` to its file. Raises TopologyError, OSError."""
+    """The cluster of a command, with the rights that it needs. Sets `arguments.topology` to its file.
+
+    Raises TopologyError, Denied, OSError.
+    """
+    reads = command.only_reads(arguments)
     root = state_for(arguments.state, arguments.name or topology.DEFAULT_NAME).root
+    if arguments.topology is None:  # then it is in the state folder
+        rights.settle(root, command.name, reads=reads)
     arguments.topology = _topology_file(command, arguments, root)
     loaded = topology.load(arguments.topology)
-    return loaded, state_for(arguments.state, loaded.name)
+    state = state_for(arguments.state, loaded.name)
+    rights.settle(state.root, command.name, reads=reads)
+    return loaded, state

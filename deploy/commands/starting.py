@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
+import shlex
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 
 from deploy import topology
 from deploy.access import runtimes
 from deploy.access.api import Api
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.access.readiness import not_isolated
-from deploy.bringup import clusters, updates
-from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, default_timeout
+from deploy.bringup import clusters, trouble, updates
+from deploy.bringup.crashloop import CannotStart
+from deploy.bringup.finding import render
+from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
 from deploy.commands.context import Context
 from deploy.images import kept
 from deploy.images.nodes import Catch
@@ -23,7 +28,12 @@ from deploy.machines.up import Up, ask
 from deploy.operate import workers
 from deploy.outside import reach, router
 from deploy.plan import sizes
+from deploy.system import offers, packages
 
+WAYS_ON = (
+    "`hardway status` shows what runs. `hardway up` goes on from here, `hardway down` ends it, and "
+    "`hardway clean` removes it."
+)
 MEMBER_LIST = (
     "etcdctl --cacert=/etc/etcd/ca.pem --cert=/etc/etcd/peer.pem --key=/etc/etcd/peer-key.pem member list"
 )
@@ -40,7 +50,7 @@ def up(context: Context) -> int:
     for note in context.notes:
         report.step(note)
     timeout = context.arguments.timeout or default_timeout(context.topology)
-    with context.lock():
+    with context.lock(), _with_advice(context):
         missed = Raise(context.topology, context.state, report, timeout=timeout).run()
     if context.topology.runtime == "embedded":
         for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
@@ -53,7 +63,7 @@ def up(context: Context) -> int:
     if missed:
         report.missed(missed)
         print(f"\n{len(missed)} goals were not reached in {timeout:.0f} s.")
-        print("`hardway status` shows more.")
+        print(_advice(context))
         return 1
     _stands(
         context,
@@ -64,9 +74,32 @@ def up(context: Context) -> int:
     return 0
 
 
+def _advice(context: Context) -> str:
+    """What may have stopped `up`, and how to go on."""
+    causes = render(trouble.found(context.topology, context.state))
+    return f"{causes}\n{WAYS_ON}".strip()
+
+
+@contextlib.contextmanager
+def _with_advice(context: Context) -> Iterator[None]:
+    """An error that leaves a part of the cluster running gets advice as its note."""
+    try:
+        yield
+    except Exception as error:
+        if context.state.router_netns.exists():
+            error.add_note(WAYS_ON if isinstance(error, (UpError, CannotStart)) else _advice(context))
+        raise
+
+
 def _stands(context: Context, report: Reporter, *more: str) -> None:
     print(f"\nThe cluster stands after {report.elapsed:.1f} s. Use it:\n")
-    for command in (f"export KUBECONFIG={context.admin_kubeconfig}", "kubectl get nodes -o wide", *more):
+    if (kubectl := packages.which("kubectl")) and offers.is_ours(Path(kubectl)):
+        print(f"    export PATH=$PATH:{shlex.quote(str(Path(kubectl).parent))}")
+    for command in (
+        f"export KUBECONFIG={shlex.quote(str(context.admin_kubeconfig))}",
+        "kubectl get nodes -o wide",
+        *more,
+    ):
         print(f"    {command}")
 
 

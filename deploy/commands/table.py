@@ -63,8 +63,8 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 checks.smoke_options, checks.smoke, checks.smoke),
         Command("doctor", "check this machine, and say what to do about problems",
                 checks.doctor_options, checks.examine, checks.examine_machines, reads=True),
-        Command("install-packages", "install missing system packages",
-                checks.install_options, checks.install_packages, checks.install_packages, outside=True),
+        Command("install-packages", "provide missing programs, without adding a service to this machine",
+                checks.install_options, alone=checks.install_packages),
     ),
     "Work on a host": (
         Command("shell", "open a shell on a host (or in `router`)",

@@ -35,7 +35,9 @@ HOST_SYSCTLS = {
     "net/ipv4/conf/all/accept_redirects": "0",
     "net/ipv4/conf/default/accept_redirects": "0",
     # If a pod reaches a pod of its own node through a Service, the answer crosses the bridge. The rules must
-    # see it.
+    # see it. Without br_netfilter the node routes it instead, and must not tell pods the shorter way.
+    "net/ipv4/conf/all/send_redirects": "0",
+    "net/ipv4/conf/default/send_redirects": "0",
     "net/bridge/bridge-nf-call-iptables": "1",
 }
 TIMEOUT = 10.0

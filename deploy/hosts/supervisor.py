@@ -31,6 +31,7 @@ from typing import Any, NoReturn
 
 from componentbase import forks, linux
 from deploy import systemd
+from deploy.access.control import ASKS_FOR_A_SOCKET
 from deploy.hosts.restarts import Life, Phase
 from deploy.hosts.tree import Tree
 from deploy.plan.units import Unit
@@ -398,6 +399,10 @@ class Supervisor:
                 with connection.makefile("rwb") as stream:
                     line = stream.readline(1 << 16)
                     if not line:
+                        return
+                    if line == ASKS_FOR_A_SOCKET:
+                        with socket.socket() as made:
+                            socket.send_fds(connection, [b"{}\n"], [made.fileno()])
                         return
                     try:
                         answer = self.command(json.loads(line))

@@ -12,11 +12,11 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from componentbase import installed
 from deploy.images import python, shared
 from deploy.images.oci import Entry, Image, write_archive
 from deploy.plan.configs import PAUSE_IMAGE
 
-BUSYBOX = Path("/bin/busybox")
 WGET = Path(__file__).parent / "wget.sh"
 BUSYBOX_REFERENCES = ("docker.io/library/busybox:latest", "docker.io/library/busybox:1.35")
 # `controllers` is for the provisioner of local volumes, and `webui` for the web page. They use the same
@@ -42,6 +42,13 @@ PAUSE_SCRIPT = b"#!/bin/sh\ntrap 'exit 0' TERM INT\nwhile :; do sleep 2147483647
 
 class ImageError(Exception):
     """An image cannot be built; the message says what is missing."""
+
+
+def busybox() -> Path:
+    """The program that is the content of the small images. Raises ImageError."""
+    if found := installed.busybox():
+        return found
+    raise ImageError(installed.NO_BUSYBOX)
 
 
 @dataclass(frozen=True)
@@ -93,7 +100,7 @@ def busybox_image() -> Image:
     """The image `busybox`: a shell and small tools. Its `httpd` is the web server of the examples."""
     return Image(
         references=BUSYBOX_REFERENCES,
-        entries=_busybox_entries(BUSYBOX),
+        entries=_busybox_entries(busybox()),
         machine=platform.machine(),
         command=("sh",),
         environment={"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
@@ -102,7 +109,7 @@ def busybox_image() -> Image:
 
 def pause_image() -> Image:
     """The sandbox image, which holds the namespaces of a pod."""
-    content = BUSYBOX.read_bytes()
+    content = busybox().read_bytes()
     return Image(
         references=(PAUSE_IMAGE,),
         entries=[
@@ -150,8 +157,6 @@ def daemons(directory: Path, root: Path) -> Archive:
 
 def build_basic(directory: Path) -> None:
     """Write the basic archive if it is absent. Raises ImageError, OSError."""
-    if not BUSYBOX.exists():
-        raise ImageError(f"{BUSYBOX} is absent: install package busybox-static")
     archive = basic(directory)
     if not archive.path.exists():
         write_archive([pause_image(), busybox_image()], archive.path)

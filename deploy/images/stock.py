@@ -18,6 +18,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from componentbase import installed
 from deploy.images import nodes, shared, standard
 from deploy.images.standard import Archive, ImageError
 
@@ -29,7 +30,7 @@ _NOT_NEEDED = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]
 def place(dns: Archive) -> Path:
     """The place of the stock with this image of cluster DNS. Raises OSError if a program is missing."""
     digest = hashlib.sha256(dns.references[0].encode())
-    for program in (shutil.which("containerd") or "containerd", standard.BUSYBOX):
+    for program in (shutil.which("containerd") or "containerd", installed.busybox() or "busybox"):
         found = Path(program).stat()
         digest.update(f"{found.st_size} {found.st_mtime_ns}".encode())
     for source in (standard.WGET, Path(standard.__file__)):

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
-import asyncio
+import http.client
 import json
-import os
+import ssl
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
+from componentbase import tlsutil
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable, tls_context
-from deploy.access.control import Control, HostDown
+from deploy.access.control import Control, HostDown, Refused
+from deploy.bringup import trouble
+from deploy.bringup.finding import Finding, render
 from deploy.outside import reach
 from deploy.outside.plan import router_host
 from deploy.plan.state import State
-from deploy.system import namespaces
 from deploy.topology import API_PORT, Host, Topology
 from pki import kubeconfig
 
 TIMEOUT = 3.0
+STORE_PORT = 2379
+NO_ANSWER = (HostDown, Refused, OSError, ValueError, http.client.HTTPException)
+Row = tuple[str, ...]
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
@@ -33,21 +38,70 @@ def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
 
 
 @dataclass(frozen=True)
+class Section:
+    """One table of the report."""
+
+    key: str
+    header: Row
+    rows: Sequence[Row]
+
+
+@dataclass
+class Report:
+    """All that `status` knows. `troubles` are causes, and the sections show their effects."""
+
+    name: str
+    is_up: bool
+    sections: list[Section] = field(default_factory=list)
+    troubles: list[Finding] = field(default_factory=list)
+
+    def text(self) -> str:
+        parts = [table(each.header, each.rows) for each in self.sections]
+        parts += [render(self.troubles)] if self.troubles else []
+        parts += [] if self.is_up else [f"Cluster {self.name!r} is down."]
+        return "\n\n".join(parts)
+
+
+def member_row(host: str, status: dict[str, Any]) -> Row:
+    """The row for a member's answer to `Status`, in protobuf's JSON mapping. Pure."""
+    header = status.get("header", {})
+    member = int(header.get("member_id", 0))
+    role = "leader" if int(status.get("leader", 0)) == member else "follower"
+    last = "; ".join([f"{int(status.get('dbSize', 0)) // 1024} KiB", *status.get("errors", ())])
+    return host, f"{member:x}", role, str(status.get("raftTerm", 0)), str(header.get("revision", 0)), last
+
+
+def _cause(error: Exception) -> str:
+    return (str(error) or type(error).__name__).splitlines()[0][:160]
+
+
+@dataclass(frozen=True)
 class Looker:
     """Collects the state of one cluster."""
 
     topology: Topology
     state: State
 
-    def _context(self) -> Any:
-        return tls_context(kubeconfig.load(self.state.root / "pki" / "admin.kubeconfig"))
+    def _control(self, host: Host) -> Control:
+        return Control(host.name, self.state.socket(host.name))
 
-    def units(self) -> list[tuple[str, ...]]:
+    def _ask(
+        self, host: Host, port: int, path: str, context: ssl.SSLContext, body: bytes | None = None
+    ) -> bytes:
+        """The answer of a daemon on a host. Raises one of NO_ANSWER."""
+        with self._control(host).dial(port, TIMEOUT, host.address) as connection:
+            code, answer = probes.get(connection, host.address, path, context, body)
+        if code != 200:
+            lines = answer.decode(errors="replace").splitlines()
+            raise ValueError(f"{code} {' '.join(line for line in lines if not line.startswith('[+]'))}")
+        return answer
+
+    def units(self) -> list[Row]:
         """One row per unit of every host."""
-        rows: list[tuple[str, ...]] = []
+        rows: list[Row] = []
         for host in (*self.topology.hosts, router_host(self.topology)):
             try:
-                units = Control(host.name, self.state.socket(host.name)).call("status")["units"]
+                units = self._control(host).call("status")["units"]
             except HostDown as error:
                 rows.append((host.name, host.address, "-", "down", "", "", str(error)))
                 continue
@@ -57,91 +111,43 @@ class Looker:
                 rows.append((host.name, host.address, name, *row))
         return rows
 
-    def members(self) -> list[tuple[str, ...]]:
-        """One row per member of the store: id, role, term, revision, size."""
-        rows: list[tuple[str, ...]] = []
+    def members(self) -> list[Row]:
+        """One row per member of the store: id, role, term, revision, size and its own complaints."""
+        pki, rows = self.state.root / "pki", []
         for host in self.topology.by_role("controller"):
-            answer = self._member(host)
-            if "error" in answer:
-                rows.append((host.name, "-", "-", "-", "-", answer["error"]))
-                continue
-            role = "leader" if answer["leader"] == answer["member"] else "follower"
-            rows.append(
-                (
-                    host.name,
-                    f"{answer['member']:x}",
-                    role,
-                    str(answer["term"]),
-                    str(answer["revision"]),
-                    f"{answer['size'] // 1024} KiB",
-                )
-            )
-        return rows
-
-    def _member(self, host: Host) -> dict[str, Any]:
-        """Ask a member for its status, in a child: the client's threads must start inside the lab."""
-        read, write = os.pipe()
-        pid = os.fork()
-        if pid == 0:
-            os.close(read)
             try:
-                answer = self._ask_member(host)
-            except BaseException as error:
-                answer = {"error": f"{type(error).__name__}: {error}".splitlines()[0][:160]}
-            os.write(write, json.dumps(answer).encode())
-            os._exit(0)
-        os.close(write)
-        with os.fdopen(read, "rb") as pipe:
-            data = pipe.read()
-        os.waitpid(pid, 0)
-        answer = json.loads(data) if data else {"error": "no answer"}
-        assert isinstance(answer, dict)
-        return answer
-
-    def _ask_member(self, host: Host) -> dict[str, Any]:
-        namespaces.enter_network(self.state.router_netns)
-        return asyncio.run(asyncio.wait_for(self._status_of(host), TIMEOUT))
-
-    async def _status_of(self, host: Host) -> dict[str, Any]:
-        from etcdlite.client import EtcdClient
-
-        directory = self.state.root / "pki"
-        endpoint = f"https://{host.address}:2379"
-        client = EtcdClient(
-            [endpoint],
-            ca=directory / "etcd-ca.pem",
-            cert=directory / "etcd-client.pem",
-            key=directory / "etcd-client-key.pem",
-        )
-        async with client:
-            status = await client.status(endpoint)
-        return {
-            "member": status.header.member_id,
-            "leader": status.leader,
-            "term": status.raftTerm,
-            "revision": status.header.revision,
-            "size": status.dbSize,
-        }
-
-    def apiservers(self) -> list[tuple[str, ...]]:
-        """One row per apiserver: "ready", or the reason why it is not."""
-        context = self._context()
-        rows: list[tuple[str, ...]] = []
-        for host in self.topology.by_role("controller"):
-            lacking = probes.lacking(self.state.router_netns, host.address, API_PORT, "/readyz", context)
-            rows.append((host.name, f"https://{host.address}:{API_PORT}", lacking or "ready"))
+                files = (pki / f"etcd-{name}.pem" for name in ("ca", "client", "client-key"))
+                context = tlsutil.client_context(*files)
+                answer = self._ask(host, STORE_PORT, "/v3/maintenance/status", context, b"{}")
+                rows.append(member_row(host.name, json.loads(answer)))
+            except NO_ANSWER as error:
+                rows.append((host.name, "-", "-", "-", "-", _cause(error)))
         return rows
 
-    def nodes(self, api: Api) -> list[tuple[str, ...]]:
+    def apiservers(self) -> list[Row]:
+        """One row per apiserver: "ready", or the reason why it is not."""
+        context = tls_context(kubeconfig.load(self.state.root / "pki" / "admin.kubeconfig"))
+        rows: list[Row] = []
+        for host in self.topology.by_role("controller"):
+            said = "ready"
+            try:
+                self._ask(host, API_PORT, "/readyz", context)
+            except NO_ANSWER as error:
+                said = _cause(error)
+            rows.append((host.name, f"https://{host.address}:{API_PORT}", said))
+        return rows
+
+    def nodes(self, api: Api) -> list[Row]:
         """One row per node."""
-        rows: list[tuple[str, ...]] = []
+        rows: list[Row] = []
         for node in api.get("/api/v1/nodes")["items"]:
             conditions = {c["type"]: c["status"] for c in node.get("status", {}).get("conditions") or []}
-            ready = "Ready" if conditions.get("Ready") == "True" else "NotReady"
-            rows.append((node["metadata"]["name"], ready, node.get("spec", {}).get("podCIDR", "-")))
+            state = ["Ready" if conditions.get("Ready") == "True" else "NotReady"]
+            state += [name for name, has in conditions.items() if name.endswith("Pressure") and has == "True"]
+            rows.append((node["metadata"]["name"], ",".join(state), node.get("spec", {}).get("podCIDR", "-")))
         return rows
 
-    def pods(self, api: Api) -> list[tuple[str, ...]]:
+    def pods(self, api: Api) -> list[Row]:
         """The number of pods by namespace and phase."""
         counts: dict[tuple[str, str], int] = {}
         for pod in api.get("/api/v1/pods")["items"]:
@@ -149,23 +155,35 @@ class Looker:
             counts[key] = counts.get(key, 0) + 1
         return [(namespace, phase, str(count)) for (namespace, phase), count in sorted(counts.items())]
 
-    def report(self) -> str:
-        """The whole output of `hardway status`."""
-        parts = [table(("HOST", "ADDRESS", "UNIT", "STATE", "FOR", "RESTARTS", "LAST EXIT"), self.units())]
-        if not self.state.router_netns.exists():
-            return parts[0] + f"\n\nCluster {self.topology.name!r} is down."
-        parts.append(table(("MEMBER", "ID", "ROLE", "TERM", "REVISION", "SIZE / TROUBLE"), self.members()))
-        parts.append(table(("APISERVER", "URL", "STATE"), self.apiservers()))
+    def report(self) -> Report:
+        """Ask every part."""
+        report = Report(self.topology.name, self.state.router_netns.exists())
+        report.troubles += trouble.found(self.topology, self.state)
+        header = ("HOST", "ADDRESS", "UNIT", "STATE", "FOR", "RESTARTS", "LAST EXIT")
+        report.sections.append(Section("units", header, self.units()))
+        if report.is_up:
+            self._add_control_plane(report)
+            self._add_doors(report)
+        return report
+
+    def _add_control_plane(self, report: Report) -> None:
+        add = report.sections.append
+        add(
+            Section("members", ("MEMBER", "ID", "ROLE", "TERM", "REVISION", "SIZE / TROUBLE"), self.members())
+        )
+        add(Section("apiservers", ("APISERVER", "URL", "STATE"), self.apiservers()))
         api = Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
         try:
-            parts.append(table(("NODE", "STATE", "PODS' RANGE"), self.nodes(api)))
-            parts.append(table(("NAMESPACE", "PODS", "COUNT"), self.pods(api)))
+            add(Section("nodes", ("NODE", "STATE", "PODS' RANGE"), self.nodes(api)))
+            add(Section("pods", ("NAMESPACE", "PODS", "COUNT"), self.pods(api)))
         except (Unreachable, APIError) as error:
-            parts.append(f"API at {self.topology.outside_server}: {error}")
+            report.troubles.append(Finding("API", False, f"API at {self.topology.outside_server}: {error}"))
+
+    def _add_doors(self, report: Report) -> None:
         if doors := reach.table_rows(self.state):
-            parts.append(table(("SERVICE", "TYPE", "ON THIS MACHINE", "TROUBLE"), doors))
+            header = ("SERVICE", "TYPE", "ON THIS MACHINE", "TROUBLE")
+            report.sections.append(Section("services", header, doors))
         if name := self.topology.local_registry_name:
             problem = reach.registry_problem(self.state, name)
             said = "the gateway has not opened it" if problem is None else problem or "open"
-            parts.append(table(("REGISTRY", "STATE"), [(name, said)]))
-        return "\n\n".join(parts)
+            report.sections.append(Section("registry", ("REGISTRY", "STATE"), [(name, said)]))

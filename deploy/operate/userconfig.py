@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from deploy.system import invoker
 from pki import kubeconfig
 
 SECTIONS = ("clusters", "users", "contexts")
@@ -21,7 +22,7 @@ def path(admin: Path) -> Path:
     The cluster's own kubeconfig `admin`, which the README exports, is skipped.
     """
     files = [Path(each) for each in os.environ.get("KUBECONFIG", "").split(os.pathsep) if each]
-    files = [each for each in files if each.resolve() != admin.resolve()] or [Path.home() / ".kube/config"]
+    files = [each for each in files if each.resolve() != admin.resolve()] or [invoker.home() / ".kube/config"]
     return next((each for each in files if each.exists()), files[-1])
 
 
@@ -78,7 +79,9 @@ def _write(file: Path, document: Document) -> None:
 def merge(admin: Path, cluster: str) -> tuple[Path, str]:
     """Add the context of a cluster. Returns the file and the context's name. Raises ValueError, OSError."""
     file, name = path(admin), context_name(cluster)
-    _write(file, merged(_read(file), _read(admin), name))
+    ours = _read(admin)
+    with invoker.acting():
+        _write(file, merged(_read(file), ours, name))
     return file, name
 
 
@@ -88,4 +91,5 @@ def forget(admin: Path, cluster: str) -> None:
     found, ours = _read(file), _read(admin)
     mine = next((each["user"] for each in found.get("users") or () if each.get("name") == name), None)
     if mine is not None and ours and mine == ours["users"][0]["user"]:
-        _write(file, without(found, name))
+        with invoker.acting():
+            _write(file, without(found, name))

@@ -58,7 +58,7 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     pki.mkdir(mode=0o700, exist_ok=True)
     (state.run / RAISED_FOR).write_text(_asked(topology))
     shown = {plan.PKI_FOLDER: pki}
-    if topology.network.is_open:
+    if topology.network.is_open and resolv_conf.parent.is_dir():  # a link may lead nowhere
         shown[plan.RESOLV_FOLDER] = resolv_conf.parent
     # The gateway unpacks Debian packages, and may have to download them.
     needed = tree.hidden([PACKAGES, resolv_conf.parent, *debs.folders()])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -24,7 +25,6 @@ from deploy.plan.units import (
 from deploy.topology import API_PORT, Host, Topology
 
 PAUSE_IMAGE = "registry.k8s.io/pause:3.9"
-CNI_BIN = "/usr/lib/cni"
 CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"
 
 
@@ -57,7 +57,8 @@ class Machine:
     `restrict_oom` is true if CAP_SYS_RESOURCE is missing: then runc may not lower a process' oom_score_adj.
     `limits` is false if no cgroup can be made. `python` is the folder of the interpreter that has the daemons
     installed. `search` are the machine's search domains. `seccomp`: the kernel can filter system calls.
-    `shared` is false if the host has a disk of its own.
+    `shared` is false if the host has a disk of its own. `cni` is the folder of the CNI plugins.
+    `bridge_filter`: the packet filter sees what passes a bridge.
     """
 
     restrict_oom: bool
@@ -67,6 +68,8 @@ class Machine:
     search: tuple[str, ...] = ()
     seccomp: bool = True
     shared: bool = True
+    cni: str = "/usr/lib/cni"
+    bridge_filter: bool = True
 
 
 def mode(path: str) -> int:
@@ -107,8 +110,13 @@ def resolv_conf(topology: Topology, machine: Machine) -> str:
     return f"{note}\noptions timeout:1 attempts:1\n"
 
 
-def cni_conflist(subnet: str, mtu: int | None = None) -> str:
-    """The CNI configuration of the hard way: a bridge per node, with addresses from its range `subnet`."""
+def cni_conflist(subnet: str, mtu: int | None = None, *, routed: bool = False) -> str:
+    """The CNI configuration of the hard way: a bridge per node, with addresses from its range `subnet`.
+
+    With `routed`, pods send to their neighbours through the node too, so its rules see those packets without
+    br_netfilter. Routes to the two halves of the range win over the one that the pod's address brings.
+    """
+    halves = [{"dst": str(half)} for half in ipaddress.IPv4Network(subnet).subnets()] if routed else []
     bridge: dict[str, Any] = {
         "type": "bridge",
         "bridge": "cni0",
@@ -118,7 +126,7 @@ def cni_conflist(subnet: str, mtu: int | None = None) -> str:
         "ipam": {
             "type": "host-local",
             "ranges": [[{"subnet": subnet}]],
-            "routes": [{"dst": "0.0.0.0/0"}],
+            "routes": [{"dst": "0.0.0.0/0"}, *halves],
             # Leases of containers that ended in a crash must not survive a restart of the host.
             "dataDir": "/run/cni/networks",
         },
@@ -178,7 +186,7 @@ oom_score = 0
         SystemdCgroup = false
 
   [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "{CNI_BIN}"
+    bin_dir = {json.dumps(machine.cni)}
     conf_dir = "/etc/cni/net.d"
 """
 
@@ -374,7 +382,8 @@ def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: 
         if topology.runtime != "embedded":
             files["/etc/containerd/config.toml"] = containerd_config(machine)
         if host.pod_cidr is not None:
-            files[CNI_CONF] = cni_conflist(host.pod_cidr, topology.network.pod_mtu)
+            routed = not machine.bridge_filter
+            files[CNI_CONF] = cni_conflist(host.pod_cidr, topology.network.pod_mtu, routed=routed)
     if host.role == "balancer":
         files["/etc/haproxy/haproxy.cfg"] = haproxy_config(topology, host)
     return files

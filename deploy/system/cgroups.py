@@ -16,6 +16,9 @@ from pathlib import Path
 ROOT = Path("/sys/fs/cgroup")
 # The group of the daemons. Version 2 allows processes in leaves only; the pods' groups are its siblings.
 DAEMONS = "system"
+LIMITS = ("cpu", "memory", "pids")  # the controllers that the limits of pods need
+# In a container, the group for the processes that were at its top. Docker's own images use this name too.
+EVACUATED = "init"
 
 
 @dataclass(frozen=True)
@@ -62,6 +65,40 @@ def find() -> Hierarchies:
     return Hierarchies(found.version, *writable)
 
 
+def lacking(hierarchies: Hierarchies) -> list[str]:
+    """Those of `LIMITS` that this machine does not have, or does not give to its container."""
+    if hierarchies.version == 2:
+        there = [name for root in hierarchies.roots for name in _words(root / "cgroup.controllers")]
+    else:
+        there = [name for root in hierarchies.roots for name in root.name.split(",")]
+    return [name for name in LIMITS if name not in there]
+
+
+def _words(file: Path) -> list[str]:
+    try:
+        return file.read_text().split()
+    except FileNotFoundError:
+        return []
+
+
+def _evacuate(root: Path) -> None:
+    """Version 2, in a container: move the processes at its top into a group below. Raises OSError.
+
+    Only the machine's true root, which has no type, may have both processes and controllers for its children.
+    Elsewhere the kernel refuses `memory`, and with `cpu` it makes all groups below unusable.
+    """
+    if not (root / "cgroup.type").exists():
+        return
+    for _ in range(100):  # they may fork meanwhile
+        if not (pids := _words(root / "cgroup.procs")):
+            return
+        (root / EVACUATED).mkdir(exist_ok=True)
+        for pid in set(pids) - {"0"}:  # 0 is a process of another PID namespace
+            with contextlib.suppress(ProcessLookupError):
+                (root / EVACUATED / "cgroup.procs").write_text(pid)
+    raise OSError(f"{root} has processes that cannot be moved, so no group below it can have limits")
+
+
 def _enable_controllers(directory: Path) -> None:
     """Version 2: make every controller of this group available to its children."""
     names = (directory / "cgroup.controllers").read_text().split()
@@ -79,12 +116,14 @@ def _copy_cpuset(directory: Path) -> None:
             file.write_text((directory.parent / name).read_text())
 
 
-def make(hierarchies: Hierarchies, path: str) -> None:
+def make(hierarchies: Hierarchies, path: str, *, controllers: bool = True) -> None:
     """Make the group `path`, and in it a group for the daemons, in every hierarchy. Existing groups stay."""
     for root in hierarchies.roots:
-        directory = root
+        directory, enables = root, controllers and hierarchies.version == 2
+        if enables:
+            _evacuate(root)
         for part in [*Path(path.lstrip("/")).parts, DAEMONS]:
-            if hierarchies.version == 2:
+            if enables:
                 _enable_controllers(directory)
             directory = directory / part
             directory.mkdir(exist_ok=True)
@@ -157,5 +196,6 @@ def remove(hierarchies: Hierarchies, path: str, *, timeout: float = 10.0) -> lis
         time.sleep(0.02)
     for root in hierarchies.everywhere:
         with contextlib.suppress(OSError):
-            (root / path.lstrip("/")).parent.rmdir()
+            if (parent := (root / path.lstrip("/")).parent) != root:
+                parent.rmdir()
     return [str(directory) for directory in left]

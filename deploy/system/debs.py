@@ -1,9 +1,9 @@
 """The files of Debian packages that are not installed. No service appears on the machine, and no root is
 needed.
 
-`make up` downloads `WANTED` into the virtual environment, and the first use unpacks them. A user who cannot
-write there has a folder of their own. Each download and each tree gets its name by one rename, so two
-processes can work at once.
+`hardway install-packages` downloads `WANTED` into the virtual environment, and the first use unpacks them.
+A user who cannot write there has a folder of their own. Each download and each tree gets its name by one
+rename, so two processes can work at once.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
+
+from deploy.system import invoker
 
 WANTED = ("docker-registry", "nginx", "nginx-common", "bind9-dnsutils", "netcat-openbsd")
 SHARED = Path(sys.prefix) / "share/hardway/debs"
@@ -56,6 +58,21 @@ def unpacked(*names: str, spare: Path | None = None) -> Path:
         raise DebError(f"package {', '.join(names)}: {error}") from error
 
 
+def fetched(name: str) -> Path:
+    """A tree with the files of a package and its libraries, even if one is installed. Raises DebError."""
+    places = folders()
+    try:
+        files = _downloaded([name], places) or _download([name], places)
+        return _tree(_with_libraries([name], files), places)
+    except OSError as error:
+        raise DebError(str(error)) from error
+
+
+def is_at_hand(names: Sequence[str]) -> bool:
+    """True if `unpacked` needs no download for these packages."""
+    return _downloaded(names, folders()) is not None or _installed(names)
+
+
 def download_wanted() -> str:
     """Download `WANTED` unless they are there. Returns the cause of a failure, or ""."""
     places = folders()
@@ -69,7 +86,7 @@ def download_wanted() -> str:
 
 def folders(spare: Path | None = None) -> list[Path]:
     """The places of downloads and trees, the best first. The system's own Python gets no files."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"))  # noqa: PTH111
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or invoker.home() / ".cache")
     places = [SHARED] if sys.prefix != sys.base_prefix else []
     places += [cache / "hardway/debs"] if cache.is_absolute() else []
     return [*places, spare] if spare else places
@@ -81,7 +98,7 @@ def libraries_in(depends: str) -> list[str]:
     return [name.group() for name in found if name and LIBRARY.fullmatch(name.group())]
 
 
-def _run(command: Sequence[str | Path], given: bytes = b"") -> bytes:
+def run(command: Sequence[str | Path], given: bytes = b"") -> bytes:
     """The output of a command. Raises DebError with its first error."""
     environment = {**os.environ, "LC_ALL": "C"}
     try:
@@ -101,13 +118,14 @@ def _run(command: Sequence[str | Path], given: bytes = b"") -> bytes:
 
 def _installed(names: Sequence[str]) -> bool:
     try:
-        states = _run(["dpkg-query", "--show", "--showformat=${db:Status-Status}\\n", *names])
+        states = run(["dpkg-query", "--show", "--showformat=${db:Status-Status}\\n", *names])
     except DebError:
         return False
     return set(states.split()) == {b"installed"}
 
 
-def _files(download: Path) -> dict[str, Path]:
+def files_in(download: Path) -> dict[str, Path]:
+    """The packages in a folder, by their names."""
     return {file.name.partition("_")[0]: file for file in download.glob("*.deb")}
 
 
@@ -116,7 +134,7 @@ def _downloaded(names: Sequence[str], places: Iterable[Path]) -> dict[str, Path]
     for place in places:
         with contextlib.suppress(OSError):
             for download in sorted(place.glob("download-*")):
-                if (files := _files(download)).keys() >= set(names):
+                if (files := files_in(download)).keys() >= set(names):
                     return files
     return None
 
@@ -130,7 +148,7 @@ def _workshop(places: Sequence[Path]) -> Iterator[Path]:
     """A temporary folder in the first place that this user can write to."""
     for place in places:
         try:
-            place.mkdir(parents=True, exist_ok=True)
+            invoker.make_folders(place)
             folder = tempfile.TemporaryDirectory(prefix="unfinished-", dir=place)
         except OSError:
             continue
@@ -159,7 +177,7 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
         made = folder / "archives"
         (made / "partial").mkdir(parents=True)
         apt = [*APT, "-o", f"Dir::Cache::archives={made}"]
-        if STATUS.exists():  # `make up` installs other packages meanwhile
+        if STATUS.exists():  # another apt may change it meanwhile
             apt += ["-o", f"Dir::State::status={shutil.copy(STATUS, folder)}"]
         if Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2] == "1":
             apt += ["-o", "APT::Sandbox::User=root"]  # a lab without root has no second user
@@ -172,15 +190,15 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
             *names,
         ]
         try:
-            _run([*apt, *fetch])
+            run([*apt, *fetch])
         except DebError:
             _with_new_lists(apt, fetch, folder / "lists")
-        if absent := set(names) - _files(made).keys():
+        if absent := set(names) - files_in(made).keys():
             raise DebError(f"apt-get has no file for {', '.join(sorted(absent))}")
         shutil.rmtree(made / "partial")
         target = folder.with_name(f"download-{_digest(names)}")
         _publish(made, target)
-    return _files(target)
+    return files_in(target)
 
 
 def _with_new_lists(apt: Sequence[str], fetch: Sequence[str], lists: Path) -> None:
@@ -188,18 +206,18 @@ def _with_new_lists(apt: Sequence[str], fetch: Sequence[str], lists: Path) -> No
     (lists / "partial").mkdir(parents=True)
     own = [*apt, "-o", f"Dir::State::lists={lists}", "-o", "Dir::Cache::srcpkgcache="]
     try:
-        _run([*own, "update", "--error-on=any"])
+        run([*own, "update", "--error-on=any"])
     except DebError:
         if not any(lists.glob("*_Packages*")):  # else the broken source may be one that we do not need
             raise
-    _run([*own, *fetch])
+    run([*own, *fetch])
 
 
 def _with_libraries(names: Sequence[str], files: Mapping[str, Path]) -> list[Path]:
     """The files of these packages, and of the libraries among `files` that they need."""
     chosen = list(dict.fromkeys(names))
     for name in chosen:  # it grows meanwhile
-        needs = libraries_in(_run(["dpkg-deb", "--field", files[name], "Depends"]).decode())
+        needs = libraries_in(run(["dpkg-deb", "--field", files[name], "Depends"]).decode())
         chosen += [each for each in dict.fromkeys(needs) if each in files and each not in chosen]
     return [files[name] for name in chosen]
 
@@ -213,7 +231,7 @@ def _tree(files: Sequence[Path], places: Sequence[Path]) -> Path:
         made = folder / "tree"
         made.mkdir()
         for file in files:  # `dpkg-deb --extract` sets owners, which a lab without root does not have
-            content = _run(["dpkg-deb", "--fsys-tarfile", file])
-            _run(["tar", "--extract", "--no-same-owner", "--file=-", "--directory", made], content)
+            content = run(["dpkg-deb", "--fsys-tarfile", file])
+            run(["tar", "--extract", "--no-same-owner", "--file=-", "--directory", made], content)
         _publish(made, folder.with_name(name))
     return folder.with_name(name)

@@ -59,7 +59,11 @@ def socket_in(path: str | Path, family: socket.AddressFamily, kind: socket.Socke
 
 def dial(namespace: str | Path, address: str, port: int, timeout: float) -> socket.socket:
     """A TCP connection made inside the network namespace at `namespace`. Raises OSError."""
-    sock = socket_in(namespace, socket.AF_INET, socket.SOCK_STREAM)
+    return connected(socket_in(namespace, socket.AF_INET, socket.SOCK_STREAM), address, port, timeout)
+
+
+def connected(sock: socket.socket, address: str, port: int, timeout: float) -> socket.socket:
+    """Connect a socket, or close it. Raises OSError."""
     sock.settimeout(timeout)
     try:
         sock.connect((address, port))

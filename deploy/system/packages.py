@@ -1,29 +1,52 @@
-"""The system packages that the lab needs: which are missing, and how to install them."""
+"""The programs that the lab needs from the system: which are missing, and how they are provided.
+
+A package that only adds files is installed. One that has a service, or that would replace a package of the
+machine, is unpacked into Hardway's own environment. So are all packages of a user without root.
+"""
 
 from __future__ import annotations
 
+import enum
 import os
+import re
+import shlex
 import shutil
 import subprocess
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
+import sys
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy.system import debs
+from componentbase import installed
+from deploy.system import apt, debs, offers
 
 ADMINISTRATION = ("/usr/local/sbin", "/usr/sbin", "/sbin")
+WHOLE_LOGS = (1, 7)  # older versions of containerd can lose the last lines of a container that ends
 
 
 def search_path(path: str) -> str:
-    """The value of PATH with the directories of haproxy and nft, which an ordinary user's lacks on Debian."""
+    """The value of PATH with our unpacked programs, and with the folders that an ordinary user's lacks."""
     parts = path.split(os.pathsep) if path else ["/usr/local/bin", "/usr/bin", "/bin"]
-    return os.pathsep.join([*parts, *(each for each in ADMINISTRATION if each not in parts)])
+    ours = [str(each) for each in offers.folders() if offers.has_any(each)]
+    return os.pathsep.join(dict.fromkeys([*ours, *parts, *ADMINISTRATION]))
+
+
+def which(program: str) -> str | None:
+    """The file of a program, be it the machine's or unpacked."""
+    return shutil.which(program, path=search_path(os.environ.get("PATH", "")))
+
+
+class Way(enum.Enum):
+    """How a package may be provided."""
+
+    EITHER = enum.auto()
+    INSTALL = enum.auto()  # its programs work only at their own place
+    UNPACK = enum.auto()  # installed, it would start a service or change how the machine boots
 
 
 @dataclass(frozen=True)
 class Package:
-    """A Debian package, the file or program that proves its presence, and its purpose."""
+    """A Debian package, the program that proves its presence, and its purpose."""
 
     name: str
     proof: str
@@ -31,41 +54,63 @@ class Package:
     runtime: str = ""  # only this runtime needs it
     filters: bool = False  # only proxies that program a packet filter need it
     optional: bool = False  # a lab works without it, and reports what it cannot do
+    way: Way = Way.EITHER
+    formerly: str = ""  # its name in older distributions
+    look: Callable[[], object] | None = None  # finds it, if it is no ordinary program
 
     def present(self) -> bool:
-        """True if its file or program exists, from any source."""
-        if self.proof.startswith("/"):
-            return Path(self.proof).exists()
-        return shutil.which(self.proof, path=search_path(os.environ.get("PATH", ""))) is not None
+        """True if the machine has it, from any source."""
+        return bool(self.look() if self.look else which(self.proof))
+
+    def known_as(self) -> str:
+        """Its name in this machine's distribution."""
+        return self.formerly if self.formerly and not apt.candidate(self.name) else self.name
 
 
 OUTSIDE = Package("slirp4netns", "slirp4netns", "leads out of the lab", optional=True)
+CONTAINERD = Package("containerd", "containerd", "runs containers", "containerd", way=Way.UNPACK)
+KUBECTL = Package(
+    "kubectl", "kubectl", "is Kubernetes' own client", optional=True, formerly="kubernetes-client"
+)
 
 PACKAGES = (
     Package("iproute2", "ip", "lays the lab's network"),
-    Package("containerd", "containerd", "runs containers", "containerd"),
+    CONTAINERD,
     Package("runc", "runc", "starts containers", "containerd"),
-    Package("crun", "crun", "starts containers of pods with that RuntimeClass", "containerd"),
-    Package("containernetworking-plugins", "/usr/lib/cni/bridge", "connects pods", "containerd"),
+    Package("crun", "crun", "starts containers of pods with that RuntimeClass", "containerd", optional=True),
+    Package(
+        "containernetworking-plugins",
+        "the CNI plugins",
+        "connects pods",
+        "containerd",
+        look=lambda: installed.has_cni_plugins(installed.cni_folder()),
+    ),
     Package("nftables", "nft", "carries kube-proxy's rules", filters=True),
     Package("iptables", "iptables", "carries host ports of pods"),
     Package("conntrack", "conntrack", "forgets connections to Services that moved", filters=True),
-    Package("haproxy", "haproxy", "balances the apiservers"),
-    Package("busybox-static", "/bin/busybox", "is the content of the example images"),
-    Package("etcd-client", "etcdctl", "asks the store's members (status, smoke test)"),
-    Package("faketime", "faketime", "shifts the clock of a daemon (chaos)"),
-    Package("curl", "curl", "is a client of the smoke test"),
+    Package("haproxy", "haproxy", "balances the apiservers", way=Way.UNPACK),
+    Package(
+        "busybox-static",
+        "a static busybox",
+        "is the content of the example images",
+        way=Way.UNPACK,
+        look=installed.busybox,
+    ),
+    Package("etcd-client", "etcdctl", "asks the store's members in the smoke test", optional=True),
+    Package("faketime", "faketime", "shifts the clock of a daemon (chaos)", optional=True, way=Way.INSTALL),
+    Package("curl", "curl", "is a client of the smoke test", optional=True),
+    KUBECTL,
     OUTSIDE,
 )
 
 FOR_TESTS = (
     Package("skopeo", "skopeo", "pushes images to the local registry in tests"),
     Package("tcpdump", "tcpdump", "shows packets in a lab"),
-    Package("etcd-server", "etcd", "is the real store beside ours in tests and benchmarks"),
-    Package("openssh-server", "/usr/sbin/sshd", "is the way onto the machines that tests make"),
-    Package("chromium", "chromium", "looks at the console's page"),
-    Package("chromium-driver", "chromedriver", "is how tests drive it"),
-    Package("kubernetes-client", "kubectl", "drives the end-to-end tests if no newer kubectl is there"),
+    Package("etcd-server", "etcd", "is the real store beside ours in tests and benchmarks", way=Way.UNPACK),
+    Package("openssh-client", "ssh", "is the way onto the machines that tests make"),
+    Package("openssh-server", "sshd", "lets ssh in on those machines", way=Way.UNPACK),
+    Package("chromium", "chromium", "looks at the console's page", optional=True, way=Way.INSTALL),
+    Package("chromium-driver", "chromedriver", "is how tests drive it", optional=True, way=Way.INSTALL),
 )
 
 
@@ -86,31 +131,85 @@ def missing(
     return [package for package in wanted if not package.present()]
 
 
-def fatal(absent: Sequence[Package]) -> list[Package]:
-    """The packages of `absent` that the lab cannot do without."""
-    return [package for package in absent if not package.optional]
+def version_in(text: str) -> tuple[int, ...]:
+    """The first version number of a text, or (). Pure."""
+    found = re.search(r"\d+\.\d+(\.\d+)?", text)
+    return tuple(map(int, found[0].split("."))) if found else ()
 
 
-def install_command(packages: Sequence[Package]) -> list[str]:
-    """The command line that installs `packages`."""
-    names = [package.name for package in packages]
-    return ["apt-get", "install", "--yes", "--no-install-recommends", *names]
+def says(program: str | Path, *arguments: str) -> str:
+    """The output of a program. Raises OSError with the cause if it does not work."""
+    command = [which(str(program)) or program, *arguments]
+    try:
+        done = subprocess.run(
+            command, capture_output=True, text=True, errors="replace", timeout=30, check=False
+        )
+    except subprocess.TimeoutExpired:
+        raise OSError(f"{program} does not end") from None
+    if done.returncode != 0:
+        raise OSError(f"{program}: {' '.join(done.stderr.split())[:200] or f'exit code {done.returncode}'}")
+    return done.stdout
 
 
-def install(packages: Sequence[Package]) -> int:
-    """Install packages with apt-get and return its exit code. `debs.WANTED` are downloaded meanwhile.
+def _has_better_containerd() -> bool:
+    """True if the machine's containerd loses logs, and the one of its distribution does not."""
+    try:
+        own = version_in(says("containerd", "--version"))
+    except OSError:
+        return False
+    return own < WHOLE_LOGS <= version_in(apt.candidate(CONTAINERD.name))
 
-    RUNLEVEL=1 makes invoke-rc.d assume single-user mode. The packages are installed and configured, but no
-    service is started on the machine itself.
-    """
-    environment = {**os.environ, "RUNLEVEL": "1", "DEBIAN_FRONTEND": "noninteractive"}
-    code = subprocess.run(["apt-get", "update"], env=environment, check=False).returncode if packages else 0
-    if code != 0:
-        return code
-    with ThreadPoolExecutor(1) as beside:
-        download = beside.submit(debs.download_wanted)
-        if packages:
-            code = subprocess.run(install_command(packages), env=environment, check=False).returncode
-    if cause := download.result():
-        print(f"the local registry, nginx and the toolbox need a download at their first use: {cause}")
-    return code
+
+def provide(*, tests: bool = False) -> int:
+    """`hardway install-packages`. It fails only if no cluster can start, or with `tests` no test can run."""
+    causes: dict[Package, str] = {}
+    absent = missing(tests=tests)
+    if shutil.which("apt-get") is not None:
+        causes = _from_apt([*absent, *([CONTAINERD] if _has_better_containerd() else [])])
+        if cause := debs.download_wanted():
+            print(f"the local registry, nginx and the toolbox need a download at their first use: {cause}")
+    os.environ["PATH"] = search_path(os.environ.get("PATH", ""))
+    lacking = missing(tests=tests)
+    for package in lacking:
+        print(_advice(package, causes.get(package)), file=sys.stderr)
+    if not lacking:
+        print("every package is present")
+    return int(any(not each.optional and (tests or not each.runtime) for each in lacking))
+
+
+def _advice(package: Package, cause: str | None) -> str:
+    lack = f"absent: {package.proof} ({package.purpose})"
+    if cause is None:
+        return f"{lack}: install it with this machine's package manager; Debian calls it {package.name}"
+    if package.way is Way.UNPACK or not apt.candidate(name := package.known_as()):
+        return f"{lack}: {cause}"
+    return f"{lack}: {cause}; to install it yourself: sudo apt-get install {shlex.quote(name)}"
+
+
+def _from_apt(wanted: Sequence[Package]) -> dict[Package, str]:
+    """Install or unpack packages. Returns the cause for each one that failed."""
+    causes = dict.fromkeys(wanted, "installing it needs root")
+    if os.geteuid() == 0 and (plain := [each for each in wanted if each.way is not Way.UNPACK]):
+        apt.update()
+        names = {each: each.known_as() for each in plain}
+        refused = apt.add(list(names.values()))
+        causes = {each: refused.get(names.get(each, ""), "it is not in its package") for each in wanted}
+        wanted = [each for each in wanted if each not in names or names[each] in refused]
+    for package in wanted:
+        if package.way is not Way.INSTALL:
+            try:
+                print(f"unpacked {package.name} into {_unpack(package)}", flush=True)
+            except (debs.DebError, OSError) as error:
+                causes[package] = str(error)
+    return causes
+
+
+def _unpack(package: Package) -> Path:
+    """Returns the folder that has its programs. Raises DebError, OSError."""
+    try:
+        tree = debs.fetched(package.name)
+    except debs.DebError:
+        if not package.formerly:
+            raise
+        tree = debs.fetched(package.formerly)
+    return offers.offer(tree)

@@ -1,6 +1,6 @@
 """The lab of a user without root. It runs in a user namespace.
 
-    user, mount, PID, IPC    the lab's own: the user is root in it, and /run is empty
+    user, mount, PID, IPC    the lab's own: the user is root in it, and /run is its own
     network                  the machine's: the balancer listens on its loopback like any other program
     cgroups                  none: nothing is delegated, so nothing is limited
 
@@ -26,17 +26,21 @@ import subprocess
 import sys
 import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
+from deploy import ROOT
 from deploy.plan import folder
 from deploy.system import accounts
 
 LOCK = "rootless.lock"
 WHO = "HARDWAY_ROOTLESS"  # set inside the lab: the user's id outside
 START_TIMEOUT = 20.0
+RUN = Path("/run")
+RESOLV_CONF = Path("/etc/resolv.conf")  # with systemd-resolved or NetworkManager, a link into /run
+MAX_LINKS = 40
 # struct flock of 64-bit Linux: type, whence, start, length, process.
 _FLOCK = struct.Struct("hhqqi4x")
 
@@ -79,7 +83,7 @@ def wanted() -> bool:
 def forbidding(read: Callable[[str], str | None]) -> list[str]:
     """The commands that change the settings of this kernel that forbid user namespaces. Pure."""
     return [
-        f"sysctl -w {remedy}"
+        f"sudo sysctl -w {remedy}"
         for path, value, remedy in SETTINGS
         if (found := read(path)) is not None and found.strip() == value
     ]
@@ -267,12 +271,42 @@ def _between(lock: Path, mapped: bool, report: int, going: int) -> None:
         os._exit(0)
 
 
+def below(top: Path, needed: Iterable[Path]) -> list[Path]:
+    """The parts of `top` that these paths need, also those that their symbolic links pass.
+
+    A file comes with its folder, since programs replace it by a rename.
+    """
+    parts: set[Path] = set()
+    for path in needed:
+        for _ in range(MAX_LINKS):
+            path = path.parent.resolve() / path.name
+            if path.parent.is_relative_to(top) and os.access(path, os.R_OK):
+                parts.add(path if path.is_dir() or path.parent == top else path.parent)
+            if not path.is_symlink():
+                break
+            path = path.parent / path.readlink()
+    return sorted(each for each in parts if not any(other in each.parents for other in parts))
+
+
+def _cover_run(needed: Iterable[Path]) -> None:
+    """Give the lab a /run of its own. What it needs of the machine's stays at its place."""
+    kept = {path: os.open(path, os.O_PATH | os.O_CLOEXEC) for path in below(RUN, needed)}
+    folders = [path for path in kept if path.is_dir()]
+    linux.mount("tmpfs", RUN, "tmpfs", linux.MS_NOSUID | linux.MS_NODEV, "mode=755")
+    for path, descriptor in kept.items():
+        if path in folders:
+            path.mkdir(parents=True)
+        else:
+            path.touch()
+        linux.bind(f"/proc/self/fd/{descriptor}", path)
+
+
 def _hold(lock: Path, report: int) -> None:
     """The main function of the holder: prepares the mounts, takes the lock, then collects dead processes."""
     try:
         linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
         linux.mount("proc", "/proc", "proc", linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC)
-        linux.mount("tmpfs", "/run", "tmpfs", linux.MS_NOSUID | linux.MS_NODEV, "mode=755")
+        _cover_run([RESOLV_CONF, lock.parent, ROOT, Path(sys.prefix), Path(sys.base_prefix), Path.cwd()])
         # Before the lock is taken: closing any descriptor of a file releases the process' locks on it.
         for number in map(int, os.listdir("/proc/self/fd")):  # noqa: PTH208 - numbers, not paths
             if number > 2 and number != report:

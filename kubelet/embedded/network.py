@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from componentbase import installed
 from kubelet.cri.port import RuntimeFailure
 
 CONFIGURATIONS = Path("/etc/cni/net.d")
-PLUGINS = Path("/usr/lib/cni")
 ADDRESSES = Path("/run/cni/networks")
 TIMEOUT = 30.0
 INTERFACE = "eth0"
@@ -63,10 +63,11 @@ class PodNetwork:
     def __init__(
         self,
         configurations: Path = CONFIGURATIONS,
-        plugins: Path = PLUGINS,
+        plugins: Path | None = None,
         addresses: Path = ADDRESSES,
     ) -> None:
-        self.configurations, self.plugins, self.addresses = configurations, plugins, addresses
+        self.configurations, self.addresses = configurations, addresses
+        self.plugins = plugins or installed.cni_folder()
 
     def configuration(self) -> Mapping[str, Any] | None:
         """The first network configuration of the node; None if there is none."""
@@ -175,6 +176,7 @@ class Bridge:
         ipam = first["ipam"]
         subnet = ipam["ranges"][0][0]["subnet"] if ipam.get("ranges") else ipam["subnet"]
         self.subnet = ipaddress.IPv4Network(subnet)
+        self.routes = [str(each["dst"]) for each in ipam.get("routes") or [{"dst": "0.0.0.0/0"}]]
         self.hairpin = bool(first.get("hairpinMode"))
         self.mtu = int(first.get("mtu") or 0)
         self.leases = addresses / str(network["name"])
@@ -263,9 +265,9 @@ def cable_plan(bridge: Bridge, link: PodLink) -> list[str]:
 
 
 def pod_plan(bridge: Bridge, address: str) -> list[str]:
-    """Commands for the pod's interface: its address and default route."""
+    """Commands for the pod's interface: its address and routes."""
     return [
         f"address add {address} dev {INTERFACE}",
         f"link set {INTERFACE} up",
-        f"route add default via {bridge.subnet[1]}",
+        *(f"route add {each} via {bridge.subnet[1]} dev {INTERFACE} onlink" for each in bridge.routes),
     ]

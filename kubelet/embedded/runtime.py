@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from componentbase import installed
 from componentbase.tasks import Background
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, ExecResult, Handler, NotFound, RuntimeFailure, TimedOut, telling
@@ -32,7 +33,6 @@ from kubelet.embedded.streaming import StreamServer
 from kubelet.embedded.usage import Group, Usage, by_processes
 
 VERSION = "0.1.0"
-BUSYBOX = Path("/bin/busybox")
 # The holder's process keeps a pod's namespaces and the lock. It has no child that could keep the lock
 # longer. If the pod's containers share a PID namespace, it is pid 1: it collects ended processes, and
 # all others end with it.
@@ -172,11 +172,11 @@ class EmbeddedRuntime:
         place = self.root / "pause"
         with self._making_pause:
             if not place.exists():
-                if not BUSYBOX.exists():
-                    raise RuntimeFailure(f"{BUSYBOX} is absent: install package busybox-static")
+                if not (busybox := installed.busybox()):
+                    raise RuntimeFailure(installed.NO_BUSYBOX)
                 unfinished = place.with_name("pause.part")
                 (unfinished / "bin").mkdir(parents=True, exist_ok=True)
-                shutil.copy(BUSYBOX, unfinished / "bin" / "busybox")
+                shutil.copy(busybox, unfinished / "bin" / "busybox")
                 unfinished.rename(place)
         return place
 

@@ -16,7 +16,7 @@ from deploy.commands.locating import state_for
 from deploy.operate.trace import TraceError
 from deploy.plan.state import State
 from deploy.system import packages
-from deploy.system.packages import Package, install_command
+from deploy.system.packages import Package
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,8 @@ def test_an_unknown_signal_is_named() -> None:
         signal_number("BOOM")
 
 
-def test_programs_are_found_with_the_search_path_of_an_ordinary_user() -> None:
+def test_programs_are_found_with_the_search_path_of_an_ordinary_user(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(packages.offers, "folders", list)
     assert (
         packages.search_path("/home/ann/bin:/usr/bin")
         == "/home/ann/bin:/usr/bin:/usr/local/sbin:/usr/sbin:/sbin"
@@ -117,27 +118,6 @@ def test_status_of_a_cluster_that_is_down(tmp_path: Path, capsys: pytest.Capture
     assert out.endswith("Cluster 'lab' is down.\n")
 
 
-def test_packages_are_installed_without_starting_services(monkeypatch: pytest.MonkeyPatch) -> None:
-    calls: list[tuple[list[str], str]] = []
-
-    class Done:
-        returncode = 0
-
-    def fake_run(command: list[str], *, env: dict[str, str], check: bool) -> Done:
-        calls.append((command, env["RUNLEVEL"]))
-        return Done()
-
-    monkeypatch.setattr("deploy.system.packages.subprocess.run", fake_run)
-    monkeypatch.setattr("deploy.system.debs.download_wanted", lambda: "no network")  # which is not fatal
-    package = Package("haproxy", "/absent", "balances")
-    assert not package.present()
-    assert packages.install([package]) == 0
-    assert calls == [(["apt-get", "update"], "1"), (install_command([package]), "1")]
-    calls.clear()
-    assert packages.install([]) == 0
-    assert calls == []
-
-
 def test_doctor_names_absent_packages(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -145,21 +125,7 @@ def test_doctor_names_absent_packages(
     assert run(tmp_path, "doctor") == 1
     out = capsys.readouterr().out
     assert "FAIL  packages          absent: haproxy (balances the apiservers)" in out
-    assert "apt-get install haproxy" in out
-
-
-@pytest.mark.parametrize("optional", [True, False])
-def test_who_may_not_install_is_only_stopped_by_what_a_lab_needs(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, optional: bool
-) -> None:
-    absent = Package("extra", "/absent", "does more", optional=optional)
-    useless = Package("containerd", "/absent", "runs containers", "containerd")
-    monkeypatch.setattr(packages, "PACKAGES", (absent, useless))
-    monkeypatch.setattr("os.geteuid", lambda: 12345)
-    monkeypatch.setattr("deploy.system.debs.download_wanted", lambda: "")
-    assert run(tmp_path, "install-packages") == (0 if optional else 1)
-    said = capsys.readouterr().err
-    assert "not root; run: apt-get install" in said and "containerd" not in said
+    assert "-> hardway install-packages" in out
 
 
 @pytest.mark.parametrize(

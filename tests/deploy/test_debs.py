@@ -10,12 +10,33 @@ from pathlib import Path
 
 import pytest
 
-from deploy.system import debs
+from deploy.system import apt, debs, offers, packages
 from deploy.system.debs import DebError
+from deploy.system.packages import Package, Way
 
 pytestmark = pytest.mark.needs("apt")
 
-DEPENDS = {"web": "libweb1 (>= 1), helper", "libweb1": "libdeep1", "libdeep1": "", "helper": "", "other": ""}
+DEPENDS = {
+    "web": "libweb1 (>= 1), helper",
+    "libweb1": "libdeep1",
+    "libdeep1": "",
+    "helper": "",
+    "other": "",
+    "fresh": "old (>= 1)",
+    "old": "",
+    "rival": "",
+    "client": "daemon",
+    "daemon": "",
+    "tool": "libtool1",
+    "libtool1": "",
+}
+FIELDS = {"rival": "Conflicts: old\n"}
+FILES = {
+    "daemon": {"DEBIAN/postinst": "#!/bin/sh\ndeb-systemd-helper enable daemon.service\n"},
+    "tool": {"usr/sbin/tool": '#!/bin/sh\necho "$1" "$(ls "$LD_LIBRARY_PATH")"\n', "usr/bin/python": ""},
+    "libtool1": {"usr/lib/x86_64-linux-gnu/libtool.so.1": ""},
+}
+INSTALLED = "Package: old\nStatus: install ok installed\nVersion: 0.9\nArchitecture: all\nDescription: test\n"
 
 
 def package(repository: Path, name: str) -> str:
@@ -23,9 +44,11 @@ def package(repository: Path, name: str) -> str:
     tree, file = repository / name, repository / f"{name}_1_all.deb"
     fields = f"Package: {name}\nVersion: 1\nArchitecture: all\nMaintainer: test\nDescription: test\n"
     fields += f"Depends: {DEPENDS[name]}\n" if DEPENDS[name] else ""
-    for path, text in (("DEBIAN/control", fields), (f"usr/{name}", name)):
-        (tree / path).parent.mkdir(0o755, parents=True)
+    fields += FIELDS.get(name, "")
+    for path, text in {"DEBIAN/control": fields, f"usr/{name}": name, **FILES.get(name, {})}.items():
+        (tree / path).parent.mkdir(0o755, parents=True, exist_ok=True)
         (tree / path).write_text(text)
+        (tree / path).chmod(0o755)
     subprocess.run(["dpkg-deb", "-Znone", "--build", tree, file], check=True, capture_output=True)
     digest = hashlib.sha256(file.read_bytes()).hexdigest()
     return f"{fields}Filename: {file.name}\nSize: {file.stat().st_size}\nSHA256: {digest}\n"
@@ -39,9 +62,10 @@ def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         each.mkdir()
     (folder / "Packages").write_text("\n".join(package(folder, name) for name in DEPENDS))
     (etc / "sources.list").write_text(f"deb [trusted=yes] copy:{folder} ./\n")
-    (etc / "status").touch()
+    (etc / "status").write_text(INSTALLED)
     (etc / "config").write_text(
         f'Dir::Etc "{etc}"; Dir::State::lists "{tmp_path}/lists"; Dir::Cache "{tmp_path}";'
+        f'Dir::State::status "{etc}/status";'
     )
     monkeypatch.setenv("APT_CONFIG", str(etc / "config"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -90,3 +114,56 @@ def test_errors_name_the_cause(repository: Path, monkeypatch: pytest.MonkeyPatch
 @pytest.mark.usefixtures("repository")
 def test_an_installed_package_serves_too() -> None:
     assert debs.unpacked("dpkg") == Path("/")
+
+
+@pytest.mark.usefixtures("repository")
+def test_only_a_package_that_just_adds_files_is_installed(monkeypatch: pytest.MonkeyPatch) -> None:
+    installed: list[str] = []
+    monkeypatch.setattr(apt, "_install", lambda names, archives: installed.extend(names) or 0)
+    apt.update()
+    assert apt.add(["web", "fresh", "rival", "client", "absent"]) == {
+        "fresh": "that would replace or remove old",
+        "rival": "that would replace or remove old",
+        "client": "that would add the services of daemon",
+        "absent": "apt-get: Unable to locate package absent",
+    }
+    assert installed == ["web"]
+    assert [apt.candidate(name) for name in ("old", "absent", "ol.")] == ["1", "", ""]
+
+
+@pytest.mark.usefixtures("repository")
+@pytest.mark.parametrize(("uid", "way"), [(0, Way.UNPACK), (1000, Way.EITHER)])
+def test_a_service_and_the_packages_of_a_user_are_unpacked_and_run_with_their_libraries(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, uid: int, way: Way
+) -> None:
+    python = tmp_path / "an environment/python"
+    python.parent.mkdir()
+    python.write_text("the user's")
+    monkeypatch.setattr(offers.sys, "executable", str(python))
+    monkeypatch.setattr(packages, "PACKAGES", (Package("tool", "tool", "helps", way=way),))
+    monkeypatch.setattr(packages.os, "geteuid", lambda: uid)
+    monkeypatch.setattr(apt, "_install", lambda *_: pytest.fail("nothing may be installed"))
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    assert packages.provide() == 0
+    assert packages.which("tool") == str(python.with_name("tool"))
+    assert packages.says("tool", "a b") == "a b libtool.so.1\n"
+    assert python.read_text() == "the user's"
+
+
+@pytest.mark.parametrize(
+    ("optional", "runtime", "code"), [(False, "", 1), (True, "", 0), (False, "containerd", 0)]
+)
+def test_without_apt_the_missing_programs_are_named(
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    optional: bool,
+    runtime: str,
+    code: int,
+) -> None:
+    lacking = Package("some-tools", "some-tool", "helps", runtime, optional=optional)
+    monkeypatch.setattr(packages, "PACKAGES", (lacking,))
+    monkeypatch.setenv("PATH", "/absent")
+    assert packages.provide() == code
+    assert (
+        "absent: some-tool (helps): install it with this machine's package manager" in capsys.readouterr().err
+    )

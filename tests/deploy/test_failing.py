@@ -93,11 +93,11 @@ def test_the_router_gets_one_warning(tmp_path: Path) -> None:
 
 
 def test_an_image_that_cannot_be_built_ends_the_wait(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(standard, "BUSYBOX", tmp_path / "absent")
+    monkeypatch.setattr(standard.installed, "busybox", lambda: None)
     monkeypatch.setattr(standard, "build_dns", lambda archive, root: None)
     images = start_building(tmp_path, ROOT, all_daemons=False)
     goal = Goal("imported", images.basic.work.lacking)
-    with pytest.raises(standard.ImageError, match="install package busybox-static"):
+    with pytest.raises(standard.ImageError, match="no static busybox"):
         pursue([goal], timeout=60, on_reached=lambda _: None, checks=[images.check])
     images.dns.work.abandon()
 

@@ -47,7 +47,7 @@ def test_another_word_in_the_environment_is_refused() -> None:
 
 
 @pytest.mark.parametrize(
-    ("proof", "remedy"), [("/", "modprobe tun"), ("/absent", "hardway install-packages")]
+    ("proof", "remedy"), [("sh", "modprobe tun"), ("/absent", "hardway install-packages")]
 )
 def test_the_remedy_for_a_closed_way_out(monkeypatch: pytest.MonkeyPatch, proof: str, remedy: str) -> None:
     monkeypatch.setattr(packages, "OUTSIDE", packages.Package("slirp4netns", proof, "leads out of the lab"))

@@ -12,23 +12,19 @@ import pytest
 from deploy.access import probes
 
 pytestmark = [pytest.mark.needs("root")]
+RECORD = b"\xc0\x0c" + struct.pack(">HHIH4B", 1, 1, 30, 4, 10, 32, 0, 1)
 HERE = "/proc/self/ns/net"
-
-
-def test_a_query_is_what_rfc_1035_says() -> None:
-    query = probes.dns_query("a.bc.", 0x1234)
-    assert query == b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x01a\x02bc\x00\x00\x01\x00\x01"
 
 
 @pytest.mark.parametrize(
     ("answer", "lacking"),
     [
-        (lambda query: query[:2] + struct.pack(">HHHHH", 0x8400, 1, 1, 0, 0) + query[12:], None),
+        (lambda query: query[:2] + struct.pack(">HHHHH", 0x8400, 1, 1, 0, 0) + query[12:] + RECORD, None),
         (
             lambda query: query[:2] + struct.pack(">HHHHH", 0x8403, 1, 0, 0, 0) + query[12:],
             "code 3, 0 answers",
         ),
-        (lambda query: b"\0", "too short"),
+        (lambda query: b"\0", "x.y at 127.0.0.1: Error unpacking"),
     ],
     ids=["address", "no such name", "garbage"],
 )

@@ -116,11 +116,11 @@ def test_no_control_groups_is_a_warning_for_the_embedded_runtime_only(
     [
         ({}, []),
         ({"max_user_namespaces": "96000\n", "unprivileged_userns_clone": "1\n"}, []),
-        ({"unprivileged_userns_clone": "0\n"}, ["sysctl -w kernel.unprivileged_userns_clone=1"]),
-        ({"max_user_namespaces": "0\n"}, ["sysctl -w user.max_user_namespaces=15000"]),
+        ({"unprivileged_userns_clone": "0\n"}, ["sudo sysctl -w kernel.unprivileged_userns_clone=1"]),
+        ({"max_user_namespaces": "0\n"}, ["sudo sysctl -w user.max_user_namespaces=15000"]),
         (
             {"apparmor_restrict_unprivileged_userns": "1\n"},
-            ["sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"],
+            ["sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"],
         ),
     ],
 )

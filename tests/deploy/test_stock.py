@@ -21,7 +21,7 @@ def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (tmp_path / name).write_text("#!/bin/sh\n")
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    monkeypatch.setattr(standard, "BUSYBOX", tmp_path / "busybox")
+    monkeypatch.setattr(standard.installed, "busybox", lambda: tmp_path / "busybox")
     monkeypatch.setattr(shared, "FOLDER", tmp_path / "shared")
     folder = stock.place(DNS)
     for name in (DATABASE, LAYER):

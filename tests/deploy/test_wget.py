@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy.images.standard import BUSYBOX, WGET, busybox_image
+from componentbase import installed
+from deploy.images.standard import WGET, busybox_image
 
 pytestmark = pytest.mark.needs("busybox")
 
@@ -45,7 +46,7 @@ def silent() -> Iterator[str]:
 
 def wget(*arguments: str) -> tuple[int, str, str]:
     """Exit code, output and errors."""
-    argv = [str(BUSYBOX), "sh", str(WGET), *arguments]
+    argv = [str(installed.busybox()), "sh", str(WGET), *arguments]
     done = subprocess.run(argv, capture_output=True, text=True, env={"PATH": "/bin"}, timeout=20, check=False)
     return done.returncode, done.stdout, done.stderr
 

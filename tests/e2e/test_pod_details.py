@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from apimachinery.objects import Object
+from componentbase import installed
 from tests.e2e import registry
 from tests.e2e.lab import Lab, eventually
 from tests.e2e.manifests import manifest
@@ -33,7 +34,8 @@ def here(lab: Lab) -> Iterator[Space]:
         code = Path(registry.__file__).read_text()
         made.apply(manifest("v1", "ConfigMap", "registry", data={"registry.py": code}))
         python = lab.kubectl("-n", "kube-system", "get", "deployment", "clusterdns", "-o", IMAGE)
-        made.apply(MANIFEST.read_text().replace("NODE", NODE).replace("PYTHON", python.strip()))
+        text = MANIFEST.read_text().replace("NODE", NODE).replace("PYTHON", python.strip())
+        made.apply(text.replace("BUSYBOX", str(installed.busybox())))
         yield made
         lab.on_host(NODE, "rm", "-rf", "/var/lib/e2e-farewell", "/var/lib/e2e-comes-later")
 

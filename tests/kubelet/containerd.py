@@ -16,12 +16,22 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from componentbase import installed
 from kubelet.linux.cgroups import hierarchies
 
-BUSYBOX = Path("/bin/busybox")
+BUSYBOX = installed.busybox() or Path("/bin/busybox")
 IMAGE = "docker.io/library/busybox:1.36"
 PAUSE = "registry.k8s.io/pause:3.6"
-NEEDS = ("containerd", "runc", "ctr", "unshare", "nsenter", "ip", "busybox", "/usr/lib/cni/bridge")
+NEEDS = (
+    "containerd",
+    "runc",
+    "ctr",
+    "unshare",
+    "nsenter",
+    "ip",
+    "busybox",
+    f"{installed.cni_folder()}/bridge",
+)
 
 CONFIG = """version = 2
 root = "{root}/root"
@@ -32,7 +42,7 @@ state = "{root}/state"
   restrict_oom_score_adj = true
   sandbox_image = "{pause}"
   [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "/usr/lib/cni"
+    bin_dir = "{plugins}"
     conf_dir = "{root}/cni"
 """
 
@@ -130,7 +140,7 @@ def start(root: Path, name: str) -> Containerd:
     """Start a daemon and load its images. Raises RuntimeError with its log if it does not start."""
     for folder in ("root", "state", "cni"):
         (root / folder).mkdir(parents=True)
-    (root / "config.toml").write_text(CONFIG.format(root=root, pause=PAUSE))
+    (root / "config.toml").write_text(CONFIG.format(root=root, pause=PAUSE, plugins=installed.cni_folder()))
     ipam = {"type": "host-local", "subnet": "10.222.0.0/24", "dataDir": f"{root}/ipam"}
     plugins = [{"type": "bridge", "bridge": "test0", "isGateway": True, "ipam": ipam}]
     (root / "cni" / "10-test.conflist").write_text(

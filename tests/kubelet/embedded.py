@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
-from kubelet.embedded.network import PLUGINS, PodNetwork
+from kubelet.embedded.network import PodNetwork
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.linux.cgroups import hierarchies
 from tests import elsewhere
@@ -47,7 +47,7 @@ class Ground:
     def endpoint(self) -> str:
         return f"embedded://{self.root}/state?images={self.root}/images&cni={self.root}/cni"
 
-    def runtime(self, *, plugins: Path = PLUGINS) -> EmbeddedRuntime:
+    def runtime(self, *, plugins: Path | None = None) -> EmbeddedRuntime:
         """Start a runtime on the existing directories, also if the previous one was killed."""
         network = PodNetwork(self.root / "cni", plugins, self.root / "addresses")
         return EmbeddedRuntime(self.root / "state", self.root / "images", network)
@@ -128,7 +128,7 @@ def play(scenario: Scenario, tmp: Path, *, rootless: bool, group: str = "") -> N
     ground.prepare()
 
     async def run() -> None:
-        runtime = ground.runtime(plugins=Path("/nowhere") if rootless else PLUGINS)
+        runtime = ground.runtime(plugins=Path("/nowhere") if rootless else None)
         try:
             async with asyncio.timeout(120):
                 await scenario(runtime)

@@ -186,7 +186,7 @@ spec:
   terminationGracePeriodSeconds: 0
   hostNetwork: true
   volumes:
-    - {name: busybox, hostPath: {path: /bin/busybox, type: File}}
+    - {name: busybox, hostPath: {path: BUSYBOX, type: File}}
     - {name: code, configMap: {name: registry}}
   containers:
     - name: main

@@ -1,0 +1,58 @@
+"""Finds the files that each distribution keeps in another place: a static busybox, and the CNI plugins."""
+
+from __future__ import annotations
+
+import os
+import struct
+import sys
+from pathlib import Path
+
+BUSYBOX_NAMES = ("busybox", "busybox.static", "busybox-static")
+NO_BUSYBOX = "this machine has no static busybox: `hardway install-packages` provides one"
+CNI_FOLDERS = (
+    "/usr/lib/cni",
+    "/usr/libexec/cni",
+    "/opt/cni/bin",
+    "/usr/local/lib/cni",
+    "/usr/local/libexec/cni",
+)
+CNI_PLUGINS = ("bridge", "host-local", "loopback", "portmap")
+_PT_INTERP = 3
+
+
+def _listed(variable: str) -> list[Path]:
+    return [Path(each) for each in os.environ.get(variable, "").split(os.pathsep) if each.startswith("/")]
+
+
+def _program_folders() -> list[Path]:
+    """Programs that Hardway has unpacked are beside its Python."""
+    return [Path(sys.executable).parent, *_listed("PATH"), Path("/bin"), Path("/usr/sbin")]
+
+
+def is_static(program: Path) -> bool:
+    """True for a 64-bit program that needs no loader, and so runs in an empty file tree (elf(5))."""
+    try:
+        with program.open("rb") as file:
+            head = file.read(4096)
+        table, size, count = struct.unpack_from("=32xQ14xHH", head)
+        kinds = [struct.unpack_from("=I", head, table + index * size)[0] for index in range(count)]
+    except (OSError, OverflowError, struct.error):
+        return False
+    return head.startswith(b"\x7fELF\x02") and _PT_INTERP not in kinds
+
+
+def busybox() -> Path | None:
+    """The first busybox that is linked statically."""
+    found = (folder / name for folder in _program_folders() for name in BUSYBOX_NAMES)
+    return next((each.resolve() for each in found if is_static(each)), None)
+
+
+def cni_folder() -> Path:
+    """The first folder with the standard CNI plugins; $CNI_PATH comes first. Debian's if there is none."""
+    folders = [*_listed("CNI_PATH"), *map(Path, CNI_FOLDERS), *(each / "cni" for each in _program_folders())]
+    return next(filter(has_cni_plugins, folders), Path(CNI_FOLDERS[0]))
+
+
+def has_cni_plugins(folder: Path) -> bool:
+    """True if the folder has all plugins that a node uses."""
+    return all(os.access(folder / name, os.X_OK) for name in CNI_PLUGINS)

@@ -1,0 +1,93 @@
+"""Lets a command run with the rights that its cluster needs, whoever has typed it.
+
+    the cluster runs as   typed by   what happens
+    root                  its user   a command that only reads runs as the user; any other asks sudo
+    a user                root       the command runs as that user
+
+The owner of `<state>/hosts` runs the cluster. Its user is the owner of the state folder: after `sudo hardway
+up`, the one who typed that. The user gets the keys, the logs and the hosts' sockets; nobody else can enter.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from pathlib import Path
+from typing import NoReturn
+
+from deploy import ROOT
+from deploy.plan import folder
+from deploy.plan.state import State
+from deploy.system import debs, invoker, rootless
+
+# What the user of a cluster gets below its state folder.
+SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*")
+PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH")
+
+
+class Denied(PermissionError):
+    """This account cannot use the cluster; the message says who can."""
+
+
+def runs_as_root(root: Path) -> bool:
+    """True if root runs the cluster with this state folder, or has closed the folder."""
+    try:
+        return (root / "hosts").stat().st_uid == 0
+    except PermissionError:
+        return True
+    except OSError:
+        return False
+
+
+def settle(root: Path, verb: str, *, reads: bool) -> None:
+    """Get the rights for a command. It may run again by sudo, in place of this process. Raises Denied."""
+    if rootless.inside():
+        return
+    if os.geteuid() == 0:
+        if rootless.Handle(root).holder() and (owner := (root / rootless.LOCK).stat().st_uid):
+            invoker.become(invoker.account(owner))
+        elif not reads and invoker.sudoer():
+            invoker.make_folders(root.parent)
+    elif runs_as_root(root) and not os.access(root, os.R_OK | os.X_OK):
+        raise Denied(f"{root} belongs to another account: run `{verb}` with sudo")
+    elif runs_as_root(root) and not reads:
+        _ask_sudo(f"`{verb}` needs root, since this cluster was started with root")
+
+
+def _ask_sudo(why: str) -> NoReturn:
+    sudo = shutil.which("sudo")
+    if sudo is None:
+        raise Denied(f"{why}: run it as root")
+    print(f"hardway: {why}: it goes on with sudo", file=sys.stderr, flush=True)
+    names = [name for name in os.environ if name.startswith(PASSED_ON) or name.lower().endswith("_proxy")]
+    keep = [f"--preserve-env={','.join(names)}"] if names else []
+    os.execv(sudo, [sudo, *keep, "--", sys.executable, *sys.orig_argv[1:]])
+
+
+def share(state: State, *, starts: bool) -> None:
+    """After a command of root, give the cluster to its user: the first who has started it with sudo."""
+    root, hosts = state.root, state.root / "hosts"
+    if os.geteuid() != 0 or rootless.inside() or not folder.is_state(root):
+        return
+    owner = root.stat().st_uid
+    user = invoker.account(owner) if owner else invoker.sudoer() if starts or not hosts.exists() else None
+    if user is None:
+        return
+    if starts and hosts.is_dir() and state.run.is_dir():
+        os.lchown(hosts, 0, 0)  # it may have run without root before
+    below = [path for pattern in SHARED for path in root.glob(pattern)]
+    files = [root / folder.MARK, *(root / name for name in folder.OWN if (root / name).is_file())]
+    sockets = [state.run, *state.run.glob("*.sock")] if state.run.is_dir() else []
+    invoker.give([root, *files, *below, *sockets], user)
+
+
+def give_back() -> None:
+    """After a command with sudo, the user can still remove compiled modules, images and unpacked packages."""
+    if (user := invoker.sudoer()) is None:
+        return
+    environment = [Path(sys.prefix)] if sys.prefix != sys.base_prefix else []
+    for top in (*environment, *debs.folders()):
+        invoker.give_back(top, user)
+    for marker in ROOT.glob("*/__init__.py"):
+        invoker.give_back(marker.parent, user, "__pycache__")

@@ -1,0 +1,85 @@
+"""Installs Debian packages, if that only adds files: nothing is upgraded, removed, enabled or started."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from deploy.system import debs
+from deploy.system.debs import DebError
+
+INSTALL = ("install", "--no-install-recommends")
+# A line of `apt-get --simulate`. The version in brackets is the one that is installed.
+CHANGE = re.compile(r"^(Inst|Remv|Purg) ([^\s:]+)\S*( \[)?", re.MULTILINE)
+# What the scripts of a package call if it has a service.
+SERVICE = re.compile(rb"deb-systemd-(helper|invoke)|(invoke|update)-rc\.d|systemctl\b[^\n]*\b(enable|start)")
+LOCK_SECONDS = 300  # a new machine is often busy with its own updates
+
+
+def update() -> None:
+    """Fetch the lists of packages. Old lists may do, so a failure is only shown."""
+    subprocess.run(["apt-get", "--quiet", "update"], check=False)
+
+
+def candidate(name: str) -> str:
+    """The version of a package that apt would install, or "" if it has none."""
+    try:
+        policy = debs.run(["apt-cache", "policy", name]).decode()
+    except DebError:
+        return ""
+    found = re.match(rf"{re.escape(name)}:\n.*\n +Candidate: (?:\d+:)?(\d\S*)", policy)
+    return found[1] if found else ""
+
+
+def changes(simulation: str) -> tuple[list[str], list[str]]:
+    """The packages that a simulated run adds, and those of the machine that it replaces or removes. Pure."""
+    found = [(name, verb == "Inst" and not old) for verb, name, old in CHANGE.findall(simulation)]
+    return [name for name, new in found if new], [name for name, new in found if not new]
+
+
+def objection(names: Sequence[str], archives: Path) -> str:
+    """What installing these packages would do to the machine besides adding files, or "".
+
+    The caller vouches for the packages that it names. Those that they need are downloaded and looked at.
+    """
+    try:
+        added, replaced = changes(debs.run([*debs.APT, "--simulate", *INSTALL, *names]).decode())
+        if replaced:
+            return f"that would replace or remove {', '.join(replaced)}"
+        debs.run([*debs.APT, "-o", f"Dir::Cache::archives={archives}", "--download-only", *INSTALL, *names])
+        files = debs.files_in(archives)
+        services = [name for name in added if name not in names and _has_service(files[name])]
+    except DebError as error:
+        return str(error)
+    return f"that would add the services of {', '.join(services)}" if services else ""
+
+
+def _has_service(package: Path) -> bool:
+    return SERVICE.search(debs.run(["dpkg-deb", "--ctrl-tarfile", package])) is not None
+
+
+def add(names: Sequence[str]) -> dict[str, str]:
+    """As root, install those packages that only add files. Returns the objection to each of the others."""
+    with tempfile.TemporaryDirectory(prefix="hardway-") as folder:
+        archives = Path(folder)
+        archives.chmod(0o755)  # apt downloads as a user of its own
+        (archives / "partial").mkdir()
+        refused: dict[str, str] = {}
+        if objection(names, archives):
+            refused = {name: why for name in names if (why := objection([name], archives))}
+        accepted = [name for name in names if name not in refused]
+        if accepted and (code := _install(accepted, archives)):
+            refused |= dict.fromkeys(accepted, f"apt-get has ended with {code}")
+    return refused
+
+
+def _install(names: Sequence[str], archives: Path) -> int:
+    options = ["-o", f"Dir::Cache::archives={archives}", "-o", f"DPkg::Lock::Timeout={LOCK_SECONDS}"]
+    # Ubuntu's needrestart would restart services of the machine afterwards.
+    environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_SUSPEND": "1"}
+    command = ["apt-get", "--quiet", "--yes", "--no-remove", *options, *INSTALL, *names]
+    return subprocess.run(command, env=environment, check=False).returncode

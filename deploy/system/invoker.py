@@ -1,0 +1,117 @@
+"""The user behind `sudo`. What root makes in that user's folders becomes theirs to use and remove."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pwd
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Account:
+    """A user of this machine. One that the user database lacks has its number as name, and no home."""
+
+    uid: int
+    gid: int
+    name: str
+    home: Path | None
+
+    @property
+    def groups(self) -> list[int]:
+        return os.getgrouplist(self.name, self.gid)
+
+
+def account(uid: int) -> Account:
+    """The account with this id."""
+    try:
+        entry = pwd.getpwuid(uid)
+    except KeyError:
+        return Account(uid, uid, str(uid), None)
+    return Account(uid, entry.pw_gid, entry.pw_name, Path(entry.pw_dir))
+
+
+def sudoer() -> Account | None:
+    """The user who has started this process with sudo, or None."""
+    number = os.environ.get("SUDO_UID", "")
+    if os.geteuid() != 0 or not number.isdecimal() or int(number) == 0 or not _has_id(int(number)):
+        return None
+    return account(int(number))
+
+
+def _has_id(uid: int) -> bool:
+    """False in a user namespace, if this id is another account there, or none."""
+    rows = (map(int, line.split()) for line in Path("/proc/self/uid_map").read_text().splitlines())
+    return any(inner == outer and inner <= uid < inner + count for inner, outer, count in rows)
+
+
+def home() -> Path:
+    """The home of the user who has typed the command. It is relative if there is none."""
+    user = sudoer()
+    return user.home if user and user.home else Path(os.path.expanduser("~"))  # noqa: PTH111 - never raises
+
+
+@contextlib.contextmanager
+def acting() -> Iterator[None]:
+    """Under sudo, use files with the rights of the user during the block. It affects all threads."""
+    user, gid, groups = sudoer(), os.getegid(), os.getgroups()
+    if user is None:
+        yield
+        return
+    os.setgroups(user.groups)
+    os.setegid(user.gid)
+    os.seteuid(user.uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(gid)
+        os.setgroups(groups)
+
+
+def become(user: Account) -> None:
+    """Give up root for good, and be this user."""
+    os.setgroups(user.groups)
+    os.setgid(user.gid)
+    os.setuid(user.uid)
+    os.environ.update(USER=user.name, LOGNAME=user.name, HOME=str(user.home or "/"))
+
+
+def make_folders(path: Path) -> None:
+    """Make a folder and those above it, as the user if the user may. Raises OSError."""
+    with contextlib.suppress(PermissionError), acting():
+        path.mkdir(parents=True, exist_ok=True)
+    path.mkdir(parents=True, exist_ok=True)
+
+
+def give(paths: Iterable[Path], user: Account) -> None:
+    """Make those of these files the user's that are root's. A symbolic link is not followed."""
+    for path in paths:
+        with contextlib.suppress(OSError):  # it is gone, or its file system has no owners
+            if path.lstat().st_uid == 0:
+                os.lchown(path, user.uid, user.gid)
+
+
+def give_to_sudoer(path: Path) -> None:
+    """Under sudo, a file that the user has asked for is theirs."""
+    if user := sudoer():
+        give([path], user)
+
+
+def give_back(top: Path, user: Account, folders: str = "*") -> None:
+    """Give the user the folders of root below their own folder `top`, with the files in them.
+
+    `folders` is a pattern for their names. Closed folders have the data of containers, whose owners matter.
+    """
+    if not top.is_dir() or top.stat().st_uid != user.uid:
+        return
+    for name, below, files in os.walk(top):
+        folder = Path(name)
+        with contextlib.suppress(FileNotFoundError):
+            about = folder.lstat()
+            if about.st_uid == 0 and not about.st_mode & 0o044:
+                below.clear()
+            elif about.st_uid == 0 and folder.match(folders):
+                give([folder, *(folder / each for each in files)], user)

@@ -1,0 +1,44 @@
+"""The kernel modules of a lab.
+
+The kernel loads most of them at their first use, even for a user without root. br_netfilter is the exception.
+It shows the packet filter what passes a bridge: the packets between the pods of one node.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+from pathlib import Path
+
+BRIDGE_FILTER = "br_netfilter"
+BRIDGE_SETTINGS = Path("/proc/sys/net/bridge")
+TIMEOUT = 30.0
+
+
+def filters_bridges() -> bool:
+    """True if br_netfilter is loaded or built in."""
+    return BRIDGE_SETTINGS.is_dir()
+
+
+def modprobe(*arguments: str) -> str:
+    """Run modprobe. Returns the cause of a failure, or ""."""
+    try:
+        done = subprocess.run(
+            ["modprobe", *arguments], capture_output=True, text=True, timeout=TIMEOUT, check=False
+        )
+    except (OSError, subprocess.SubprocessError):
+        return "this machine has no working modprobe"
+    return "" if done.returncode == 0 else " ".join(done.stderr.split()) or "modprobe has failed"
+
+
+def load_bridge_filter() -> None:
+    """Load br_netfilter if that is possible.
+
+    Loading switches the filter on for the machine's own bridges too, which can cut off its virtual machines.
+    So it is switched off there again. Each network namespace has its own switches.
+    """
+    if filters_bridges() or modprobe(BRIDGE_FILTER):
+        return
+    for switch in BRIDGE_SETTINGS.glob("bridge-nf-call-*"):
+        with contextlib.suppress(OSError):
+            switch.write_text("0")

@@ -1,0 +1,93 @@
+"""Puts the programs of unpacked packages where commands find them: beside the environment's own `python`.
+
+That folder comes first in the search path of every host, and of a user who has activated the environment.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shlex
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from componentbase import installed
+from deploy.system import debs
+
+PROGRAMS = ("usr/bin", "usr/sbin", "bin", "sbin")
+LIBRARIES = ("usr/lib/*-linux-*", "lib/*-linux-*")
+RECORD = ".hardway-programs"  # in a folder of programs: a line with the name of each that is ours
+
+
+def folder_for(place: Path) -> Path:
+    """The folder for the programs of the trees in `place`, one of `debs.folders`."""
+    return Path(sys.executable).parent if place == debs.SHARED else place / "bin"
+
+
+def folders() -> list[Path]:
+    """All folders that may have unpacked programs."""
+    return [folder_for(place) for place in debs.folders()]
+
+
+def has_any(folder: Path) -> bool:
+    """True if programs were put into this folder."""
+    return os.access(folder / RECORD, os.R_OK)
+
+
+def is_ours(program: Path) -> bool:
+    """True for a program that was put there by `offer`."""
+    return has_any(program.parent) and program.name in (program.parent / RECORD).read_text().split()
+
+
+def offer(tree: Path) -> Path:
+    """Make the programs of a tree callable, and return their folder. Files of others stay. Raises OSError."""
+    folder = folder_for(tree.parent)
+    folder.mkdir(exist_ok=True)
+    settings = _settings(tree)
+    for name, program in _programs(tree):
+        target = folder / name
+        if os.path.lexists(target) and not is_ours(target):
+            continue
+        _note(target)
+        target.unlink(missing_ok=True)
+        if settings and program.is_file():
+            target.write_text(f'#!/bin/sh\n{settings}exec {shlex.quote(str(program))} "$@"\n')
+            target.chmod(0o755)
+        else:
+            target.symlink_to(program)
+    return folder
+
+
+def _note(program: Path) -> None:
+    record, names = program.with_name(RECORD), {program.name}
+    with contextlib.suppress(FileNotFoundError):
+        names.update(record.read_text().split())
+    fresh = record.with_name(f"{RECORD}.{os.getpid()}")
+    fresh.write_text("".join(f"{name}\n" for name in sorted(names)))
+    fresh.replace(record)
+
+
+def _programs(tree: Path) -> Iterator[tuple[str, Path]]:
+    """The programs of a tree by their names, and its folder of CNI plugins."""
+    for part in PROGRAMS:
+        for program in sorted((tree / part).glob("*")):
+            if program.is_file() and program.resolve().is_relative_to(tree.resolve()):
+                yield program.name, program
+                if "tables-nft" in program.name:  # dpkg would choose it among the alternatives
+                    yield program.name.replace("-nft", ""), program
+    for folder in installed.CNI_FOLDERS:
+        if installed.has_cni_plugins(plugins := tree / folder.lstrip("/")):
+            yield "cni", plugins
+
+
+def _settings(tree: Path) -> str:
+    """The lines of a script with which the programs of a tree find its libraries."""
+    libraries = [each for pattern in LIBRARIES for each in tree.glob(pattern) if any(each.glob("*.so*"))]
+    extensions = [each for pattern in LIBRARIES for each in tree.glob(f"{pattern}/xtables")]
+    variables = {"LD_LIBRARY_PATH": libraries, "XTABLES_LIBDIR": extensions}
+    return "".join(
+        f"export {name}={shlex.quote(os.pathsep.join(map(str, places)))}\n"
+        for name, places in variables.items()
+        if places
+    )

@@ -1,0 +1,28 @@
+"""Where a cluster keeps its state if the user names no folder."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from deploy import ROOT
+from deploy.system import invoker
+
+
+def is_checkout(code: Path = ROOT) -> bool:
+    """True if our packages are in a source tree. An installed package has them in `hardway/rooms`."""
+    return (code.parent.name, code.name) != ("hardway", "rooms")
+
+
+def state(name: str, code: Path = ROOT) -> Path:
+    """The state folder of a cluster: in the checkout, or else in the user's home.
+
+    sudo drops $XDG_STATE_HOME, so a cluster is looked for in the default place too. Earlier versions kept it
+    in the environment, which installers replace.
+    """
+    if is_checkout(code):
+        return code / ".state" / name
+    chosen = os.environ.get("XDG_STATE_HOME", "")
+    homes = [*([Path(chosen)] if chosen.startswith("/") else []), invoker.home() / ".local/state"]
+    places = [*(each / "hardway" / name for each in homes), code.parents[1] / ".state" / name]
+    return next(filter(os.path.lexists, places), places[0])

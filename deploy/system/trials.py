@@ -1,0 +1,98 @@
+"""Tries what a lab needs of the kernel, each thing in a child process. A trial returns its error, or ""."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from componentbase import linux
+from deploy.system import cgroups, namespaces
+
+LINKS = "link add bridge0 type bridge\nlink add near type veth peer name far\nlink set near master bridge0\n"
+TUNNEL = "link add probe type vxlan id 1 dstport 4789\n"
+# One of each kind of expression in the rules of kube-proxy. Each kind is a module of its own.
+RULES = """table ip probe {
+  chain out { type nat hook postrouting priority 100; fib daddr type local numgen random mod 2 0 masquerade; }
+  chain in { type filter hook input priority 0; ct state new reject; }
+}
+"""
+
+
+def in_child(action: Callable[[], None]) -> str:
+    """Run `action` in a forked child. Returns its error, or the empty string if it succeeded."""
+    read, write = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        os.close(read)
+        try:
+            action()
+        except BaseException as error:
+            os.write(write, str(error).encode()[:4000] or b"failed")
+        os._exit(0)
+    os.close(write)
+    with os.fdopen(read, "rb") as pipe:
+        text = pipe.read().decode(errors="replace")
+    os.waitpid(pid, 0)
+    return text
+
+
+def host_namespaces() -> str:
+    """Make the namespaces of a host."""
+    return in_child(lambda: linux.unshare(namespaces.HOST_NAMESPACES))
+
+
+def overlay(folder: Path) -> str:
+    """Mount an overlay in a folder. Some file systems cannot be its upper layer (overlayfs itself, NFS)."""
+
+    def attempt() -> None:
+        linux.unshare(linux.CLONE_NEWNS)
+        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
+        with tempfile.TemporaryDirectory(dir=folder, prefix=".hardway-") as name:
+            base = Path(name)
+            for part in ("lower", "upper", "work", "merged"):
+                (base / part).mkdir()
+            data = f"lowerdir={base / 'lower'},upperdir={base / 'upper'},workdir={base / 'work'}"
+            linux.mount("overlay", base / "merged", "overlay", data=data)
+            try:
+                (base / "merged" / "probe").touch()
+            finally:
+                linux.unmount(base / "merged")
+
+    return in_child(attempt)
+
+
+def cgroup(hierarchies: cgroups.Hierarchies) -> str:
+    """Make a group in each hierarchy, and join it. No setting of the machine's groups changes."""
+    path = f"/hardway-trial-{os.getpid()}"
+
+    def attempt() -> None:
+        cgroups.make(hierarchies, path, controllers=False)
+        cgroups.join(hierarchies, path)
+
+    try:
+        return in_child(attempt)
+    finally:
+        cgroups.remove(hierarchies, path)
+
+
+def links(commands: str = LINKS) -> str:
+    """Make network interfaces, in a network of their own."""
+    return _in_a_network(["ip", "-batch", "-"], commands)
+
+
+def rules() -> str:
+    """Program the packet filter of a network of its own."""
+    return _in_a_network(["nft", "-f", "-"], RULES)
+
+
+def _in_a_network(command: Sequence[str], given: str) -> str:
+    def attempt() -> None:
+        linux.unshare(linux.CLONE_NEWNET)
+        done = subprocess.run(command, input=given, capture_output=True, text=True, timeout=30, check=False)
+        if done.returncode != 0:
+            raise OSError(done.stderr.strip().partition("\n")[0])
+
+    return in_child(attempt)
