@@ -291,4 +291,4 @@ def test_a_service_opens_for_a_user_without_root(tmp_path: Path) -> None:
         host = re.findall(r"^(localhost:\d+) +open$", machine.run("hardway --name own status"), re.M)[0]
         check_the_registry(machine, host)
         check_the_stand_ins(machine)
-        assert "11 passed, 0 failed" in machine.run("hardway --name own smoke"), "one worker is enough"
+        assert "13 passed, 0 failed" in machine.run("hardway --name own smoke"), "one worker is enough"

@@ -14,6 +14,7 @@ from deploy.operate.smoke import manifests
 from deploy.operate.smoke.clients import Client, Curl, Failed
 
 READY_TIMEOUT = 60.0
+ROUNDS = 8  # with two endpoints of which one is cut off, all rounds succeed once in 256 times
 PLAINTEXT = "a value nobody else may read"
 
 
@@ -30,6 +31,8 @@ class Context:
     unbound_kubeconfig: Path
     kubelet_kubeconfig: Path  # of the first worker, with the API's outside address
     outside_server: str
+    domain: str = "cluster.local"
+    has_policies: bool = True
     pods: list[Object] = field(default_factory=list)
 
     @property
@@ -162,12 +165,32 @@ def cluster_ip(context: Context) -> str:
     context.client.create(f"{context.base}/pods", manifests.client_pod(context.namespace, node))
     context.until("pod client Ready", lambda: _ready(context.client.get(f"{context.base}/pods/client")))
     ip = context.client.get(f"{context.base}/services/web")["spec"]["clusterIP"]
-    context.until(f"answer from {ip}", lambda: manifests.GREETING in _wget(context, f"http://{ip}/"), 20)
+    _reliably(context, "client", _fetching(ip))
     return f"{node} -> {ip}"
 
 
-def _wget(context: Context, url: str) -> str:
-    return context.client.execute(context.namespace, "client", ["timeout", "5", "wget", "-q", "-O", "-", url])
+def _fetching(server: str) -> str:
+    return f"timeout 5 wget -q -O - http://{server}/ | grep -q '{manifests.GREETING}'"
+
+
+def _resolving(context: Context, service: str) -> str:
+    """One query for the name of a Service. It is not sent again if it is lost."""
+    ip = context.client.get(f"{context.base}/services/{service}")["spec"]["clusterIP"]
+    name = f"{service}.{context.namespace}.svc.{context.domain}"
+    return f"nslookup -type=a -retry=1 -timeout=5 {name} | grep -q -F -w {ip}"
+
+
+def _successes(context: Context, pod: str, command: str, rounds: int = 1) -> int:
+    """How often a shell command succeeds in a pod, out of `rounds` times."""
+    script = f"for round in $(seq {rounds}); do {command} && echo success; done 2> /dev/null; true"
+    return context.client.execute(context.namespace, pod, ["sh", "-c", script]).count("success")
+
+
+def _reliably(context: Context, pod: str, command: str) -> None:
+    """Wait until new rules and names are in place. From then on, nothing may be lost. Raises Failed."""
+    context.until(f"`{command}` in pod {pod}", lambda: _successes(context, pod, command) == 1, 30)
+    if (count := _successes(context, pod, command, ROUNDS)) != ROUNDS:
+        raise Failed(f"`{command}` in pod {pod} has worked only {count} times of {ROUNDS}")
 
 
 def node_port(context: Context) -> str:
@@ -185,15 +208,44 @@ def node_port(context: Context) -> str:
 
 
 def dns(context: Context) -> str:
-    name = f"web.{context.namespace}.svc.cluster.local"
-    ip = context.client.get(f"{context.base}/services/web")["spec"]["clusterIP"]
-    context.until(
-        f"{name} resolves",
-        lambda: ip in context.client.execute(context.namespace, "client", ["nslookup", name]),
-        30,
+    _reliably(context, "client", _resolving(context, "web"))
+    _reliably(context, "client", _fetching("web"))
+    return f"web.{context.namespace}.svc.{context.domain}, {ROUNDS} times of {ROUNDS}"
+
+
+def within_a_node(context: Context) -> str:
+    """These packets pass only the node's bridge. The node is that of a DNS server, if one is on a worker."""
+    client, space = context.client, context.namespace
+    servers = client.get("/api/v1/namespaces/kube-system/pods?labelSelector=k8s-app%3Dkube-dns")["items"]
+    nodes = [pod["spec"].get("nodeName") for pod in servers if _ready(pod)]
+    node = next((each for each in nodes if each in context.workers), context.workers[0])
+    client.create(f"{context.base}/pods", manifests.server_pod(space, node, "near"))
+    client.create(f"{context.base}/pods", manifests.client_pod(space, node, "neighbour"))
+    client.create(f"{context.base}/services", manifests.service(space, "near", "ClusterIP"))
+    paths = [f"{context.base}/pods/{name}" for name in ("near", "neighbour")]
+    context.until("pods near and neighbour Ready", lambda: all(_ready(client.get(each)) for each in paths))
+    ip = client.get(f"{context.base}/services/near")["spec"]["clusterIP"]
+    _reliably(context, "neighbour", _fetching(ip))
+    _reliably(context, "neighbour", _resolving(context, "near"))
+    return f"on {node}, {ROUNDS} times of {ROUNDS}"
+
+
+def policy(context: Context) -> str:
+    if not context.has_policies:
+        return "not tested: with `proxyMode: userspace`, policies are not enforced"
+    client, path = (
+        context.client,
+        f"/apis/networking.k8s.io/v1/namespaces/{context.namespace}/networkpolicies",
     )
-    context.until("the short name works", lambda: manifests.GREETING in _wget(context, "http://web/"), 20)
-    return f"{name} -> {ip}"
+    server = f"{client.get(f'{context.base}/pods/near')['status']['podIP']}:{manifests.PORT}"
+    knock = _fetching(server).replace("timeout 5", "timeout 2")
+    client.create(path, manifests.closed(context.namespace, "near"))
+    context.until(
+        "the policy keeps the neighbour out", lambda: not _successes(context, "neighbour", knock), 30
+    )
+    client.delete(f"{path}/near")
+    _reliably(context, "neighbour", _fetching(server))
+    return f"{server} closed, and open again"
 
 
 def unbound_user(context: Context) -> str:
@@ -233,6 +285,8 @@ CHECKS: tuple[tuple[str, Callable[[Context], str]], ...] = (
     ("ClusterIP from a pod on another node", cluster_ip),
     ("NodePort from every host", node_port),
     ("DNS name resolves", dns),
+    ("Service and DNS within a node", within_a_node),
+    ("NetworkPolicy within a node", policy),
     ("unbound user denied", unbound_user),
     ("kubelet confined to its node", kubelet_confined),
 )

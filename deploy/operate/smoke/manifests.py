@@ -1,6 +1,4 @@
-"""The objects of the smoke test: a namespace, a secret, a web server with two replicas, a Service, a client
-pod.
-"""
+"""The objects of the smoke test: a secret, web servers and their Services, clients, a NetworkPolicy."""
 
 from __future__ import annotations
 
@@ -9,6 +7,7 @@ from apimachinery.objects import Object
 IMAGE = "busybox:1.35"
 PORT = 8080
 GREETING = "hello from hardway"
+SERVE = f"mkdir /www; echo {GREETING} > /www/index.html; echo serving; exec httpd -f -v -p {PORT} -h /www"
 
 
 def namespace(name: str) -> Object:
@@ -25,13 +24,11 @@ def secret(space: str, value: str) -> Object:
 
 
 def deployment(space: str) -> Object:
-    page = f"mkdir /www && echo {GREETING} > /www/index.html"
-    serve = f"{page} && echo serving && exec httpd -f -v -p {PORT} -h /www"
     container = {
         "name": "web",
         "image": IMAGE,
         "imagePullPolicy": "IfNotPresent",
-        "command": ["sh", "-c", serve],
+        "command": ["sh", "-c", SERVE],
         "ports": [{"name": "http", "containerPort": PORT}],
         "readinessProbe": {"httpGet": {"path": "/", "port": "http"}, "periodSeconds": 1},
     }
@@ -60,35 +57,48 @@ def deployment(space: str) -> Object:
     }
 
 
-def service(space: str) -> Object:
+def service(space: str, name: str = "web", kind: str = "NodePort") -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": {"name": "web", "namespace": space},
+        "metadata": {"name": name, "namespace": space},
         "spec": {
-            "type": "NodePort",
-            "selector": {"app": "web"},
-            "ports": [{"name": "http", "port": 80, "targetPort": "http"}],
+            "type": kind,
+            "selector": {"app": name},
+            "ports": [{"name": "http", "port": 80, "targetPort": PORT}],
         },
     }
 
 
-def client_pod(space: str, node: str) -> Object:
-    """A pod that sleeps on the given node, so that checks can ask from there."""
+def _pod(space: str, name: str, node: str, command: list[str]) -> Object:
+    container = {"name": name, "image": IMAGE, "imagePullPolicy": "IfNotPresent", "command": command}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": "client", "namespace": space},
+        "metadata": {"name": name, "namespace": space, "labels": {"app": name}},
         "spec": {
             "nodeSelector": {"kubernetes.io/hostname": node},
             "terminationGracePeriodSeconds": 0,
-            "containers": [
-                {
-                    "name": "client",
-                    "image": IMAGE,
-                    "imagePullPolicy": "IfNotPresent",
-                    "command": ["sleep", "3600"],
-                }
-            ],
+            "containers": [container],
         },
+    }
+
+
+def client_pod(space: str, node: str, name: str = "client") -> Object:
+    """A pod that sleeps on the given node, so that checks can ask from there."""
+    return _pod(space, name, node, ["sleep", "3600"])
+
+
+def server_pod(space: str, node: str, name: str) -> Object:
+    """A single web server on the given node."""
+    return _pod(space, name, node, ["sh", "-c", SERVE])
+
+
+def closed(space: str, name: str) -> Object:
+    """A NetworkPolicy that lets nothing into the pods with this `app` label."""
+    return {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": name, "namespace": space},
+        "spec": {"podSelector": {"matchLabels": {"app": name}}, "policyTypes": ["Ingress"]},
     }

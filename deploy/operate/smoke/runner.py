@@ -91,6 +91,8 @@ def smoke(state: State, topology: Topology, admin: Path, arguments: argparse.Nam
         unbound_kubeconfig=unbound_kubeconfig(state, topology),
         kubelet_kubeconfig=_of_kubelet(state, topology, workers[0]),
         outside_server=topology.outside_server,
+        domain=topology.network.cluster_domain,
+        has_policies=topology.network.proxy_mode != "userspace",
     )
     print(f"smoke test of cluster {topology.name} with {client.name}")
     failed = 0
