@@ -1,4 +1,4 @@
-"""Health and metrics endpoints: `/healthz`, `/livez`, `/readyz`, `/metrics` and `/version`.
+"""Health and metrics: `/healthz`, `/livez`, `/readyz`, `/metrics`, `/metrics/slis`, `/version`.
 
 The responses are those of Kubernetes' component helpers: "ok", or the list of checks. The list is sent with
 `?verbose` and on failure; the reason of a failure is only logged. `?exclude=<name>` leaves a check out.
@@ -16,6 +16,7 @@ from typing import Any
 from urllib.parse import parse_qs
 
 import orjson
+from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from componentbase import metrics, version
 
@@ -36,6 +37,7 @@ class _Entry:
     check: Check
     live: bool
     ready: bool
+    warns: bool = False
 
 
 async def respond(
@@ -63,11 +65,23 @@ class Health:
 
     def __init__(self) -> None:
         self._entries: dict[str, _Entry] = {}
+        self._slis = CollectorRegistry()
+        labels = ("name", "type")
+        last, every = "The result of the last run of a check.", "The results of all runs of a check."
+        self._last = Gauge("kubernetes_healthcheck", last, labels, registry=self._slis)
+        self._results = Counter("kubernetes_healthchecks", every, (*labels, "status"), registry=self._slis)
         self.add("ping", lambda: None)
 
     def add(self, name: str, check: Check, *, live: bool = True, ready: bool = True) -> None:
         """Add a check to `/healthz`, and to `/livez` and `/readyz` if `live` and `ready` are set."""
         self._entries[name] = _Entry(name, check, live, ready)
+
+    def warn(self, name: str, check: Check) -> None:
+        """Add a check for a fault that leaves the daemon useful. It fails only its own path, `/readyz/NAME`.
+
+        `/readyz?verbose` and `/healthz?verbose` list it. Its reason is shown, so it must name no secret.
+        """
+        self._entries[name] = _Entry(name, check, live=False, ready=True, warns=True)
 
     def paths(self) -> set[str]:
         """The path of every check."""
@@ -87,6 +101,8 @@ class Health:
         """Status, body and content type for a path. Other applications use this to serve the same paths."""
         if path == "/metrics":
             return 200, metrics.render(), metrics.CONTENT_TYPE
+        if path == "/metrics/slis":
+            return 200, metrics.render(self._slis), metrics.CONTENT_TYPE
         if path == "/version":
             return 200, orjson.dumps(version.version_info(), option=orjson.OPT_INDENT_2), "application/json"
         probe, _, name = path.strip("/").partition("/")
@@ -115,7 +131,14 @@ class Health:
             if entry.name in excluded:
                 lines.append(f"[+]{entry.name} excluded: ok")
                 continue
-            if error := await _run_check(entry):
+            error = await _run_check(entry)
+            self._last.labels(entry.name, probe).set(not error)
+            self._results.labels(entry.name, probe, "error" if error else "success").inc()
+            if error and entry.warns:
+                lines.append(f"[!]{entry.name} warning: {error.partition(': ')[2]}")
+                if single:
+                    return 500, f"{lines[0]}\n".encode(), _TEXT
+            elif error:
                 log.warning("%s check failed", probe, extra={"check": entry.name, "error": error})
                 failed.append(entry.name)
                 lines.append(f"[-]{entry.name} failed: reason withheld")
