@@ -48,6 +48,7 @@ from apiserver.rest.auditsetup import Auditing
 from apiserver.rest.bindings import Bindings
 from apiserver.rest.chain import REQUEST_SECONDS, chain
 from apiserver.rest.componentstatus import BESIDE, ComponentStatuses, Unhealthy, over_https
+from apiserver.rest.feeds import Watches
 from apiserver.rest.openapi import OpenApi
 from apiserver.rest.proxy import BackendProxy
 from apiserver.rest.render import negotiated
@@ -55,7 +56,6 @@ from apiserver.rest.resources import Asked, Resources
 from apiserver.rest.subresources import Subresources
 from apiserver.rest.tokenrequest import TokenRequests
 from apiserver.rest.verbs import Verbs
-from apiserver.rest.watch import Watches
 from apiserver.storage import codec, transform
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.compactor import compact_forever
@@ -255,12 +255,18 @@ class Server:
             if not self.cacher.ready.is_set():
                 raise RuntimeError("the first list of the store is not complete")
 
+        def all_readable() -> None:
+            if found := self.cacher.unreadable():
+                counts = ", ".join(f"{count} of {resource}" for resource, count in sorted(found.items()))
+                raise RuntimeError(f"stored objects cannot be decrypted or decoded: {counts}")
+
         def not_stopping() -> None:
             if self.watches.stopping:
                 raise RuntimeError("shutting down")
 
         health.add("etcd", store_answers, live=False)
         health.add("informer-sync", cache_listed, live=False)
+        health.warn("storage-readable", all_readable)
         for name in self.bootstrap.names:
             health.add(f"poststarthook/{name}", self.bootstrap.check(name), live=False)
         health.add("shutdown", not_stopping, live=False)

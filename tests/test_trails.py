@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+import httpx
+
+from apiserver.storage import transform
+from apiserver.storage.etcd import EtcdStore
 from etcdlite import app
 from etcdlite.client import EtcdClient
 from etcdlite.client.ops import compare_mod, op_put
 from etcdlite.mvcc import swap
 from etcdlite.server.kv import KV
+from tests.apiserver import test_storage
+from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, config_map, harness, pod
+from tests.apiserver.test_fanout import TABLE, connected
 from tests.etcdlite.server import members
 from tests.trails import Ran, not_run, recording
 
@@ -45,3 +53,29 @@ def test_the_write_of_an_apiserver_differs_only_where_the_page_says_so(tmp_path:
     ran = ran_in_a_member(tmp_path, lambda client: client.txn([compare_mod(b"a", 0)], [op_put(b"a", b"b")]))
     assert not_run(STORE_WRITE, ran) == ["KV.put", "etcdlite/mvcc/txn.py", "apply_put"]
     assert {KV.txn.__code__, swap.attempt.__code__} <= ran
+
+
+def test_a_get_and_a_put_run_their_trails(tmp_path: Path) -> None:
+    async def ask(http: httpx.AsyncClient) -> None:
+        await http.post("/api/v1/namespaces/default/serviceaccounts", json=DEFAULT_ACCOUNT)
+        await http.post(PODS, json=pod("web"))
+        await http.post(CONFIG_MAPS, json=config_map("a"))
+        with recording() as ran:
+            assert (await http.get(f"{PODS}/web", headers=TABLE)).status_code == 200
+        assert not_run("A GET of the API", ran) == []
+        async with http.stream("GET", f"{CONFIG_MAPS}?watch=1") as watch:
+            lines = watch.aiter_lines()
+            await anext(lines)
+            with recording() as ran:
+                assert (await http.put(f"{CONFIG_MAPS}/a", json=config_map("a", k="v"))).status_code == 200
+                assert "MODIFIED" in await anext(lines)
+        assert not_run("A PUT to the API", ran) == []
+
+    async def main(url: str) -> None:
+        async with EtcdClient([url], timeout=60) as client:
+            store = EtcdStore(client, lambda key: transform.PLAIN)
+            async with harness(store=store) as api, connected(api) as http:
+                await ask(http)
+
+    with test_storage.member([sys.executable, "-m", "etcdlite"], tmp_path) as url:
+        asyncio.run(main(url))

@@ -6,6 +6,7 @@ import base64
 import datetime
 import struct
 from collections.abc import Callable, Mapping
+from functools import cache, lru_cache, partial
 from typing import Any
 
 import orjson
@@ -14,48 +15,75 @@ from apimachinery.protobuf import layout as layouts
 from apimachinery.protobuf import wire
 from apimachinery.schema.table import Type
 
+Writer = Callable[[Any], bytes]
+
 
 def message(obj: Mapping[str, Any], definition: str) -> bytes:
     """The bytes of a message. Null values and fields without a number are left out.
     The object must fit its schema: a value of another type raises TypeError, ValueError or AttributeError.
     """
-    return _fields(obj, layouts.of(definition))
+    return _message_writer(definition)(obj)
 
 
-def _fields(obj: Mapping[str, Any], layout: layouts.Layout) -> bytes:
-    parts = []
-    for number in sorted(layout):
-        slot = layout[number]
-        if isinstance(slot, dict):
-            if inner := _fields(obj, slot):
-                parts.append(wire.delimited(number, inner))
-        elif (value := obj.get(slot.name)) is not None:
-            parts.append(_field(number, slot.type, value))
-    return b"".join(parts)
+@cache
+def _message_writer(definition: str) -> Writer:
+    """Each layout is turned into functions once. Walking it for every object takes several times as long."""
+    return _fields_writer(layouts.of(definition))
 
 
-def _field(number: int, kind: Type, value: Any) -> bytes:
-    if isinstance(kind, str):
-        return _SCALARS[kind](number, value)
-    if kind[0] == "array":
-        return b"".join(_field(number, kind[1], item) for item in value)
-    if kind[0] == "map":
+def _fields_writer(layout: layouts.Layout) -> Writer:
+    # An embedded struct has no name, and reads its fields from the object itself.
+    steps = [
+        ("", _embedded_writer(number, slot))
+        if isinstance(slot, dict)
+        else (slot.name, _writer(number, slot.type))
+        for number, slot in sorted(layout.items())
+    ]
+
+    def write(obj: Mapping[str, Any]) -> bytes:
+        get = obj.get
         return b"".join(
-            wire.delimited(number, wire.delimited(1, key.encode()) + _map_value(kind[1], item))
-            for key, item in value.items()
+            [field(value) for name, field in steps if (value := get(name) if name else obj) is not None]
         )
-    return wire.delimited(number, message(value, kind[1]))
+
+    return write
 
 
-def _map_value(kind: Type, value: Any) -> bytes:
-    inner = _field(1, kind, value) if isinstance(kind, list) and kind[0] == "array" else None
-    return _field(2, kind, value) if inner is None else wire.delimited(2, inner)
+def _embedded_writer(number: int, layout: layouts.Layout) -> Writer:
+    fields = _fields_writer(layout)
+    return lambda obj: wire.delimited(number, inner) if (inner := fields(obj)) else b""
+
+
+def _writer(number: int, kind: Type) -> Writer:
+    """The function that encodes a value as the field with this number."""
+    tag, varint = wire.varint(number << 3 | wire.BYTES), wire.varint
+    if kind == "string":
+        return lambda value: tag + varint(len(data := value.encode())) + data
+    if isinstance(kind, str):
+        return partial(_SCALARS[kind], number)
+    if kind[0] == "array":
+        item = _writer(number, kind[1])
+        return lambda value: b"".join(map(item, value))
+    if kind[0] == "map":
+        return _map_writer(number, kind[1])
+    definition = kind[1]  # looked up late, because a definition may contain itself
+    return lambda value: tag + varint(len(data := _message_writer(definition)(value))) + data
+
+
+def _map_writer(number: int, kind: Type) -> Writer:
+    wrapped = isinstance(kind, list) and kind[0] == "array"  # a list is in a message of its own
+    key, inner = _writer(1, "string"), _writer(1 if wrapped else 2, kind)
+    item: Writer = (lambda value: wire.delimited(2, inner(value))) if wrapped else inner
+    return lambda value: b"".join(
+        [wire.delimited(number, key(name) + item(each)) for name, each in value.items()]
+    )
 
 
 def _text(number: int, value: str) -> bytes:
     return wire.delimited(number, value.encode())
 
 
+@lru_cache(1024)  # the times in an object, and in its neighbours, repeat
 def _moment(number: int, value: str) -> bytes:
     moment = datetime.datetime.fromisoformat(value)
     start = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
@@ -99,7 +127,6 @@ def _schema(value: Mapping[str, Any]) -> bytes:
 
 
 _SCALARS: dict[str, Callable[[int, Any], bytes]] = {
-    "string": _text,
     "bytes": lambda number, value: wire.delimited(number, base64.b64decode(value)),
     "int32": wire.integer,
     "int64": wire.integer,

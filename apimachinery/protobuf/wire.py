@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
 LONGEST_VARINT = 10  # bytes of a 64-bit number
+_SHORT = [bytes([value]) for value in range(0x80)]  # the varints of one byte
 
 
 class Malformed(ValueError):
@@ -54,6 +55,8 @@ def signed(value: int) -> int:
 
 def varint(value: int) -> bytes:
     """An int64 as varint. Negative numbers have ten bytes."""
+    if 0 <= value < 0x80:
+        return _SHORT[value]
     value &= (1 << 64) - 1
     out = bytearray()
     while value > 0x7F:
@@ -65,6 +68,11 @@ def varint(value: int) -> bytes:
 
 def integer(number: int, value: int) -> bytes:
     return varint(number << 3 | VARINT) + varint(value)
+
+
+def opening(number: int, size: int) -> bytes:
+    """The bytes before a string, bytes or a message of this size."""
+    return varint(number << 3 | BYTES) + varint(size)
 
 
 def delimited(number: int, value: bytes) -> bytes:

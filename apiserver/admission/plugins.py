@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from apimachinery import errors
 from apiserver.admission.base import Context, Plugin
 from apiserver.admission.certificates import (
     CertificateApproval,
@@ -43,6 +44,7 @@ from apiserver.admission.storage import (
 )
 from apiserver.admission.webhooks import MutatingAdmissionWebhook, ValidatingAdmissionWebhook
 from apiserver.registry.call import Call
+from apiserver.storage.watchcache import ResourceCache
 
 # In the order of Kubernetes.
 ORDER: tuple[type[Plugin], ...] = (
@@ -129,6 +131,14 @@ class _ByResource:
         return self._named.get(call.kind.resource, self._general)
 
 
+def _configured(configuration: ResourceCache, call: Call) -> bool:
+    """False if a plugin has nothing to do. Raises 500 if a rule cannot be read: it might refuse the call."""
+    for key, why in configuration.unreadable.items():
+        if key.rpartition("/")[0] in ("", call.namespace):
+            raise errors.internal_error(f"admission cannot read its configuration: {why}")
+    return bool(configuration.entries)
+
+
 class AdmissionChain:
     """All enabled plugins in order."""
 
@@ -141,7 +151,7 @@ class AdmissionChain:
     async def mutate(self, call: Call) -> None:
         connects = call.verb == "connect"
         for plugin in self._mutating.of(call):
-            if plugin.configuration is not None and not plugin.configuration.entries:
+            if plugin.configuration is not None and not _configured(plugin.configuration, call):
                 continue
             if (plugin.connects or not connects) and plugin.handles(call):
                 await plugin.mutate(call)
@@ -149,7 +159,7 @@ class AdmissionChain:
     async def validate(self, call: Call) -> None:
         connects = call.verb == "connect"
         for plugin in self._validating.of(call):
-            if plugin.configuration is not None and not plugin.configuration.entries:
+            if plugin.configuration is not None and not _configured(plugin.configuration, call):
                 continue
             if (plugin.connects or not connects) and plugin.handles(call):
                 await plugin.validate(call)

@@ -110,7 +110,7 @@ class Addresses:
         return {
             item.key[len(BASE) :]: (codec.decode(item.value)["metadata"].get("labels") or {}).get(MANAGED_BY)
             == MANAGER
-            for item in page.items
+            for item in page.readable()
         }
 
     async def give_back(self, addresses: Iterable[str]) -> None:

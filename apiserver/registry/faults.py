@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.scheme import Kind
@@ -39,8 +41,15 @@ def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> 
     if isinstance(error, Unavailable):
         return errors.service_unavailable(f"the store is unavailable: {error}")
     if isinstance(error, Undecodable):
-        return errors.internal_error(str(error))
+        return unreadable(kind, [str(error)])
     return errors.internal_error(f"storage: {error}")
+
+
+def unreadable(kind: Kind | None, reasons: Sequence[str]) -> StatusError:
+    """The 500 for stored objects that cannot be decrypted or decoded. Each reason names a key."""
+    more = f" (and {len(reasons) - 1} more)" if len(reasons) > 1 else ""
+    what = kind.group_resource if kind else "objects"
+    return errors.internal_error(f"stored {what} cannot be read: {reasons[0]}{more}")
 
 
 def too_large_version(wanted: int, current: int) -> StatusError:

@@ -21,6 +21,7 @@ from apiserver.storage.cacher import Cacher, decode_converted, make_entry
 from apiserver.storage.continuation import Continuation
 from apiserver.storage.interface import PREFIX, Compacted, StorageError, Store, Stored
 from apiserver.storage.watchcache import Entry, ResourceCache
+from componentbase.pacing import paced
 
 FRESH_TIMEOUT = 3.0  # seconds a read waits for the cache to reach a version, as in Kubernetes
 ALWAYS_SELECTABLE = ("metadata.name", "metadata.namespace")
@@ -87,7 +88,10 @@ class Reader:
         """Raises 404 if there is no such object, 503 or 504 if the cache cannot reach the version."""
         await self.reach(version)
         await self.settled(kind)
-        entry = self._cacher.of(kind).get(relative_key(kind, namespace, name))
+        cache, key = self._cacher.of(kind), relative_key(kind, namespace, name)
+        if key in cache.unreadable:
+            raise faults.unreadable(kind, [cache.unreadable[key]])
+        entry = cache.get(key)
         if entry is None:
             raise errors.not_found(kind.group, kind.resource, name)
         return entry
@@ -114,6 +118,29 @@ class Reader:
             await cache.feeder.wait(FRESH_TIMEOUT)
         return cache
 
+    def check_readable(self, kind: Kind, namespace: str, options: ListOptions) -> None:
+        """Raises 500 if a selection may have an object that cannot be read. Only its key is known."""
+        unreadable = self._cacher.of(kind).unreadable
+        if unreadable:
+            namespace, name = _named(kind, namespace, options)
+            places = ((key.rpartition("/"), why) for key, why in unreadable.items())
+            reasons = [why for (at, _, own), why in places if namespace in ("", at) and name in ("", own)]
+            if reasons:
+                raise faults.unreadable(kind, reasons)
+
+    def selected(self, kind: Kind, namespace: str, options: ListOptions, start: str = "") -> Entries:
+        """The entries of a selection in the cache, from the key `start` on. Raises 400 and 500."""
+        accepts, cache = selector_filter(kind, options), self._cacher.of(kind)
+        self.check_readable(kind, namespace, options)
+        prefix = _prefix(kind, namespace)
+        at, name = _named(kind, namespace, options)
+        if name and (at or not kind.namespaced) and not start:
+            entry = cache.get(relative_key(kind, at, name))
+            found: Iterable[Entry] = [entry] if entry else []
+        else:
+            found = cache.scan(prefix, prefix + start if start else "")
+        return [*filter(accepts, found)] if accepts else [*found]
+
     async def list(self, kind: Kind, namespace: str, options: ListOptions) -> Listing:
         accepts = selector_filter(kind, options)
         if options.token:
@@ -127,7 +154,7 @@ class Reader:
         await self.reach(options.resource_version)
         limit = 0 if options.resource_version == "0" else options.limit
         revision = self._cacher.shown_by(await self.settled(kind))
-        return self._from_cache(kind, namespace, accepts, limit, "", revision)
+        return self._from_cache(kind, namespace, options, limit, "", revision)
 
     async def _go_on(
         self,
@@ -140,11 +167,11 @@ class Reader:
         if token.revision == continuation.INCONSISTENT:
             await self.reach("")
             revision = self._cacher.shown_by(await self.settled(kind))
-            return self._from_cache(kind, namespace, accepts, options.limit, token.start, revision)
+            return self._from_cache(kind, namespace, options, options.limit, token.start, revision)
         cache = self._cacher.of(kind)
         if _unchanged_since(cache, token.revision) and self._cacher.shown_by(cache) >= token.revision:
             await self._check_history(kind, token)
-            return self._from_cache(kind, namespace, accepts, options.limit, token.start, token.revision)
+            return self._from_cache(kind, namespace, options, options.limit, token.start, token.revision)
         return await self._at(kind, namespace, options, accepts, token.revision, token.start)
 
     async def _check_history(self, kind: Kind, token: Continuation) -> None:
@@ -159,22 +186,13 @@ class Reader:
             raise faults.as_status(error, kind) from error
 
     def _from_cache(
-        self,
-        kind: Kind,
-        namespace: str,
-        accepts: Callable[[Entry], bool] | None,
-        limit: int,
-        start: str,
-        revision: int,
+        self, kind: Kind, namespace: str, options: ListOptions, limit: int, start: str, revision: int
     ) -> Listing:
-        prefix = f"{namespace}/" if kind.namespaced and namespace else ""
-        cache = self._cacher.of(kind)
-        found = cache.scan(prefix, prefix + start if start else "")
-        if accepts is not None:
-            found = (entry for entry in found if accepts(entry))
+        found = self.selected(kind, namespace, options, start)
         if not limit:
-            return Listing(list(found), revision)
-        return _page(list(found), limit, revision, prefix, selective=accepts is not None)
+            return Listing(found, revision)
+        selective = bool(options.label_selector or options.field_selector)
+        return _page(found, limit, revision, _prefix(kind, namespace), selective=selective)
 
     async def _at(
         self,
@@ -191,7 +209,7 @@ class Reader:
         try:
             while True:
                 page = await self._store.list(prefix, start=position, limit=options.limit, revision=revision)
-                decoded = await self._decode(kind, page.items)
+                decoded = await self._decode(kind, page.readable())
                 entries += [entry for entry in decoded if accepts is None or accepts(entry)]
                 if not page.more or (options.limit and len(entries) >= options.limit):
                     break
@@ -211,7 +229,7 @@ class Reader:
     async def _decode(kind: Kind, items: Iterable[Stored]) -> Entries:
         out = []
         base = len(PREFIX) + len(kind.storage_prefix) + 1
-        for item in items:
+        async for item in paced(items):
             obj = await decode_converted(kind, item.value, item.revision)
             out.append(make_entry(kind, item.key[base:], obj, item.revision))
         return out
@@ -231,6 +249,17 @@ class Reader:
             "continue": continuation.encode(Continuation(continuation.INCONSISTENT, start))
         }
         return error
+
+
+def _prefix(kind: Kind, namespace: str) -> str:
+    return f"{namespace}/" if kind.namespaced and namespace else ""
+
+
+def _named(kind: Kind, namespace: str, options: ListOptions) -> tuple[str, str]:
+    """The namespace and the name that a selection demands; "" for any."""
+    fields = selectors.parse_field_selector(options.field_selector)
+    namespace = namespace or fields.exact("metadata.namespace") or ""
+    return namespace if kind.namespaced else "", fields.exact("metadata.name") or ""
 
 
 def _unchanged_since(cache: ResourceCache, revision: int) -> bool:

@@ -266,7 +266,10 @@ class Registry:
 
     async def _stored(self, kind: Kind, namespace: str, name: str) -> tuple[Object | None, bool]:
         """The object, and True if it was read from the store instead of the cache."""
-        entry = self.cacher.of(kind).get(relative_key(kind, namespace, name))
+        cache, key = self.cacher.of(kind), relative_key(kind, namespace, name)
+        entry = cache.get(key)
+        if key in cache.unreadable:
+            raise faults.unreadable(kind, [cache.unreadable[key]])
         if entry is not None:
             return entry.decoded(), False
         return await self._live(kind, namespace, name), True

@@ -66,6 +66,12 @@ class Request:
         found: dict[str, Any] = self.scope.get("extensions") or {}
         return found
 
+    @property
+    def wants_pretty(self) -> bool:
+        """True if JSON is indented: as `?pretty=` says, otherwise for command-line tools and browsers."""
+        asked = self.info.first("pretty")
+        return asked in TRUE if asked else self.headers.get("user-agent", "").startswith(PEOPLE)
+
     async def body(self, limit: int = MAX_BODY) -> bytes:
         """The whole body. It may be read several times. Raises 413 above `limit` bytes."""
         if self.content:
@@ -198,17 +204,10 @@ PEOPLE = ("curl", "Wget", "Mozilla/5.0")
 TRUE = frozenset({"1", "t", "T", "TRUE", "true", "True"})
 
 
-def wants_pretty(info: RequestInfo, agent: str) -> bool:
-    """True if JSON is indented: as `?pretty=` says, otherwise for command-line tools and browsers."""
-    asked = info.first("pretty")
-    return asked in TRUE if asked else agent.startswith(PEOPLE)
-
-
 def prettified(answer: Response) -> Response:
-    """The JSON document in indented form."""
-    if answer.content_type == JSON and answer.body:
-        whole = answer.body if isinstance(answer.body, bytes) else b"".join(answer.body)
-        answer.body = encode(orjson.loads(whole), pretty=True)
+    """The JSON document in indented form. Lists in pieces are indented when they are rendered."""
+    if answer.content_type == JSON and isinstance(answer.body, bytes) and answer.body:
+        answer.body = encode(orjson.loads(answer.body), pretty=True)
     return answer
 
 

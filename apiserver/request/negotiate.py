@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from apimachinery import codec, errors
 from apiserver.request import protobuf
-from apiserver.request.message import Request
+from apiserver.request.message import JSON, Request
 
 JSON_TYPES = ("", "application/json", "text/json")
 YAML_TYPES = ("application/yaml",)
@@ -31,41 +31,40 @@ class Form:
     version: str = "v1"  # of `meta.k8s.io`, for a shape
 
 
-@lru_cache(32)  # clients repeat a few headers
-def accept(header: str, *, shapes: tuple[str, ...] = (TABLE, PARTIAL, PARTIAL_LIST)) -> Form:
-    """The best supported form for an Accept header. Raises 406 if there is none.
-    Protobuf comes last: clients that accept both get JSON, which needs no conversion.
+@lru_cache(256)  # clients repeat a few headers
+def accept(
+    header: str,
+    *,
+    shapes: tuple[str, ...] = (TABLE, PARTIAL, PARTIAL_LIST),
+    numbered: bool = True,
+    stream: bool = False,
+) -> Form:
+    """The form that the client prefers, of those that can be served. Raises 406 if there is none.
+
+    Protobuf needs a kind with `numbered` fields, or only its metadata. A `stream` cannot be YAML.
     """
-    if not header or header in ("*/*", "application/json"):
+    if not header:
         return Form()
-    protobuf_too = False
+    types = [JSON, *(() if stream else YAML_TYPES), protobuf.MEDIA_TYPE]
     for media, parameters in _media(header):
-        if media not in ("*/*", "application/json", *YAML_TYPES, protobuf.MEDIA_TYPE):
-            continue
         shape, version = parameters.get("as", ""), parameters.get("v", "")
         known = parameters.get("g") == "meta.k8s.io" and version in ("v1", "v1beta1")
-        if shape and (shape not in shapes or not known):
+        if media not in ("*/*", *types) or (shape and (shape not in shapes or not known)):
             continue
-        if media != protobuf.MEDIA_TYPE:
-            return Form(shape, media in YAML_TYPES, version=version if shape else "v1")
-        protobuf_too = protobuf_too or not shape
-    if protobuf_too:
-        return Form(protobuf=True)
-    raise not_acceptable()
-
-
-def not_acceptable() -> errors.StatusError:
-    known = ", ".join(("application/json", "application/yaml", protobuf.MEDIA_TYPE))
-    return errors.not_acceptable(f"only the following media types are accepted: {known}")
+        binary = media == protobuf.MEDIA_TYPE
+        if not binary or shape in (PARTIAL, PARTIAL_LIST) or (numbered and not shape):
+            return Form(shape, media in YAML_TYPES, binary, version if shape else "v1")
+    names = (f"{media};stream=watch" if stream else media for media in types)
+    raise errors.not_acceptable(f"only the following media types are accepted: {', '.join(names)}")
 
 
 def _media(header: str) -> Iterator[tuple[str, dict[str, str]]]:
-    """Media types with their parameters, in the order of their quality."""
+    """Media types with their parameters, in the order of their quality. A wildcard comes after its equals."""
     found = []
     for part in header.split(","):
         media, *parameters = (piece.strip() for piece in part.split(";"))
         found.append((media.lower(), dict(piece.partition("=")[::2] for piece in parameters)))
-    yield from sorted(found, key=_quality, reverse=True)
+    yield from sorted(found, key=lambda item: (-_quality(item), item[0] == "*/*"))
 
 
 def _quality(item: tuple[str, dict[str, str]]) -> float:
@@ -122,9 +121,9 @@ async def read_sent(
     return await beside(read, body) if content_type(header) in YAML_TYPES else read()
 
 
-async def beside(parse: Callable[[], T], body: bytes) -> T:
-    """Parse YAML, which is slow. A long text gets a thread, so that other requests are answered meanwhile."""
-    return await asyncio.to_thread(parse) if len(body) > SMALL else parse()
+async def beside(work: Callable[[], T], body: bytes) -> T:
+    """Read or write YAML, which is slow. A long text gets a thread, so that other requests go on."""
+    return await asyncio.to_thread(work) if len(body) > SMALL else work()
 
 
 def _summary(body: bytes) -> str:

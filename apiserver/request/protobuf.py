@@ -7,17 +7,31 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from apimachinery import errors
 from apimachinery.protobuf import MEDIA_TYPE, decode, encode, wire
 from apimachinery.schema import table
 
-__all__ = ["MAGIC", "MEDIA_TYPE", "WATCH_MEDIA_TYPE", "definition_of", "frame", "read", "write"]
+__all__ = [
+    "MAGIC",
+    "MEDIA_TYPE",
+    "WATCH_MEDIA_TYPE",
+    "around_items",
+    "definition_of",
+    "enveloped",
+    "frame",
+    "item",
+    "read",
+    "write",
+]
 
 MAGIC = b"k8s\0"
 WATCH_MEDIA_TYPE = MEDIA_TYPE + ";stream=watch"
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
+_PARTIAL = "PartialObjectMetadata"
+_CLOSING = wire.delimited(3, b"") + wire.delimited(4, b"")  # content encoding and type, empty as in Go
 # Kinds that exist in every group version.
 _COMMON = {"DeleteOptions": META + "DeleteOptions", "Status": META + "Status"}
 
@@ -43,21 +57,44 @@ def read(body: bytes) -> dict[str, Any]:
 def write(obj: Mapping[str, Any]) -> bytes:
     """An object in its envelope. Raises ValueError for a kind without field numbers."""
     version, kind = str(obj.get("apiVersion", "")), str(obj.get("kind", ""))
+    return enveloped(version, kind, item(obj, version, kind))
+
+
+def item(obj: Mapping[str, Any], version: str, kind: str) -> bytes:
+    """An object as field 2. That is its number both in an envelope and in a list. Raises ValueError."""
+    return wire.delimited(2, _message(obj, version, kind))
+
+
+def enveloped(version: str, kind: str, encoded: bytes) -> bytes:
+    """The envelope around the result of `item`."""
+    return b"".join((_opening(version, kind), encoded, _CLOSING))
+
+
+def around_items(version: str, kind: str, metadata: Mapping[str, Any], size: int) -> tuple[bytes, bytes]:
+    """The bytes of a list before and after its items, which have `size` bytes together."""
+    fields = wire.delimited(1, encode.message(metadata, META + "ListMeta"))
+    return _opening(version, kind) + wire.opening(2, len(fields) + size) + fields, _CLOSING
+
+
+def frame(event_type: str, data: bytes) -> bytes:
+    """One watch event: its length in four bytes, then a bare WatchEvent. `data` is the enveloped object."""
+    raw = wire.opening(1, len(data))
+    head = wire.delimited(1, event_type.encode()) + wire.opening(2, len(raw) + len(data)) + raw
+    return b"".join((struct.pack(">I", len(head) + len(data)), head, data))
+
+
+def _message(obj: Mapping[str, Any], version: str, kind: str) -> bytes:
+    if kind == _PARTIAL:
+        return wire.delimited(1, encode.message(obj["metadata"], META + "ObjectMeta"))
     name = definition_of(version, kind)
     if name is None:
         raise ValueError(f"{kind} in version {version!r} has no form in protobuf")
-    types = wire.delimited(1, version.encode()) + wire.delimited(2, kind.encode())
-    raw = encode.message(obj, name)
-    empty = wire.delimited(3, b"") + wire.delimited(4, b"")  # content encoding and type, empty as in Go
-    return MAGIC + wire.delimited(1, types) + wire.delimited(2, raw) + empty
+    return encode.message(obj, name)
 
 
-def frame(kind: str, obj: Mapping[str, Any]) -> bytes:
-    """One watch event: its length in four bytes, then a WatchEvent with the object in its own envelope."""
-    event = wire.delimited(1, kind.encode()) + wire.delimited(2, wire.delimited(1, write(obj)))
-    types = wire.delimited(1, b"v1") + wire.delimited(2, b"WatchEvent")
-    whole = MAGIC + wire.delimited(1, types) + wire.delimited(2, event)
-    return struct.pack(">I", len(whole)) + whole
+@lru_cache(512)
+def _opening(version: str, kind: str) -> bytes:
+    return MAGIC + wire.delimited(1, wire.delimited(1, version.encode()) + wire.delimited(2, kind.encode()))
 
 
 def definition_of(version: str, kind: str) -> str | None:

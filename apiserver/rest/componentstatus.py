@@ -81,7 +81,7 @@ class ComponentStatuses:
         name = request.info.name
         if name not in self._probes:
             raise errors.not_found("", "componentstatus", name)
-        return render.object_response(KIND, await self._status(name), form, include)
+        return await render.object_response(KIND, await self._status(name), form, include)
 
     async def list(self, request: Request) -> Answer:
         form, include = _form(request)

@@ -3,24 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
 import orjson
 
 from apimachinery import errors, table, yamldoc
+from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry.reading import Listing
 from apiserver.request import negotiate, protobuf
-from apiserver.request.message import JSON, PIECE, Answer, Joined, Request, Response, encode, failure
-from apiserver.request.negotiate import PARTIAL, PARTIAL_LIST, TABLE, Form
-from apiserver.storage.watchcache import PLAIN as PLAIN_FRAMES
-from apiserver.storage.watchcache import Renderer
+from apiserver.request.message import JSON, Answer, Joined, Request, Response, encode, failure
+from apiserver.request.negotiate import PARTIAL, TABLE, Form
+from apiserver.storage import codec
+from apiserver.storage.watchcache import Entry
 from componentbase.clock import RealClock
+from componentbase.pacing import paced
 
 CLOCK = RealClock()
 """For the ages in tables. The times in objects come from the same clock."""
+YAML = "application/yaml"
 INCLUDES: tuple[table.IncludeObject, ...] = ("None", "Metadata", "Object")
 
 
@@ -42,50 +46,139 @@ def list_metadata(listing: Listing) -> Object:
     return fields
 
 
-def listing_response(kind: Kind, listing: Listing, form: Form, include: table.IncludeObject) -> Response:
+async def listing_response(
+    kind: Kind, listing: Listing, form: Form, include: table.IncludeObject, *, pretty: bool = False
+) -> Response:
+    """A list. It is rendered item by item, so that it does not hold other requests."""
+    empty = _empty_list(kind, listing, form)
+    entries, key, now = listing.entries, "rows" if form.shape == TABLE else "items", CLOCK.now()
+
+    def item(entry: Entry) -> Object:
+        if form.shape == TABLE:
+            return _row(kind, entry.decoded(), form, include, now)
+        if form.shape:
+            return _metadata(entry.decoded(), form)
+        return entry.decoded() if isinstance(kind, CustomKind) else codec.decode(b"{" + entry.rest)
+
+    if form.protobuf:
+        return Response(200, await _protobuf_list(kind, empty, entries, form), protobuf.MEDIA_TYPE)
+    if not entries:
+        return respond(empty, form)
+    del empty[key]
+    if form.yaml:
+        return Response(200, await _yaml_list(empty, key, entries, item), YAML)
+    if pretty:
+        return Response(200, await _indented_list(empty, key, entries, item))
+    head = orjson.dumps(empty)[:-1] + b',"%b":[' % key.encode()
+    if form.shape:
+        items = [orjson.dumps(item(entry)) async for entry in paced(entries)]
+        return Response(200, Joined(head, items, b"]}\n"))
+    if isinstance(kind, CustomKind):
+        return Response(200, Joined(head, [entry.data async for entry in paced(entries)], b"]}\n"))
+    # Items of the built-in kinds are sent without their kind and apiVersion.
+    return Response(200, Joined(head + b"{", [entry.rest for entry in entries], b"]}\n", b",{"))
+
+
+def _empty_list(kind: Kind, listing: Listing, form: Form) -> Object:
     fields = list_metadata(listing)
     if isinstance(kind, CustomKind):
         fields.setdefault("continue", "")
     if form.shape == TABLE:
-        rows = (entry.decoded() for entry in listing.entries)
-        made = table.table(kind, rows, include, metadata=fields, now=CLOCK.now())
-        return respond(in_version(made, form), form)
-    if form.shape in (PARTIAL, PARTIAL_LIST):
-        decoded = (entry.decoded() for entry in listing.entries)
-        return respond(table.partial_metadata_list(decoded, fields), form)
-    head = {"kind": kind.list_kind, "apiVersion": kind.api_version, "metadata": fields}
-    if isinstance(kind, CustomKind):
-        opening, between, items = b',"items":[', b",", [entry.data for entry in listing.entries]
-    else:  # items of the built-in kinds are sent without their kind and apiVersion
-        opening, between, items = b',"items":[{', b",{", [entry.rest for entry in listing.entries]
-    if not items:
-        opening = b',"items":['
-    body = Joined(orjson.dumps(head)[:-1] + opening, items, b"]}\n", between)
-    if form != Form():
-        return respond(orjson.loads(b"".join(body)), form)
-    return Response(200, body if len(body) > PIECE else b"".join(body))
+        return _in_version(table.table(kind, (), metadata=fields), form)
+    if form.shape:
+        return _in_version(table.partial_metadata_list((), fields), form)
+    return {"kind": kind.list_kind, "apiVersion": kind.api_version, "metadata": fields, "items": []}
 
 
-def object_response(
+async def _protobuf_list(kind: Kind, empty: Object, entries: list[Entry], form: Form) -> Joined:
+    if form.shape:
+        found = (_metadata(entry.decoded(), form) for entry in entries)
+        items = [protobuf.item(each, each["apiVersion"], PARTIAL) async for each in paced(found)]
+    else:
+        items = [_protobuf_item(kind, entry) async for entry in paced(entries)]
+    size = sum(map(len, items))
+    head, tail = protobuf.around_items(empty["apiVersion"], empty["kind"], empty["metadata"], size)
+    return Joined(head, items, tail, b"")
+
+
+async def _yaml_list(rest: Object, key: str, entries: list[Entry], item: Callable[[Entry], Object]) -> Joined:
+    def write(document: object) -> bytes:
+        text = yamldoc.write(document)
+        return text[:-4] if text.endswith(b"\n...\n") else text  # this would end the whole document
+
+    items = [await negotiate.beside(partial(write, [item(each)]), each.rest) async for each in paced(entries)]
+    before = {name: value for name, value in rest.items() if name < key}
+    after = {name: value for name, value in rest.items() if name > key}
+    return Joined(write(before) + b"%b:\n" % key.encode(), items, write(after) if after else b"", b"")
+
+
+async def _indented_list(
+    rest: Object, key: str, entries: list[Entry], item: Callable[[Entry], Object]
+) -> Joined:
+    line = b"\n    "
+    items = [encode(item(each), pretty=True).replace(b"\n", line) async for each in paced(entries)]
+    head = encode(rest, pretty=True).removesuffix(b"\n}") + b',\n  "%b": [' % key.encode()
+    return Joined(head + line, items, b"\n  ]\n}", b"," + line)
+
+
+async def entry_response(kind: Kind, entry: Entry, form: Form, include: table.IncludeObject) -> Response:
+    """The answer for an entry of the cache. In JSON and protobuf, its bytes are sent as they are."""
+    if form.shape or form.yaml:
+        return await object_response(kind, entry.decoded(), form, include)
+    if form.protobuf:
+        return Response(200, protobuf_of(kind, entry), protobuf.MEDIA_TYPE)
+    return Response(200, entry.data + b"\n")
+
+
+async def object_response(
     kind: Kind, obj: Object, form: Form, include: table.IncludeObject, status: int = 200
 ) -> Response:
-    if form.shape == TABLE:
-        return respond(in_version(one_row(kind, obj, include), form), form, status)
-    if form.shape in (PARTIAL, PARTIAL_LIST):
-        return respond(table.partial_metadata(obj), form, status)
-    return respond(obj, form, status)
+    shown = shaped(kind, obj, form, include)
+    if form.yaml:
+        return await negotiate.beside(partial(respond, shown, form, status), encode(shown))
+    return respond(shown, form, status)
 
 
-def bytes_response(kind: Kind, data: bytes, form: Form, include: table.IncludeObject) -> Response:
-    """The answer for an encoded object. In plain JSON its bytes are sent as they are."""
-    if form == Form():
-        return Response(200, data + b"\n")
-    return object_response(kind, orjson.loads(data), form, include)
+def shaped(kind: Kind, obj: Object, form: Form, include: table.IncludeObject) -> Object:
+    """One object in the form's shape: as it is, as a Table with one row, or only its metadata."""
+    if form.shape != TABLE:
+        return _metadata(obj, form) if form.shape else obj
+    made = table.table(kind, (), metadata={"resourceVersion": o.meta(obj).get("resourceVersion", "")})
+    return {**_in_version(made, form), "rows": [_row(kind, obj, form, include, CLOCK.now())]}
+
+
+def protobuf_of(kind: Kind, entry: Entry) -> bytes:
+    """An entry in its envelope."""
+    return protobuf.enveloped(kind.api_version, kind.kind, _protobuf_item(kind, entry))
+
+
+def _protobuf_item(kind: Kind, entry: Entry) -> bytes:
+    """An entry as protobuf. It is encoded once, for all gets, lists and watches."""
+    if entry.protobuf is None:
+        entry.protobuf = protobuf.item(entry.decoded(), kind.api_version, kind.kind)
+    return entry.protobuf
+
+
+def _row(kind: Kind, obj: Object, form: Form, include: table.IncludeObject, now: float) -> Object:
+    row = table.row(kind, obj, include_object=include, now=now)
+    if include == "Metadata":
+        _in_version(row["object"], form)
+    return row
+
+
+def _metadata(obj: Object, form: Form) -> Object:
+    return _in_version(table.partial_metadata(obj), form)
+
+
+def _in_version(made: Object, form: Form) -> Object:
+    """An object of `meta.k8s.io`, in the requested version."""
+    made["apiVersion"] = f"meta.k8s.io/{form.version}"
+    return made
 
 
 def respond(obj: Object, form: Form, status: int = 200) -> Response:
     if form.yaml:
-        return Response(status, yamldoc.write(obj), "application/yaml")
+        return Response(status, yamldoc.write(obj), YAML)
     if form.protobuf:
         return Response(status, protobuf.write(obj), protobuf.MEDIA_TYPE)
     return Response(status, encode(obj), JSON)
@@ -102,17 +195,9 @@ def negotiated(endpoint: Callable[..., Awaitable[Answer]]) -> Callable[..., Awai
         if form == Form() or not isinstance(answer, Response):
             return answer
         obj = orjson.loads(answer.body if isinstance(answer.body, bytes) else b"".join(answer.body))
-        return respond(table.partial_metadata(obj) if form.shape else obj, form, answer.status)
+        return respond(_metadata(obj, form) if form.shape else obj, form, answer.status)
 
     return ask
-
-
-def in_version(made: Object, form: Form) -> Object:
-    """A Table in the requested version of `meta.k8s.io`."""
-    if form.version != "v1":
-        for each in (made, *(row["object"] for row in made["rows"] if (row.get("object") or {}).get("kind"))):
-            each["apiVersion"] = f"meta.k8s.io/{form.version}"
-    return made
 
 
 def failed(error: errors.StatusError, accepted: str) -> Response:
@@ -126,30 +211,3 @@ def failed(error: errors.StatusError, accepted: str) -> Response:
         shown = respond(error.status, form)
         answer.body, answer.content_type = shown.body, shown.content_type
     return answer
-
-
-NO_COLUMNS = {"columnDefinitions": None}  # only the first event of a watch has them
-
-
-def event_renderer(kind: Kind, form: Form, include: table.IncludeObject) -> Renderer:
-    """The renderer for the objects in watch events."""
-    if form.shape == TABLE:
-        rows = Renderer(f"rows/{include}", lambda obj: {**one_row(kind, obj, include), **NO_COLUMNS})
-        return Renderer(f"table/{include}", lambda obj: one_row(kind, obj, include), later=rows)
-    if form.shape in (PARTIAL, PARTIAL_LIST):
-        return Renderer("partial", table.partial_metadata)
-    if form.protobuf:
-        return PROTOBUF_FRAMES
-    return PLAIN_FRAMES
-
-
-def _protobuf_frame(kind: str, data: bytes) -> bytes:
-    return protobuf.frame(kind, orjson.loads(data))
-
-
-PROTOBUF_FRAMES = Renderer("protobuf", None, _protobuf_frame)
-
-
-def one_row(kind: Kind, obj: Object, include: table.IncludeObject) -> Object:
-    version = (obj.get("metadata") or {}).get("resourceVersion", "")
-    return table.table(kind, [obj], include, metadata={"resourceVersion": version}, now=CLOCK.now())

@@ -14,8 +14,8 @@ from starlette.routing import BaseRoute, Match
 
 from apimachinery import errors, yamldoc
 from apiserver.auth.pending import settled
-from apiserver.request import negotiate
-from apiserver.request.message import JSON, STATE, Answer, Receive, Request, Scope, Send, encode, wants_pretty
+from apiserver.request import negotiate, protobuf
+from apiserver.request.message import JSON, STATE, Answer, Receive, Request, Scope, Send, encode
 from apiserver.rest import discovery, swagger
 from apiserver.rest.openapi import OpenApi
 from apiserver.rest.resources import OWN_GROUPS, no_page, not_allowed
@@ -27,7 +27,17 @@ from componentbase.health import Health
 READS = ["GET", "HEAD"]
 METHODS = [*READS, "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
 CHECKS = ("/livez", "/readyz", "/healthz")
-LISTED = (*CHECKS, "/metrics", "/version", "/api", "/api/v1", "/apis", "/openapi/v2", "/openapi/v3")
+LISTED = (
+    *CHECKS,
+    "/metrics",
+    "/metrics/slis",
+    "/version",
+    "/api",
+    "/api/v1",
+    "/apis",
+    "/openapi/v2",
+    "/openapi/v3",
+)
 NO_SNIFFING = {"x-content-type-options": "nosniff"}
 BY_ACCEPT = {"vary": "Accept"}
 
@@ -112,7 +122,7 @@ def _add_discovery(app: FastAPI, found: discovery.Discovery) -> None:
 def _discovered(found: discovery.Discovery, request: Request) -> HttpResponse:
     """The document of discovery at the request's path. Raises 404 and 406."""
     accepted = request.headers.get("accept", "")
-    pretty = wants_pretty(request.info, request.headers.get("user-agent", ""))
+    pretty = request.wants_pretty
     root, *names = (part for part in request.info.path.split("/") if part)
     if not names and (version := discovery.aggregated_version(accepted)):
         body = encode(found.aggregated(version, core=root == "api"), pretty=pretty)
@@ -123,8 +133,13 @@ def _discovered(found: discovery.Discovery, request: Request) -> HttpResponse:
         if root == "api" or names[0] in OWN_GROUPS:
             raise unknown_resource()
         return _not_found()
-    if negotiate.accept(accepted.replace("application/*", "*/*"), shapes=()).yaml:
+    form = negotiate.accept(accepted.replace("application/*", "*/*"), shapes=())
+    if form.yaml:
         return HttpResponse(yamldoc.write(document), 200, BY_ACCEPT, "application/yaml")
+    if form.protobuf:
+        return HttpResponse(
+            protobuf.write({"apiVersion": "v1", **document}), 200, BY_ACCEPT, protobuf.MEDIA_TYPE
+        )
     return HttpResponse(encode(document, pretty=pretty), 200, BY_ACCEPT, JSON)
 
 

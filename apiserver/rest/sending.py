@@ -13,9 +13,9 @@ from apiserver.request.message import (
     Send,
     Stream,
     prettified,
-    wants_pretty,
 )
 from componentbase import metrics
+from componentbase.pacing import paced
 from componentbase.tasks import until_one_ends
 
 logger = logging.getLogger("apiserver.sending")
@@ -53,11 +53,14 @@ def _body(data: bytes, *, more: bool) -> Message:
 async def _send_whole(request: Request, answer: Response, send: Send) -> None:
     if request.method == "HEAD":
         answer.body = b""
-    elif wants_pretty(request.info, request.headers.get("user-agent", "")):
+    elif request.wants_pretty:
         answer = prettified(answer)
     await send(_head(answer))
+    if not isinstance(answer.body, Joined):
+        await send(_body(answer.body, more=False))
+        return
     left = len(answer.body)
-    for piece in answer.body if isinstance(answer.body, Joined) else (answer.body,):
+    async for piece in paced(answer.body):
         left -= len(piece)
         await send(_body(piece, more=left > 0))
 
@@ -74,6 +77,7 @@ async def _send_stream(request: Request, answer: Stream, send: Send) -> None:
         await send(_body(b"", more=True))
         async for chunk in answer.chunks:
             await send(_body(chunk, more=True))
+            del chunk  # the next one may come in an hour
         await send(_body(b"", more=False))
 
     try:

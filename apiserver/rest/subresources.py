@@ -97,7 +97,7 @@ class Subresources:
         entry = await self._registry.reader.get(
             kind, info.namespace, info.name, info.first("resourceVersion")
         )
-        return self._scale_answer(request, kind, entry.decoded())
+        return await self._scale_answer(request, kind, entry.decoded())
 
     async def put_scale(self, request: Request, kind: Kind) -> Answer:
         call = self._verbs.call(request, kind, "update")
@@ -125,7 +125,7 @@ class Subresources:
             return stored
 
         obj, _ = await self._registry.update(replace(call, subresource="", admitted=True), change)
-        return self._scale_answer(request, kind, obj)
+        return await self._scale_answer(request, kind, obj)
 
     async def apply_scale(self, request: Request, kind: Kind) -> Answer:
         """Apply a Scale. Its only field is the number of replicas of the object."""
@@ -156,13 +156,13 @@ class Subresources:
             return new
 
         obj, _ = await registry.update(replace(call, subresource="", admitted=True), applied)
-        return self._scale_answer(request, kind, obj)
+        return await self._scale_answer(request, kind, obj)
 
     @staticmethod
-    def _scale_answer(request: Request, kind: Kind, obj: Object) -> Answer:
+    async def _scale_answer(request: Request, kind: Kind, obj: Object) -> Answer:
         form = negotiate.accept(request.headers.get("accept", ""))
         include = render.include_object(request.info.first("includeObject"))
-        return render.object_response(SCALE, scale_of(kind, obj), form, include)
+        return await render.object_response(SCALE, scale_of(kind, obj), form, include)
 
 
 Take = Callable[[Object, Object], Object]

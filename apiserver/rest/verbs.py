@@ -22,7 +22,9 @@ from apiserver.registry.registry import Registry, Replacement
 from apiserver.request import negotiate, options, protobuf
 from apiserver.request.message import JSON, Answer, Request, Stream
 from apiserver.rest import render, websockets
-from apiserver.rest.watch import Watcher, Watches
+from apiserver.rest.feeds import Watches
+from apiserver.rest.frames import Framer
+from apiserver.rest.watch import Watcher
 
 # Kinds whose DELETE returns the object even if it is gone (ReturnDeletedObject of the generic registry).
 RETURNS_DELETED = frozenset(
@@ -55,7 +57,7 @@ class Verbs:
         entry = await self.registry.reader.get(kind, info.namespace, info.name, info.first("resourceVersion"))
         if form.shape == negotiate.PARTIAL_LIST:
             raise errors.not_acceptable(f"you requested {form.shape}, but the requested object is not a list")
-        return render.bytes_response(kind, entry.data, form, include)
+        return await render.entry_response(kind, entry, form, include)
 
     async def list(self, request: Request, kind: Kind) -> Answer:
         form, include = self._form(request, kind)
@@ -64,7 +66,7 @@ class Verbs:
         listing = await self.registry.reader.list(
             kind, request.info.namespace, options.list_options(request.info)
         )
-        return render.listing_response(kind, listing, form, include)
+        return await render.listing_response(kind, listing, form, include, pretty=request.wants_pretty)
 
     async def watch(self, request: Request, kind: Kind) -> Answer:
         form, include = self._form(request, kind)
@@ -73,7 +75,7 @@ class Verbs:
             kind,
             request.info.namespace,
             options.list_options(request.info),
-            render.event_renderer(kind, form, include),
+            Framer(kind, form, include),
             reader=self.registry.reader,
             cacher=self.registry.cacher,
             watches=self.watches,
@@ -87,7 +89,7 @@ class Verbs:
         call = self.call(request, kind, "create")
         obj = await self.read(request, kind, call)
         created = await self.registry.create(call, obj)
-        return render.object_response(kind, created, form, include, 201)
+        return await render.object_response(kind, created, form, include, 201)
 
     async def update(self, request: Request, kind: Kind) -> Answer:
         form, include = self._form(request, kind)
@@ -95,7 +97,7 @@ class Verbs:
         obj = await self.read(request, kind, call)
         replaced = Replacement(obj, lambda: request.authorize(replace(request.info, verb="create")))
         updated, created = await self.registry.update(call, replaced)
-        return render.object_response(kind, updated, form, include, 201 if created else 200)
+        return await render.object_response(kind, updated, form, include, 201 if created else 200)
 
     async def patch(self, request: Request, kind: Kind) -> Answer:
         if patching.is_apply(request.headers.get("content-type", "")):
@@ -111,7 +113,7 @@ class Verbs:
             return self.patched(patch, stored, kind, call)
 
         updated, _ = await self.registry.update(call, patched)
-        return render.object_response(kind, updated, form, include)
+        return await render.object_response(kind, updated, form, include)
 
     async def apply(self, request: Request, kind: Kind) -> Answer:
         """Server-side apply (KEP-555): a PATCH that creates the object if it does not exist."""
@@ -134,7 +136,7 @@ class Verbs:
             return obj
 
         obj, created = await registry.update(call, applied, create_missing=True)
-        return render.object_response(kind, obj, form, include, 201 if created else 200)
+        return await render.object_response(kind, obj, form, include, 201 if created else 200)
 
     async def delete(self, request: Request, kind: Kind) -> Answer:
         form, include = self._form(request, kind)
@@ -143,22 +145,16 @@ class Verbs:
         obj, gone = await self.registry.delete(call, chosen)
         if gone and kind.resource not in RETURNS_DELETED:
             return render.respond(deleted_status(kind, obj), form)
-        return render.object_response(kind, obj, form, include, 202 if chosen.cascades and not gone else 200)
+        return await render.object_response(
+            kind, obj, form, include, 202 if chosen.cascades and not gone else 200
+        )
 
     async def deletecollection(self, request: Request, kind: Kind) -> Answer:
+        form, include = self._form(request, kind)
         call, chosen = await self._deletion(request, kind, "deletecollection")
         which = options.list_options(request.info)
         listing = await self.registry.delete_collection(call, which, chosen)
-        objects = [entry.decoded() for entry in listing.entries]
-        head = {
-            "kind": kind.list_kind,
-            "apiVersion": kind.api_version,
-            "metadata": render.list_metadata(listing),
-        }
-        if not isinstance(kind, CustomKind):
-            for obj in objects:
-                del obj["kind"], obj["apiVersion"]
-        return render.respond({**head, "items": objects}, negotiate.Form())
+        return await render.listing_response(kind, listing, form, include, pretty=request.wants_pretty)
 
     async def _deletion(self, request: Request, kind: Kind, verb: str) -> tuple[Call, options.DeleteOptions]:
         call, chosen = self.call(request, kind, verb), await self._delete_options(request)
@@ -249,9 +245,8 @@ class Verbs:
         """The requested form of the answer. Raises 406.
         It is read first, so that a 406 means that nothing has changed.
         """
-        form = negotiate.accept(request.headers.get("accept", ""))
-        if form.protobuf and not protobuf.definition_of(kind.api_version, kind.kind):
-            raise negotiate.not_acceptable()
+        numbered, stream = not isinstance(kind, CustomKind), request.info.verb == "watch"
+        form = negotiate.accept(request.headers.get("accept", ""), numbered=numbered, stream=stream)
         return form, render.include_object(request.info.first("includeObject"))
 
 

@@ -1,76 +1,36 @@
-"""A watch: the initial state if requested, then events from the cache's log, then
-bookmarks, until the timeout.
+"""A watch: the initial state if requested, then events from the cache's log and bookmarks, until the timeout.
 
-A watcher is a position in the log (see storage/watchcache.py) and has no queue. A client that does not read
-is held back by flow control of the connection. If its position has left the log's window by then, the watch
+A watcher is a position in the log (see storage/watchcache.py) and has no queue. One that is behind gets its
+events in pieces, as fast as its client reads. If its position has left the log's window by then, the watch
 ends and the client has to list again.
 
-The task of a watch sleeps while its client keeps up. One callback writes new events to the connections of all
-sleeping watches (`Watches.changed`). It wakes a task only if the connection cannot take the bytes.
+The task of a watch sleeps while its client keeps up. A `Feed` (feeds.py) then writes the new events.
 """
 
 from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Callable
-
-import orjson
+import time
+from collections.abc import AsyncIterator
+from typing import Any
 
 from apimachinery import errors
+from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.registry.reading import FRESH_TIMEOUT, Reader, selector_filter
+from apiserver.request.message import PIECE
 from apiserver.request.options import ListOptions, parse_version
+from apiserver.rest.feeds import Feed, Watches, topic_of
+from apiserver.rest.frames import Framer
 from apiserver.storage.cacher import Cacher
-from apiserver.storage.watchcache import Entry, Event, Renderer, ResourceCache, encode_frame
+from apiserver.storage.watchcache import Entry, Event, ResourceCache
 from componentbase.http.server import Push
+from componentbase.pacing import SLICE, paced
 
 BOOKMARK_SECONDS = 60.0
 MIN_TIMEOUT = 1800.0  # without a timeout, a watch ends at a random time between this and twice this
-INITIAL_CHUNK = 500
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
-
-
-# The bytes for all watchers that get the same events in the same form, and their next renderer.
-Made = dict[tuple[object, ...], tuple[bytes, Renderer]]
-
-
-class Watches:
-    """All watches of the server: they get new events together, and a shutdown can end them cleanly."""
-
-    def __init__(self) -> None:
-        self.stopping = False
-        self._wakes: set[Callable[[], None]] = set()
-        self._due: dict[Watcher, None] = {}
-
-    def __len__(self) -> int:
-        return len(self._wakes)
-
-    def add(self, wake: Callable[[], None]) -> Callable[[], None]:
-        self._wakes.add(wake)
-        return lambda: self._wakes.discard(wake)
-
-    def stop(self) -> None:
-        """End every watch after its pending events are sent."""
-        self.stopping = True
-        for wake in list(self._wakes):
-            wake()
-
-    def changed(self, watcher: Watcher) -> None:
-        """Deliver the watcher's new events in the next turn of the loop, when all changes are applied."""
-        if not self._due:
-            asyncio.get_running_loop().call_soon(self.deliver)
-        self._due[watcher] = None
-
-    def deliver(self) -> None:
-        """Deliver the new events now."""
-        due, self._due = self._due, {}
-        made: Made = {}
-        for watcher in due:
-            try:
-                watcher.deliver(made)
-            except Exception:
-                watcher.wake()  # its task gets the same error, and ends
 
 
 class Watcher:
@@ -81,7 +41,7 @@ class Watcher:
         kind: Kind,
         namespace: str,
         options: ListOptions,
-        renderer: Renderer,
+        framer: Framer,
         *,
         reader: Reader,
         cacher: Cacher,
@@ -90,153 +50,141 @@ class Watcher:
     ) -> None:
         """`push` writes to the client without the task of the watch. None if that is not possible."""
         self._kind = kind
+        self._namespace = namespace if kind.namespaced else ""
         self._push = push
         self._options = options
-        self._renderer = renderer
+        self._framer = framer
         self._reader = reader
         self._cacher = cacher
         self._watches = watches
-        self._accepts = selector_filter(kind, options, namespace if kind.namespaced else "")
-        self._selection = (namespace, options.label_selector, options.field_selector)
+        self._accepts = selector_filter(kind, options, self._namespace)
+        self._selection = (self._namespace, options.label_selector, options.field_selector)
         self._cache: ResourceCache = cacher.of(kind)
         self._wake = asyncio.Event()
-        self.wake = self._wake.set
-        self._asleep = False
-        self._position = self._generation = 0  # in the log of the cache
+        self._generation = 0
         self._after = 0  # events up to this revision are left out
+        self.topic = topic_of(self._namespace, options)
+        self.position = 0
+        self.wake = self._wake.set
 
     async def start(self) -> AsyncIterator[bytes]:
         """Wait for the state that the watch starts from (raises StatusError), then return the stream."""
-        options = self._options
+        options, cache = self._options, self._cache
         wants_state = options.send_initial_events or (
             options.send_initial_events is None and options.resource_version in ("", "0")
         )
         if wants_state or not options.resource_version:
             await self._reader.reach(options.resource_version)
             await self._reader.settled(self._kind)
-            return self._stream(self._cacher.shown_by(self._cache), bool(wants_state))
-        version = parse_version(options.resource_version)  # list_options has validated it
-        await self._cacher.wait_for(version, FRESH_TIMEOUT)
-        return self._stream(version, False)
+            self._after = self._cacher.shown_by(cache)
+        else:
+            self._after = parse_version(options.resource_version)  # list_options has validated it
+            await self._cacher.wait_for(self._after, FRESH_TIMEOUT)
+        self._reader.check_readable(self._kind, self._namespace, options)
+        self._generation = cache.generation
+        if wants_state:
+            self.position = cache.end
+            return self._stream(self._reader.selected(self._kind, self._namespace, options))
+        if self._after < cache.floor:
+            return self._failure(errors.gone(f"too old resource version: {self._after} ({cache.floor})"))
+        self.position = cache.position_after(self._after)
+        return self._stream([])
 
-    async def _stream(self, revision: int, wants_state: bool) -> AsyncIterator[bytes]:
-        cache = self._cache
-        if revision < cache.floor and not wants_state:
-            yield self._renderer.frame("ERROR", expired(revision, cache.floor))
-            return
-        self._generation, self._after = cache.generation, revision
-        self._position = cache.end if wants_state else cache.position_after(revision)
-        state = self._state() if wants_state else []
-        for start in range(0, len(state), INITIAL_CHUNK):
-            yield b"".join(
-                encode_frame("ADDED", entry.data, self._next_renderer())
-                for entry in state[start : start + INITIAL_CHUNK]
-            )
-        if wants_state and self._options.send_initial_events and self._options.bookmarks:
-            yield self._bookmark(revision, initial_end=True)
-        del state
-        leave, gone = cache.on_change(self._on_change), self._watches.add(self.wake)
-        try:
-            async for chunk in self._follow():
+    async def _failure(self, error: errors.StatusError) -> AsyncIterator[bytes]:
+        yield self._framer.of_error(error.status)
+
+    async def _stream(self, state: list[Entry]) -> AsyncIterator[bytes]:
+        piece = bytearray()
+        async for entry in paced(state):
+            piece += self._next_framer().of_entry("ADDED", entry)
+            if len(piece) >= PIECE:
+                yield bytes(piece)
+                piece.clear()
+        if self._options.send_initial_events and self._options.bookmarks:
+            piece += self._bookmark(self._after, initial_end=True)
+        if piece:
+            yield bytes(piece)
+        del state, piece
+        with self._watches.following(self._cache, self) as feed:
+            async for chunk in self._follow(feed):
                 yield chunk
-        finally:
-            leave()
-            gone()
+                del chunk
 
-    def _state(self) -> list[Entry]:
-        return [entry for entry in self._cache.scan() if self._accepts is None or self._accepts(entry)]
-
-    def _on_change(self) -> None:
-        if self._asleep:
-            self._watches.changed(self)
-
-    def deliver(self, made: Made) -> None:
-        """Write the new events to the client while the task sleeps, or wake the task."""
-        if not self._asleep:
-            return
-        cache, renderer = self._cache, self._renderer
-        start = self._generation, self._position, self._after
-        key = (cache, *start, self._selection, renderer.name)
-        found = made.get(key)
-        if found is None:
-            events = cache.since(self._position)
-            if events is None or cache.generation != self._generation:
-                self.wake()  # the watch ends
-                return
-            data = b"".join(self._frames(events))
-            found = made[key] = (data, self._renderer)
-            self._renderer = renderer
-        chunk, after = found
-        if chunk and (self._push is None or not self._push(chunk)):
-            self.wake()
-            return
-        self._position, self._renderer = cache.end, after
-
-    async def _follow(self) -> AsyncIterator[bytes]:
+    async def _follow(self, feed: Feed) -> AsyncIterator[bytes]:
         now = asyncio.get_running_loop().time
         seconds = self._options.timeout_seconds
         end = now() + (seconds if seconds else MIN_TIMEOUT * (1 + random.random()))
         next_bookmark = now() + BOOKMARK_SECONDS * (0.8 + 0.4 * random.random())
-        while True:
+        while self._cache.generation == self._generation and self._cache.has(self.position):
             self._wake.clear()
-            events = self._cache.since(self._position)
-            if events is None or self._cache.generation != self._generation:
-                return
-            self._position += len(events)
-            chunk = b"".join(self._frames(events))
-            if chunk:
-                yield chunk
+            if self.position < self._cache.end:
+                if chunk := self._catch_up():
+                    yield chunk
+                del chunk
+                await asyncio.sleep(0)
                 continue
-            if self._watches.stopping or now() >= end:
-                if self._options.bookmarks:
-                    yield self._bookmark(self._cacher.shown_by(self._cache))
-                return
-            if now() >= next_bookmark:
-                next_bookmark = now() + BOOKMARK_SECONDS
-                if self._options.bookmarks:
-                    yield self._bookmark(self._cacher.shown_by(self._cache))
+            over = self._watches.stopping or now() >= end
+            if not over and now() < next_bookmark:
+                await self._sleep(feed, min(end, next_bookmark) - now())
                 continue
-            await self._sleep(min(end, next_bookmark) - now())
+            next_bookmark = now() + BOOKMARK_SECONDS
+            if self._options.bookmarks:
+                yield self._bookmark(self._cacher.shown_by(self._cache))
+            if over:
+                return
 
-    async def _sleep(self, seconds: float) -> None:
-        """Wait until the task has to do something itself. Meanwhile `deliver` writes new events."""
-        if self._after <= self._cache.latest:
+    def _catch_up(self) -> bytes:
+        """The next piece of the events that the client has not got."""
+        chunk, count, self._framer = self._piece(self._cache.since(self.position) or [])
+        self.position += count
+        return chunk
+
+    def take(self, events: list[Event], shared: dict[Any, Any]) -> bool:
+        """Write new events while the task sleeps. Returns False if the task must do it."""
+        key = (self._selection, self._framer.name, self._after)
+        made = shared.get(key)
+        if made is None:
+            made = shared[key] = self._piece(events)
+        chunk, count, framer = made
+        if count < len(events) or (chunk and (self._push is None or not self._push(chunk))):
+            return False
+        self._framer = framer
+        return True
+
+    def _piece(self, events: list[Event]) -> tuple[bytes, int, Framer]:
+        """The frames of the first events, up to a size and a time; their number; and the next framer."""
+        framer, frames, size, count = self._framer, [], 0, 0
+        due = time.perf_counter() + SLICE
+        for event in events:
+            count += 1
+            if event.revision > self._after and (event_type := event.type_for(self._accepts)):
+                frames.append(framer.of_event(event_type, event))
+                framer, size = framer.later, size + len(frames[-1])
+                if size >= PIECE or time.perf_counter() >= due:
+                    break
+        return b"".join(frames), count, framer
+
+    async def _sleep(self, feed: Feed, seconds: float) -> None:
+        """Wait until the task has to do something itself."""
+        if self._after <= self._cacher.shown_by(self._cache):
             self._after = 0  # later events are newer anyway
-        self._asleep = True
+        feed.join(self)
         try:
-            async with asyncio.timeout(max(seconds, 0)):
+            async with asyncio.timeout(seconds):
                 await self._wake.wait()
         except TimeoutError:
             return
         finally:
-            self._asleep = False
+            feed.leave(self)
 
     def _bookmark(self, revision: int, *, initial_end: bool = False) -> bytes:
         """A bookmark event with the current revision. The one after the initial events has an annotation."""
-        fields: dict[str, object] = {"resourceVersion": str(revision)}
+        fields: Object = {"resourceVersion": str(revision)}
         if initial_end:
             fields["annotations"] = {INITIAL_EVENTS_END: "true"}
         obj = {"kind": self._kind.kind, "apiVersion": self._kind.api_version, "metadata": fields}
-        return self._renderer.frame("BOOKMARK", orjson.dumps(obj))
+        return self._next_framer().of_object("BOOKMARK", obj)
 
-    def _frames(self, events: list[Event]) -> list[bytes]:
-        out = []
-        for event in events:
-            if event.revision <= self._after:
-                continue
-            kind = event.type_for(self._accepts)
-            if kind:
-                out.append(event.frame(kind, self._next_renderer()))
-        return out
-
-    def _next_renderer(self) -> Renderer:
-        """The renderer of the next event."""
-        renderer = self._renderer
-        if renderer.later is not None:
-            self._renderer = renderer.later
-        return renderer
-
-
-def expired(revision: int, oldest: int) -> bytes:
-    """The Status that ends a watch if its resourceVersion is too old."""
-    return orjson.dumps(errors.gone(f"too old resource version: {revision} ({oldest})").status)
+    def _next_framer(self) -> Framer:
+        framer, self._framer = self._framer, self._framer.later
+        return framer

@@ -16,14 +16,31 @@ from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.storage import codec
 from apiserver.storage.feeder import Feeder, Item
-from apiserver.storage.interface import PREFIX, Batch, Change, Compacted, StorageError, Store, Unavailable
+from apiserver.storage.interface import (
+    PREFIX,
+    Batch,
+    Change,
+    Compacted,
+    StorageError,
+    Store,
+    Unavailable,
+    Undecodable,
+)
 from apiserver.storage.watchcache import NOTHING, Entry, ResourceCache
+from componentbase import metrics
+from componentbase.pacing import paced
 
 logger = logging.getLogger("apiserver.cacher")
 
 PAGE = 500
 LOAD_DEADLINE = 5.0
 RETRY_FIRST, RETRY_MAX = 0.05, 2.0
+
+UNREADABLE = metrics.counter(
+    "apiserver_storage_decode_errors",
+    "Number of stored objects that could not be read.",
+    ("group", "resource"),
+)
 
 Sleep = Callable[[float], Awaitable[None]]
 
@@ -71,11 +88,12 @@ class Cacher:
         held = self._held[id(cache)] = []
         try:
             items, revision = await self._read(kind)
+            filling = _Filling(kind, cache)
+            async for item in paced(items):
+                filling.add(item)
             # A list of all resources may have filled the cache meanwhile.
-            if cache.feeder is not None and not cache.feeder.started:
-                cache.feeder.reset(items, revision)
-            elif cache.feeder is None and not cache.generation:
-                cache.reset(self._entries(kind, items), revision)
+            if not (cache.feeder.started if cache.feeder is not None else cache.generation):
+                filling.finish(revision)
             for change in held:
                 self._apply_to(kind, cache, change)
         except BaseException:
@@ -131,17 +149,20 @@ class Cacher:
         while True:
             page = await self._store.list(prefix, start=start, limit=PAGE, revision=revision)
             revision = page.revision
-            items += [Item(item.key[len(prefix) :], item.value, item.revision) for item in page.items]
+            items += [
+                Item(item.key[len(prefix) :], item.value, item.revision, item.fault) for item in page.items
+            ]
             if not page.more or not page.items:
                 return items, revision
             start = page.items[-1].key + "\0"
 
-    def _entries(self, kind: Kind, items: Iterable[Item]) -> dict[str, Entry]:
-        made = ((key, self._entry(kind, key, value or b"", revision)) for key, value, revision in items)
-        return {key: entry for key, entry in made if entry is not None}
-
     def of(self, kind: Kind) -> ResourceCache:
         return self._by_kind[(kind.group, kind.version, kind.resource)]
+
+    def unreadable(self) -> dict[str, int]:
+        """The number of stored objects that cannot be read, for each resource that has some."""
+        followed = (each for forms in self._resources.values() for each in forms)
+        return {kind.group_resource: len(cache.unreadable) for kind, cache in followed if cache.unreadable}
 
     async def run(self) -> None:
         """List everything, then follow the changes. If the store has compacted missed changes, list again.
@@ -211,8 +232,7 @@ class Cacher:
 
     async def _list(self) -> None:
         """Read all objects at one revision, and replace the contents of every cache."""
-        fresh: dict[int, dict[str, Entry]] = {}
-        unread: dict[int, list[Item]] = {}
+        fresh: dict[ResourceCache, _Filling] = {}
         start, revision = "", 0
         while True:
             page = await self._store.list(PREFIX, start=start, limit=PAGE, revision=revision)
@@ -220,21 +240,14 @@ class Cacher:
             for item in page.items:
                 forms, key = self._locate(item.key)
                 for kind, cache in forms:
-                    if cache.feeder is not None:
-                        unread.setdefault(id(cache), []).append(Item(key, item.value, item.revision))
-                        continue
-                    entry = self._entry(kind, key, item.value, item.revision)
-                    if entry is not None:
-                        fresh.setdefault(id(cache), {})[key] = entry
+                    filling = fresh[cache] = fresh.get(cache) or _Filling(kind, cache)
+                    filling.add(Item(key, item.value, item.revision, item.fault))
             if not page.more or not page.items:
                 break
             start = page.items[-1].key + "\0"
         for followed in self._resources.values():
-            for _, cache in followed:
-                if cache.feeder is not None:
-                    cache.feeder.reset(unread.get(id(cache), []), revision)
-                else:
-                    cache.reset(fresh.get(id(cache), {}), revision)
+            for kind, cache in followed:
+                (fresh.get(cache) or _Filling(kind, cache)).finish(revision)
         self._advance(revision)
         self.ready.set()
 
@@ -258,16 +271,18 @@ class Cacher:
         A cache listed at a revision takes only newer changes, even if others arrive late.
         """
         key = change.key[len(PREFIX) + len(kind.storage_prefix) + 1 :]
-        if cache.feeder is not None:
-            cache.feeder.change(Item(key, change.value, change.revision))
-            return
+        item = Item(key, change.value, change.revision, change.fault)
         if change.revision <= cache.floor:
             return
-        if change.value is None:
-            cache.apply(key, change.revision, None)
+        try:
+            entry = _read_item(kind, item, converts=cache.feeder is not None)
+        except Undecodable as error:
+            cache.spoil(key, str(error))
             return
-        entry = self._entry(kind, key, change.value, change.revision)
-        if entry is not None:
+        cache.unreadable.pop(key, None)
+        if cache.feeder is not None:
+            cache.feeder.change(item)
+        else:
             cache.apply(key, change.revision, entry)
 
     def _locate(self, key: str) -> tuple[Sequence[tuple[Kind, ResourceCache]], str]:
@@ -280,14 +295,6 @@ class Cacher:
             if found and len(parts) > taken:
                 return found, "/".join(parts[taken:])
         return (), ""
-
-    def _entry(self, kind: Kind, key: str, value: bytes, revision: int) -> Entry | None:
-        try:
-            obj = decode_stored(kind, value, revision)
-        except (ValueError, KeyError, TypeError, AttributeError) as error:
-            logger.error("cannot read stored object %s%s/%s: %r", PREFIX, kind.storage_prefix, key, error)
-            return None
-        return read_entry(kind, key, obj, revision)
 
     def _advance(self, revision: int) -> None:
         self.revision = max(self.revision, revision)
@@ -315,6 +322,50 @@ class Cacher:
                             question.set_result(revision)
                 finally:
                     self._asking = False
+
+
+class _Filling:
+    """The next content of one cache, while it is listed."""
+
+    def __init__(self, kind: Kind, cache: ResourceCache) -> None:
+        self._kind, self._cache = kind, cache
+        self._entries: dict[str, Entry] = {}
+        self._items: list[Item] = []  # for a feeder
+        self._unreadable: dict[str, str] = {}
+
+    def add(self, item: Item) -> None:
+        try:
+            entry = _read_item(self._kind, item, converts=self._cache.feeder is not None)
+        except Undecodable as error:
+            self._unreadable[item.key] = str(error)
+            return
+        if entry is None:
+            self._items.append(item)
+        else:
+            self._entries[item.key] = entry
+
+    def finish(self, revision: int) -> None:
+        cache = self._cache
+        cache.unreadable = self._unreadable
+        if cache.feeder is not None:
+            cache.feeder.reset(self._items, revision)
+        else:
+            cache.reset(self._entries, revision)
+
+
+def _read_item(kind: Kind, item: Item, *, converts: bool) -> Entry | None:
+    """The entry of a stored value; None for a deletion, and if a feeder `converts` it. Raises Undecodable."""
+    fault = item.fault
+    if not fault:
+        if item.value is None or converts:
+            return None
+        try:
+            return make_entry(kind, item.key, decode_stored(kind, item.value, item.revision), item.revision)
+        except (ValueError, KeyError, TypeError, AttributeError):
+            fault = f"{PREFIX}{kind.storage_prefix}/{item.key}: the stored value is not a {kind.kind} in JSON"
+    logger.error("cannot read %s", fault)
+    UNREADABLE.labels(kind.group, kind.resource).inc()
+    raise Undecodable(fault)
 
 
 def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:

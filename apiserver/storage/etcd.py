@@ -84,7 +84,7 @@ class EtcdStore:
             (start or prefix).encode(), prefix_end(prefix.encode()), limit=limit, revision=revision
         )
         answer = await self._read(request)
-        items = [self._open(kv) for kv in answer.kvs]
+        items = [self._listed(kv) for kv in answer.kvs]
         return Page(items, revision or int(answer.header.revision), int(answer.count))
 
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
@@ -204,6 +204,12 @@ class EtcdStore:
         key = kv.key.decode()
         return Stored(key, self._transformer_of(key).from_storage(key, kv.value), int(kv.mod_revision))
 
+    def _listed(self, kv: kv_pb2.KeyValue) -> Stored:
+        try:
+            return self._open(kv)
+        except Undecodable as error:
+            return Stored(kv.key.decode(), b"", int(kv.mod_revision), str(error))
+
     def _change(self, event: kv_pb2.Event) -> Change:
         kv = event.kv
         key, revision = kv.key.decode(errors="replace"), kv.mod_revision
@@ -211,8 +217,8 @@ class EtcdStore:
             return Change(key, None, revision)
         try:
             return Change(key, self._transformer_of(key).from_storage(key, kv.value), revision)
-        except Undecodable:
-            return Change(key, b"", revision)
+        except Undecodable as error:
+            return Change(key, b"", revision, str(error))
 
 
 def _is_outcome(found: kv_pb2.KeyValue | None, sealed: bytes | None, expected: int) -> bool:

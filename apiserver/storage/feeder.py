@@ -34,6 +34,7 @@ class Item(NamedTuple):
     key: str
     value: bytes | None
     revision: int
+    fault: str = ""  # why the value cannot be decrypted
 
 
 class _Step(NamedTuple):

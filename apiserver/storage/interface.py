@@ -62,6 +62,7 @@ class Stored:
     key: str
     value: bytes
     revision: int
+    fault: str = ""  # in a list: why the value cannot be decrypted; `value` is then empty
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +79,13 @@ class Page:
     def more(self) -> bool:
         return self.count > len(self.items)
 
+    def readable(self) -> Sequence[Stored]:
+        """The items. Raises Undecodable if one of them cannot be decrypted."""
+        for item in self.items:
+            if item.fault:
+                raise Undecodable(item.fault)
+        return self.items
+
 
 @dataclass(slots=True)
 class Change:
@@ -86,6 +94,7 @@ class Change:
     key: str
     value: bytes | None
     revision: int
+    fault: str = ""  # why the value cannot be decrypted; `value` is then empty
 
 
 @dataclass(slots=True)

@@ -5,15 +5,15 @@ in the store. The log is a window of recent events; a watcher is a position in i
 Invariants:
 
 - `floor` is the oldest revision that a watch may start from. The log has every later event of this resource.
-- The frame of an event (the bytes of one watch event) is encoded once and shared by all watchers.
-- Entries are immutable; an update replaces the entry.
+- The object of an entry never changes; an update replaces the entry.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, NamedTuple
+from dataclasses import dataclass, field
+from typing import Any
 
 import orjson
 from sortedcontainers import SortedDict
@@ -24,7 +24,8 @@ LOG_CAPACITY = 4096
 NOTHING: Mapping[str, str] = {}
 
 
-class Entry(NamedTuple):
+@dataclass(slots=True)
+class Entry:
     """One object: its bytes in the API's format, and the values that selectors compare.
 
     The bytes are in two parts. `head` has kind and apiVersion and is shared by all objects of a kind. `rest`
@@ -39,6 +40,7 @@ class Entry(NamedTuple):
     rest: bytes
     labels: Mapping[str, str]
     fields: Mapping[str, str]
+    protobuf: bytes | None = field(default=None, compare=False)  # made by the first reader that wants it
 
     @property
     def data(self) -> bytes:
@@ -54,38 +56,18 @@ class Entry(NamedTuple):
 Filter = Callable[[Entry], bool]
 
 
-def json_line(kind: str, data: bytes) -> bytes:
-    """One line of a watch: `{"type":...,"object":...}` and a newline."""
-    return b'{"type":"' + kind.encode() + b'","object":' + data + b"}\n"
-
-
-class Renderer(NamedTuple):
-    """A format for watch events.
-    `name` identifies it, so that frames can be shared. `render` changes the object (None: its own bytes).
-    `frame` adds the type of the event. `later` is the format of all events after the first; None: the same.
-    """
-
-    name: str
-    render: Callable[[Object], Any] | None
-    frame: Callable[[str, bytes], bytes] = json_line
-    later: Renderer | None = None
-
-
-PLAIN = Renderer("", None)
-
-
 class Event:
     """A change of one key. `entry` is the new state (None: deleted), `previous`
     the old one (None: created).
     """
 
-    __slots__ = ("_frames", "entry", "previous", "revision")
+    __slots__ = ("entry", "frames", "previous", "revision")
 
     def __init__(self, revision: int, entry: Entry | None, previous: Entry | None) -> None:
         self.revision = revision
         self.entry = entry
         self.previous = previous
-        self._frames: dict[tuple[str, str], bytes] = {}
+        self.frames: dict[tuple[str, str], bytes] = {}  # converted forms, which all watchers share
 
     def type_for(self, accepts: Filter | None) -> str:
         """ADDED, MODIFIED or DELETED for a watcher with this filter; "" if it does not get the event.
@@ -99,29 +81,13 @@ class Event:
             return "MODIFIED" if before else "ADDED"
         return "DELETED" if before else ""
 
-    def frame(self, kind: str, renderer: Renderer = PLAIN) -> bytes:
-        """The bytes of this event in a watch, as type `kind`."""
-        key = (kind, renderer.name)
-        frame = self._frames.get(key)
-        if frame is None:
-            frame = self._frames[key] = encode_frame(kind, self._data(kind), renderer)
-        return frame
-
-    def _data(self, kind: str) -> bytes:
-        if kind != "DELETED":
-            assert self.entry is not None
-            return self.entry.data
-        assert self.previous is not None
-        last = self.previous.decoded()
-        last["metadata"]["resourceVersion"] = str(self.revision)
-        return orjson.dumps(last)
-
-
-def encode_frame(kind: str, data: bytes, renderer: Renderer = PLAIN) -> bytes:
-    """The bytes of one watch event."""
-    if renderer.render is not None:
-        data = orjson.dumps(renderer.render(orjson.loads(data)))
-    return renderer.frame(kind, data)
+    def shown(self, event_type: str) -> Object:
+        """The object that a watcher gets. If it is deleted, that is its last state with this revision."""
+        entry = self.previous if event_type == "DELETED" else self.entry
+        assert entry is not None
+        obj = entry.decoded()
+        obj["metadata"]["resourceVersion"] = str(self.revision)
+        return obj
 
 
 class ResourceCache:
@@ -129,6 +95,7 @@ class ResourceCache:
 
     def __init__(self, capacity: int = LOG_CAPACITY) -> None:
         self.entries: SortedDict = SortedDict()
+        self.unreadable: dict[str, str] = {}  # key -> why its stored value cannot be read
         self.floor = 0
         self.latest = 0  # revision of the newest change
         self.generation = 0  # number of resets; watchers of an older generation must start again
@@ -158,6 +125,8 @@ class ResourceCache:
             del self.entries[key]
         else:
             self.entries[key] = entry
+        if previous is not None:
+            previous.protobuf = None  # the log keeps the entry, but few will read it
         event = Event(revision, entry, previous)
         self._log.append(event)
         self.latest = revision
@@ -166,6 +135,12 @@ class ResourceCache:
             self._drop(len(self._log) - self._capacity)
         self._wake()
         return event
+
+    def spoil(self, key: str, why: str) -> None:
+        """Note that the value of `key` cannot be read. Watchers must start again: they would miss it."""
+        self.unreadable[key] = why
+        self.generation += 1
+        self._wake()
 
     def forget(self, revision: int) -> None:
         """Remove the events up to `revision` from the window. Without this, rare events stay for days."""
@@ -187,13 +162,15 @@ class ResourceCache:
         """The position of the first event after `revision`, which must not be below `floor`."""
         return self._offset + bisect_right(self._log, revision, key=lambda event: event.revision)
 
+    def has(self, position: int) -> bool:
+        """True if the window still has all events from `position` on."""
+        return position >= self._offset
+
     def since(self, position: int) -> list[Event] | None:
         """The events from `position` on.
         None if some are no longer in the window, because the watcher is too slow.
         """
-        if position < self._offset:
-            return None
-        return self._log[position - self._offset :]
+        return self._log[position - self._offset :] if self.has(position) else None
 
     def get(self, key: str) -> Entry | None:
         entry: Entry | None = self.entries.get(key)

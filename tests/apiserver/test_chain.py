@@ -29,6 +29,7 @@ ANSWERS = [
     ("HEAD", "/livez/ping", 200),
     ("GET", "/livezz", 404),
     ("GET", "/metrics", 200),
+    ("GET", "/metrics/slis", 200),
     ("GET", "/statusz", 200),
     ("GET", "/openapi/v3/apis/policy/v1", 200),
     ("GET", "/openapi/v3/apis/absent/v1", 404),

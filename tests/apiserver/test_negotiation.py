@@ -21,7 +21,10 @@ META = ";v=v1;g=meta.k8s.io"
         (f"application/yaml;as=Table{META}", Form(TABLE, yaml=True)),
         ("application/json;as=Table;v=v1beta1;g=meta.k8s.io", Form(TABLE, version="v1beta1")),
         (f"application/json;as=Odd{META},application/json;as=PartialObjectMetadata{META}", Form(PARTIAL)),
-        ("application/vnd.kubernetes.protobuf,application/json", Form()),
+        ("application/vnd.kubernetes.protobuf,application/json", Form(protobuf=True)),
+        ("application/json,application/vnd.kubernetes.protobuf", Form()),
+        ("*/*, application/vnd.kubernetes.protobuf", Form(protobuf=True)),
+        (f"application/vnd.kubernetes.protobuf;as=Table{META},application/json", Form()),
         ("application/vnd.kubernetes.protobuf", Form(protobuf=True)),
     ],
 )

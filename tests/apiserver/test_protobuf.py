@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import struct
-
 import pytest
 
 from apimachinery.objects import Object
 from apimachinery.protobuf import decode, wire
 from apiserver import kinds
-from apiserver.request import negotiate, protobuf
+from apiserver.request import protobuf
 from tests.apiserver.extensions.test_crds import WIDGETS, define
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
@@ -182,58 +180,14 @@ def test_what_is_written_in_protobuf_is_what_json_would_have_written(
     run(test)
 
 
-def test_lists_and_watches_in_protobuf() -> None:
-    async def test(api: Harness) -> None:
-        await api.ok("POST", CONFIG_MAPS, config_map("a", k="v"))
-        listed = protobuf.read((await api.call("GET", CONFIG_MAPS, headers=ONLY)).content)
-        assert listed["kind"] == "ConfigMapList" and [item["data"] for item in listed["items"]] == [
-            {"k": "v"}
-        ]
-        version = listed["metadata"]["resourceVersion"]
-        await api.ok("DELETE", f"{CONFIG_MAPS}/a")
-        query = f"?watch=1&timeoutSeconds=1&allowWatchBookmarks=true&resourceVersion={version}"
-        answer = await api.call("GET", CONFIG_MAPS + query, headers=ONLY)
-        assert answer.headers["content-type"] == f"{protobuf.MEDIA_TYPE};stream=watch"
-        events = list(frames(answer.content))
-        assert [(kind, obj["metadata"].get("name")) for kind, obj in events] == [
-            ("DELETED", "a"),
-            ("BOOKMARK", None),
-        ]
-        kind = api.server.scheme.resource("", "v1", "configmaps")
-        assert kind is not None
-        api.server.cacher.of(kind).floor = api.server.cacher.revision  # as if the window had moved on
-        gone = await api.call("GET", f"{CONFIG_MAPS}?watch=1&resourceVersion={version}", headers=ONLY)
-        assert [(kind, obj["code"]) for kind, obj in frames(gone.content)] == [("ERROR", 410)]
-
-    run(test)
-
-
-def frames(data: bytes) -> list[tuple[str, Object]]:
-    """The events of a watch. Each is a length of four bytes and a WatchEvent in its envelope."""
-    out = []
-    while data:
-        (size,) = struct.unpack(">I", data[:4])
-        envelope, data = data[4 : 4 + size], data[4 + size :]
-        event = dict(wire.fields(dict(wire.fields(envelope[4:]))[2]))  # type: ignore[arg-type]
-        raw = dict(wire.fields(event[2]))[1]  # type: ignore[arg-type]
-        assert isinstance(raw, bytes) and isinstance(event[1], bytes)
-        out.append((event[1].decode(), protobuf.read(raw)))
-    return out
-
-
-def test_who_takes_json_as_well_gets_json() -> None:
-    either = f"{protobuf.MEDIA_TYPE},application/json"
-    assert negotiate.accept(either) == negotiate.accept(f"{protobuf.MEDIA_TYPE}, */*") == negotiate.Form()
-    assert negotiate.accept(protobuf.MEDIA_TYPE) == negotiate.Form(protobuf=True)
-
-
 def test_custom_resources_have_no_protobuf() -> None:
     async def test(api: Harness) -> None:
         await define(api)
         widget = {"kind": "Widget", "apiVersion": "stable.example.com/v1", "metadata": {"name": "w"}}
         refused = await api.call("POST", WIDGETS, widget, headers=ONLY)
         assert refused.status_code == 406 and protobuf.read(refused.content)["reason"] == "NotAcceptable"
-        assert (await api.ok("GET", WIDGETS))["items"] == []
+        either = {"accept": f"{protobuf.MEDIA_TYPE},application/json"}
+        assert (await api.ok("GET", WIDGETS, headers=either))["items"] == []
         envelope = wire.delimited(1, b"stable.example.com/v1") + wire.delimited(2, b"Widget")
         body = protobuf.MAGIC + wire.delimited(1, envelope)
         await api.fails(415, "UnsupportedMediaType", "POST", WIDGETS, body, headers=SENT)

@@ -18,12 +18,13 @@ import pytest
 
 from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
+from apiserver.request.negotiate import Form
 from apiserver.request.options import ListOptions
 from apiserver.rest import watch as watching
+from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
 from apiserver.storage.interface import Batch, Change, Unavailable
 from apiserver.storage.memory import MemoryStore
-from apiserver.storage.watchcache import PLAIN
 from tests.apiserver.harness import Harness, config_map, harness
 from tests.apiserver.reference import Accepts, Reference, Seen, shown
 
@@ -229,7 +230,7 @@ class Follower:
             KIND,
             self.namespace,
             options,
-            PLAIN,
+            Framer(KIND, Form()),
             reader=server.registry.reader,
             cacher=server.cacher,
             watches=server.watches,

@@ -11,10 +11,11 @@ import pytest
 from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
 from apiserver.request import message
+from apiserver.request.negotiate import Form
 from apiserver.request.options import ListOptions
+from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
 from apiserver.storage.memory import MemoryStore
-from apiserver.storage.watchcache import PLAIN
 from tests.apiserver.harness import CONFIG_MAPS, MEMBERS, Harness, config_map, run
 
 KIND = SCHEME.resource("", "v1", "configmaps")
@@ -148,7 +149,7 @@ async def watched(api: Harness, options: ListOptions, namespace: str = "default"
         KIND,
         namespace,
         options,
-        PLAIN,
+        Framer(KIND, Form()),
         reader=server.registry.reader,
         cacher=server.cacher,
         watches=server.watches,

@@ -410,10 +410,9 @@ def test_a_watch_cache_forgets_old_events() -> None:
     assert cache.since(cache.end) == [] and cache.position_after(15) == cache.end
 
 
-def test_a_frame_is_encoded_once() -> None:
+def test_a_deletion_shows_the_last_state_with_its_own_revision() -> None:
     cache = ResourceCache()
-    event = cache.apply("a", 5, entry("a", 5))
-    assert event is not None and event.frame("ADDED") is event.frame("ADDED")
+    cache.apply("a", 5, entry("a", 5))
     gone = cache.apply("a", 6, None)
-    assert gone is not None and b'"resourceVersion":"6"' in gone.frame("DELETED")
+    assert gone is not None and gone.shown("DELETED") == {"metadata": {"resourceVersion": "6"}}
     assert cache.apply("a", 7, None) is None

@@ -74,7 +74,7 @@ def test_a_watch_ends_with_a_goodbye_and_may_be_in_protobuf() -> None:
         path = f"{CONFIG_MAPS}?watch=1&timeoutSeconds=1"
         async with opened(port, path, accept=f"{PROTOBUF};stream=watch,{PROTOBUF}") as socket:
             events = [await socket.receive() or b"" for _ in range(2)]
-            assert [(event[:4], event.count(b"ADDED")) for event in events] == [(b"k8s\0", 1)] * 2
+            assert [(event[:7], event.count(b"k8s\0")) for event in events] == [(b"\n\x05ADDED", 1)] * 2
             assert await socket.receive() is None
 
     asyncio.run(with_maps(test))

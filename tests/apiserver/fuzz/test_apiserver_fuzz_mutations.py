@@ -28,6 +28,7 @@ FORMS = (
     "application/json;as=Table;v=v1;g=meta.k8s.io",
     "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io",
     "application/yaml",
+    "application/vnd.kubernetes.protobuf",
 )
 PATCHES: dict[str, Callable[[Random, Any], Any]] = {
     "application/merge-patch+json": subtree,

@@ -1,0 +1,95 @@
+"""A stored value that cannot be decrypted or decoded harms only the requests that may concern it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import sys
+from pathlib import Path
+
+import orjson
+
+from apiserver.app import key_transformer
+from apiserver.storage import transform
+from apiserver.storage.etcd import EtcdStore
+from apiserver.storage.interface import PREFIX
+from etcdlite.client import EtcdClient
+from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
+from tests.apiserver.test_fanout import connected
+from tests.apiserver.test_storage import member
+
+SECRETS = "/api/v1/namespaces/default/secrets"
+
+
+def store_with(client: EtcdClient, file: Path, *names: str) -> EtcdStore:
+    keys = [{"name": name, "secret": base64.b64encode(name.encode().ljust(32)).decode()} for name in names]
+    resources = [{"resources": ["secrets"], "providers": [{"aescbc": {"keys": keys}}]}]
+    head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
+    file.write_bytes(orjson.dumps({**head, "resources": resources}))
+    return EtcdStore(client, key_transformer(transform.load(str(file))))
+
+
+async def only_the_secret_fails(api: Harness) -> None:
+    await api.ok("POST", CONFIG_MAPS, config_map("c"))
+    await api.ok("POST", SECRETS, {"metadata": {"name": "new"}})
+    named = f"{SECRETS}?fieldSelector=metadata.name%3D"
+    for path in (CONFIG_MAPS, f"{SECRETS}/new", f"{named}new", "/api/v1/namespaces/kube-system/secrets"):
+        await api.ok("GET", path)
+    exact = f"{SECRETS}?resourceVersionMatch=Exact&resourceVersion={api.server.cacher.revision}"
+    reads = (f"{SECRETS}/old", SECRETS, "/api/v1/secrets", f"{named}old", f"{SECRETS}?watch=1", exact)
+    for method, path in [*(("GET", each) for each in reads), ("DELETE", f"{SECRETS}/old")]:
+        status = await api.fails(500, "InternalError", method, path)
+        assert "/registry/secrets/default/old: no configured key matches" in status["message"]
+    assert (await api.call("GET", "/readyz")).text == "ok"
+    warning = "[!]storage-readable warning: stored objects cannot be decrypted or decoded: 1 of secrets\n"
+    assert warning in (await api.call("GET", "/readyz?verbose")).text
+    own = await api.call("GET", "/readyz/storage-readable")
+    assert (own.status_code, own.text) == (500, warning)
+    slis = (await api.call("GET", "/metrics/slis")).text
+    assert 'kubernetes_healthcheck{name="storage-readable",type="readyz"} 0' in slis
+    assert 'kubernetes_healthchecks_total{name="ping",status="success",type="readyz"} 2' in slis
+
+
+def test_a_key_that_was_dropped_too_early(tmp_path: Path) -> None:
+    file = tmp_path / "encryption.yaml"
+    key, value = f"{PREFIX}secrets/default/old", b'{"metadata":{"name":"old","namespace":"default"}}'
+
+    async def main(url: str) -> None:
+        async with EtcdClient([url], timeout=60) as client:
+            stored = await store_with(client, file, "old").create(key, value)
+            async with harness(store=store_with(client, file, "new")) as api:
+                await only_the_secret_fails(api)
+                # Another server, which has both keys, writes it again.
+                await store_with(client, file, "new", "old").update(key, value, stored.revision)
+                assert len((await api.ok("GET", SECRETS))["items"]) == 2
+                assert (await api.call("GET", "/readyz/storage-readable")).status_code == 200
+
+    with member([sys.executable, "-m", "etcdlite"], tmp_path / "store") as url:
+        asyncio.run(main(url))
+
+
+def test_an_object_that_becomes_unreadable_is_not_served_as_it_was() -> None:
+    async def test(api: Harness) -> None:
+        made = await api.ok("POST", CONFIG_MAPS, config_map("a"))
+        key = f"{PREFIX}configmaps/default/a"
+        async with connected(api) as client, client.stream("GET", f"{CONFIG_MAPS}?watch=1") as watch:
+            spoilt = await api.store.update(key, b"k8s\0", int(made["metadata"]["resourceVersion"]))
+            assert (await watch.aread()).count(b"\n") == 1, "the watch ends, since it would miss the change"
+        for method, body in (("GET", None), ("PUT", made), ("DELETE", None)):
+            assert key in (await api.fails(500, "InternalError", method, f"{CONFIG_MAPS}/a", body))["message"]
+        await api.store.delete(key, spoilt.revision)
+        assert (await api.ok("GET", CONFIG_MAPS))["items"] == []
+
+    run(test)
+
+
+def test_a_webhook_that_cannot_be_read_is_not_passed_by() -> None:
+    async def test(api: Harness) -> None:
+        kind = api.server.scheme.kind("admissionregistration.k8s.io", "v1", "ValidatingWebhookConfiguration")
+        assert kind is not None
+        await api.store.create(f"{PREFIX}{kind.storage_prefix}/guard", b"?")
+        await api.ok("GET", CONFIG_MAPS)
+        status = await api.fails(500, "InternalError", "POST", CONFIG_MAPS, config_map("a"))
+        assert f"{kind.storage_prefix}/guard" in status["message"]
+
+    run(test)
