@@ -20,7 +20,7 @@ from kubeclient.events import EventRecorder
 from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
-from kubelet.base.restarting import kept, reason
+from kubelet.base.restarting import kept
 from kubelet.config.file import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities, Handler, Runtime, RuntimeFailure
@@ -41,20 +41,23 @@ from kubelet.pods.config import NodeFacts
 from kubelet.pods.environment import Sources
 from kubelet.pods.hostports import conflict
 from kubelet.pods.isolation import require_users
-from kubelet.pods.observed import RUNNING, ContainerView
-from kubelet.pods.resources import Rules, cgroup_parent, insufficient, qos_class, whole
+from kubelet.pods.resources import Rules, cgroup_parent, insufficient, qos_class
 from kubelet.pods.spec import about_container
 from kubelet.pods.static import is_mirror, is_static
 from kubelet.pods.sysctls import forbidden_sysctl
-from kubelet.runtime import logs
 from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.logfiles import LogFiles
 from kubelet.runtime.relist import Relister
 from kubelet.sync.executor import Executor, Place
+from kubelet.sync.hooks import Ask, act
+from kubelet.sync.housekeeping import Housekeeping
 from kubelet.sync.images import ImagePuller
 from kubelet.sync.manifests import CHECK, Manifests
 from kubelet.sync.probes import Probes
+from kubelet.sync.resizing import Resizer
 from kubelet.sync.startlimit import Turns, starts_at_once
 from kubelet.sync.statuses import StatusManager
+from kubelet.sync.stopping import Stopper
 from kubelet.sync.workers import PodWorkers
 from kubelet.volumes import selinux
 from kubelet.volumes.csi.service import CsiService
@@ -66,7 +69,6 @@ RELIST = 1.0
 UPKEEP = PERIOD
 MANIFESTS = CHECK
 HOUSEKEEPING = 2.0
-SEARCH = 60.0  # seconds between searches for directories and cgroups, while no pod ends and none are found
 Pod = Mapping[str, Any]
 
 
@@ -85,6 +87,7 @@ class Settings:
     runtime_name: str = "containerd"
     not_isolated: tuple[str, ...] = ()  # one sentence for each kind of isolation that the runtime lacks
     flags: Mapping[str, str] = field(default_factory=dict)  # as text
+    log_links: str = ""  # the directory with a link to each container's log
 
 
 class Source(Protocol):
@@ -108,6 +111,10 @@ class Source(Protocol):
 
 class Kubelet:
     """The agent of one node. It needs a client for the API and a runtime."""
+
+    executor_type: type[Executor] = Executor
+    probes_type: type[Probes] = Probes
+    ask: Ask = staticmethod(act)
 
     def __init__(
         self,
@@ -136,11 +143,11 @@ class Kubelet:
         self.cache = RuntimeCache(runtime, clock, self._changed, self._message_file)
         self.manifests = self._manifests()
         self.statuses = self._statuses()
-        self.probes = self._probes()
+        self.probes = self.probes_type(runtime, clock, tasks, self._changed, self._warn, self.ask)
         self.images = ImagePuller(runtime, clock, config.parallel_pulls, config.pull_qps, config.pull_burst)
         self.node = self._node_agent()
-        self.executor = self._executor()
         self.workers = self._pod_workers()
+        self.housekeeping = Housekeeping(config, runtime, self.cache, self.workers, self.volumes, clock)
         self.upkeep = self._upkeep()
         self.shutdown = ShutdownManager(
             config.shutdown_periods,
@@ -151,7 +158,6 @@ class Kubelet:
         )
         self.pod_informer, self.service_informer = self._informers()
         self._following = False
-        self._search_at = 0.0
 
     # Each part has its own factory method, because a hollow node replaces some of them.
 
@@ -176,6 +182,7 @@ class Kubelet:
             settings.not_isolated,
             config.max_images,
             config.controller_attaches,
+            config.eviction_hard,
         )
 
     def _volumes(self) -> VolumeManager:
@@ -200,8 +207,13 @@ class Kubelet:
     def _statuses(self) -> StatusManager:
         return StatusManager(self.client, self.clock, self.manifests.address)
 
-    def _probes(self) -> Probes:
-        return Probes(self.runtime, self.clock, self._tasks, self._changed, self._unhealthy)
+    def _log_files(self) -> LogFiles:
+        return LogFiles(self.settings.log_root, self.settings.log_links)
+
+    def _resizer(self) -> Resizer:
+        return Resizer(
+            self.runtime, self, self.recorder, self.clock, self.node_facts.rules, self.volumes.pod_dir
+        )
 
     def _informers(self) -> tuple[Source, Source]:
         """The informers for the pods of this node and for all Services."""
@@ -266,8 +278,8 @@ class Kubelet:
             tell=lambda reason, message: self.tell("Warning", reason, message),
         )
 
-    def _executor(self) -> Executor:
-        return Executor(
+    def _executor(self, stopper: Stopper, logs: LogFiles) -> Executor:
+        return self.executor_type(
             self.runtime,
             self.images,
             self.objects,
@@ -278,6 +290,10 @@ class Kubelet:
             self.sources,
             Turns(starts_at_once(self.machine.cpus)),
             self,
+            stopper=stopper,
+            logs=logs,
+            ask=self.ask,
+            tasks=self._tasks,
         )
 
     def handler(self, name: str) -> Handler:
@@ -297,9 +313,13 @@ class Kubelet:
         return self.node.abilities or Abilities()
 
     def _pod_workers(self) -> PodWorkers:
+        logs = self._log_files()
+        stopper = Stopper(self.runtime, self.recorder, self.clock, logs, self.ask)
         return PodWorkers(
             cache=self.cache,
-            executor=self.executor,
+            executor=self._executor(stopper, logs),
+            stopper=stopper,
+            resizer=self._resizer(),
             volumes=self.volumes,
             statuses=self.statuses,
             probes=self.probes,
@@ -364,8 +384,8 @@ class Kubelet:
         name = self.settings.node_name
         self.recorder.event({"kind": "Node", "metadata": {"name": name, "uid": name}}, kind, reason, message)
 
-    def _unhealthy(self, pod: Pod, container: str, message: str) -> None:
-        self.recorder.event(about_container(pod, container), "Warning", "Unhealthy", message)
+    def _warn(self, pod: Pod, container: str, reason: str, message: str) -> None:
+        self.recorder.event(about_container(pod, container), "Warning", reason, message)
 
     async def finished(self, pod: Pod) -> None:
         """Delete the pod's API object, unless the name belongs to another pod by now."""
@@ -393,13 +413,7 @@ class Kubelet:
         uid = pod["metadata"]["uid"]
         self.objects.forget_pod(uid)
         self.images.forget_pod(uid)
-        await self._sweep_groups(self.workers.uids() - {uid})
-        self._search_at = 0.0
-
-    async def _sweep_groups(self, keep: set[str]) -> None:
-        root = self.node_facts.cgroup_root
-        if self.settings.config.cgroups_per_qos and await asyncio.to_thread(cgroups.sweep, root, keep):
-            self._search_at = 0.0
+        await self.housekeeping.released(uid)
 
     async def before_admission(self, pod: Pod) -> None:
         """Read the Node again if its labels do not match. The scheduler may have seen newer ones."""
@@ -450,7 +464,7 @@ class Kubelet:
         uid = pod["metadata"]["uid"]
         others = [other for other in self.workers.pods() if other["metadata"]["uid"] != uid]
         if missing := insufficient(pod, others, self.allocatable):
-            return "Deferred", f"Node didn't have enough resource: {missing.name}"
+            return "Deferred", f"Node didn't have enough resource: {missing}"
         return None
 
     async def prepare(self, pod: Pod, before: Pod | None = None) -> None:
@@ -496,49 +510,8 @@ class Kubelet:
 
     async def _housekeeping(self) -> None:
         """Remove what no pod needs any more: containers and sandboxes, directories, cgroups."""
-        if not self.pod_informer.synced or not self.manifests.scanned or self.cache.relisted_at is None:
-            return
-        known = self.workers.uids()
-        for uid in self.cache.uids() - known:
-            view = self.cache.view(uid)
-            if view.empty:
-                continue
-            log.info("orphaned pod found", extra={"uid": uid, "pod": f"{view.namespace}/{view.name}"})
-            metadata = {"uid": uid, "name": view.name, "namespace": view.namespace}
-            self.workers.remove(
-                {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": []}}
-            )
-        if self.clock.monotonic() >= self._search_at:
-            await self._remove_leftovers()
-
-    async def _remove_leftovers(self) -> None:
-        """Remove directories and cgroups of pods that are gone. If there are any, look again next time."""
-        self._search_at = self.clock.monotonic() + SEARCH
-        for uid in await asyncio.to_thread(self.volumes.uids) - self.workers.uids() - self.cache.uids():
-            self._search_at = 0.0
-            try:
-                await self.volumes.remove(uid)
-            except Exception as error:
-                log.warning("volumes of a pod that is gone not removed: %s", error, extra={"uid": uid})
-        keep = self.workers.uids() | self.cache.uids()
-        await self._sweep_groups(keep)
-
-    async def _rotate_logs(self) -> None:
-        """Rotate logs that are too large, and tell the runtime to reopen them."""
-        workers = asyncio.Semaphore(self.settings.config.log_workers)
-        found = [each for uid in self.cache.uids() for each in self.cache.view(uid).containers]
-        living = [each for each in found if each.state == RUNNING and each.log_path]
-        await asyncio.gather(*(self._rotate(container, workers) for container in living))
-
-    async def _rotate(self, container: ContainerView, workers: asyncio.Semaphore) -> None:
-        path, config = Path(container.log_path), self.settings.config
-        async with workers:
-            try:
-                if await asyncio.to_thread(logs.oversized, path, whole(config.log_max_size)):
-                    await asyncio.to_thread(logs.rotate, path, config.log_max_files)
-                    await self.runtime.reopen_log(container.id)
-            except Exception as error:
-                log.warning("log not rotated: %s", reason(error), extra={"log": container.log_path})
+        if self.pod_informer.synced and self.manifests.scanned and self.cache.relisted_at is not None:
+            await self.housekeeping.once()
 
     async def run(self) -> None:
         """Run until cancelled. A part that fails is restarted and does not stop the others."""
@@ -559,7 +532,7 @@ class Kubelet:
                 group.create_task(kept(name, work, self.clock), name=name)
             relist = forever("relist", relister.once, RELIST, on_beat=True, backoff=Backoff(0.2, 3.0))
             group.create_task(relist, name="relist")
-            rotate = forever("log rotation", self._rotate_logs, self.settings.config.log_interval)
+            rotate = forever("log rotation", self.housekeeping.rotate_logs, self.settings.config.log_interval)
             group.create_task(rotate, name="log-rotation")
 
     async def _until_known(self) -> None:

@@ -60,7 +60,9 @@ def declare_flags() -> Flags:
     made.string("container-runtime-endpoint", "", "CRI endpoint, unix:///path")
     made.string("cgroup-root", "", "parent cgroup of all pods")
     made.string("root-dir", "/var/lib/kubelet", "directory for volumes and other data of pods")
-    made.string("pod-log-dir", "", "directory for container logs; overrides podLogsDir")
+    made.string(
+        "pod-log-dir", "", "directory for container logs, with their links beside it; overrides podLogsDir"
+    )
     made.boolean("hollow", False, "simulate the runtime: pods run in memory only, for tests of scale")
     made.integer("hollow-nodes", 1, "with --hollow: number of nodes in this process")
     made.string("hollow-prefix", "hollow-", "with --hollow: prefix of the nodes' names, before the number")
@@ -100,6 +102,7 @@ def settings_from(values: Any) -> Settings:
         values.provider_id or config.provider_id,
         Path(values.cert_dir),
         flags=values.texts(),
+        log_links=str(Path(values.pod_log_dir or "/var/log/pods").with_name("containers")),
     )
 
 

@@ -24,7 +24,13 @@ LATER = {
     ),
     "controllers": ("pki.selfsigned",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
-    "kubelet": ("kubelet.simulated.directed", "kubelet.embedded.registry", "kubelet.server.app"),
+    "kubelet": (
+        "kubelet.simulated.directed",
+        "kubelet.embedded.registry",
+        "kubelet.server.app",
+        "httpcore",
+        "anyio._backends._asyncio",
+    ),
 }
 # Numeric libraries start one thread per core when they are imported; a parent that forks must have one
 # thread.

@@ -11,15 +11,16 @@ descriptor (`kubelet.base.beneath`), and `..data` is followed only if its target
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import secrets
 import shutil
 import stat
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
-from kubelet.base.beneath import opened
+from kubelet.base.beneath import by_descriptor, opened, reach
 
 DATA = "..data"
 SWAP = "..data_tmp"
@@ -29,48 +30,83 @@ _WRITE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """The content and permissions of one file."""
+    """The content, permissions and owner of one file. -1 is the kubelet's user."""
 
     content: bytes
     mode: int = 0o644
+    owner: int = field(default=-1, compare=False)
 
 
 def check_path(path: str) -> None:
     """Raise ValueError if the path could lead out of the volume."""
     parts = PurePosixPath(path).parts
-    if not path or path.startswith("/") or ".." in parts or parts[0].startswith(".."):
+    if not parts or path.startswith("/") or ".." in parts or parts[0].startswith(".."):
         raise ValueError(f"invalid path {path!r} in volume")
 
 
 def write(
-    target: Path, files: Mapping[str, File], *, group: int | None = None, owner: int | None = None
+    target: Path, files: Mapping[str, File], *, group: int | None = None, mount_points: Collection[str] = ()
 ) -> bool:
-    """Replace the content of `target` with `files`. True if it changed. Raises OSError, ValueError."""
+    """Replace the content of `target` with `files`. True if it changed. Raises OSError, ValueError.
+
+    `mount_points` are directories for other volumes. They stay through all changes, because removing one
+    would unmount its volume. One whose name is taken by a file is not made.
+    """
     for path in files:
         check_path(path)
     target.mkdir(parents=True, exist_ok=True)
     with opened(target) as root:
         before = _current(root)
         _sweep(root, before)
-        changed = not before or _read(root, before) != dict(files)
+        changed = not before or _read(root, before) != {str(PurePosixPath(p)): f for p, f in files.items()}
         if changed:
-            _replace(root, files, -1 if owner is None else owner, -1 if group is None else group)
-        _link(root, {PurePosixPath(path).parts[0] for path in files})
+            _replace(root, files, -1 if group is None else group)
+        _link(root, {_first(path) for path in files}, {_first(path) for path in mount_points})
+        for path in mount_points:
+            if not _leads(root, _first(path)):
+                os.close(reach(root, path, make="directory", mode=0o755))
         if changed and before:
             _remove(root, before)
     return changed
 
 
-def _replace(root: int, files: Mapping[str, File], owner: int, group: int) -> None:
+def is_written(target: Path) -> bool:
+    """True if `write` has completed a content here."""
+    return (target / DATA).is_dir()
+
+
+def give(descriptor: int, owner: int, group: int) -> None:
+    """Change the owner of an open file. An id that this user namespace lacks is left as it is.
+
+    That is so without root, where all containers run as the same user.
+    """
+    try:
+        os.chown(by_descriptor(descriptor), owner, group)
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+
+
+def _first(path: str) -> str:
+    return PurePosixPath(path).parts[0]
+
+
+def _replace(root: int, files: Mapping[str, File], group: int) -> None:
     """Write the files to a new directory, then point `..data` to it."""
     fresh = f"..{secrets.token_hex(8)}"
-    os.mkdir(fresh, 0o755, dir_fd=root)
+    _make_directory(root, fresh, group)
     with opened(fresh, at=root) as directory:
-        os.fchmod(directory, 0o755)
         for path, file in files.items():
-            _put(directory, path, file, owner, group)
+            _put(directory, str(PurePosixPath(path)), file, group)
     os.symlink(fresh, SWAP, dir_fd=root)
     os.rename(SWAP, DATA, src_dir_fd=root, dst_dir_fd=root)
+
+
+def _make_directory(at: int, name: str, group: int) -> None:
+    os.mkdir(name, 0o755, dir_fd=at)
+    with opened(name, at=at) as directory:
+        give(directory, -1, group)
+        os.fchmod(directory, 0o755 if group < 0 else 0o2755)
 
 
 def _current(root: int) -> str:
@@ -105,25 +141,27 @@ def _whole(file: int) -> bytes:
         return reader.read()
 
 
-def _put(directory: int, path: str, file: File, owner: int, group: int) -> None:
+def _put(directory: int, path: str, file: File, group: int) -> None:
     """Write one file in a new directory, and create its parent directories."""
     first, _, rest = path.strip("/").partition("/")
     if rest:
         with contextlib.suppress(FileExistsError):
-            os.mkdir(first, 0o755, dir_fd=directory)
+            _make_directory(directory, first, group)
         with opened(first, at=directory) as folder:
-            _put(folder, rest, file, owner, group)
+            _put(folder, rest, file, group)
         return
     with os.fdopen(os.open(first, _WRITE, 0o600, dir_fd=directory), "wb") as place:
         place.write(file.content)
-        os.fchown(place.fileno(), owner, group)
-        os.fchmod(place.fileno(), file.mode)  # after fchown, which clears some bits
+        give(place.fileno(), file.owner, group)
+        os.fchmod(place.fileno(), file.mode)  # after chown, which clears some bits
 
 
-def _link(root: int, wanted: set[str]) -> None:
-    """Create the links for the visible names, and remove everything else."""
+def _link(root: int, wanted: set[str], kept: set[str]) -> None:
+    """Create the links for the visible names. Remove everything else, except the directories in `kept`."""
     for name in os.listdir(root):
-        if not name.startswith("..") and not (name in wanted and _leads(root, name) == f"{DATA}/{name}"):
+        leads = _leads(root, name)
+        right = name in wanted and leads == f"{DATA}/{name}"
+        if not (name.startswith("..") or right or (name in kept and not leads)):
             _remove(root, name)
     for name in wanted:
         with contextlib.suppress(FileExistsError):

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.objects import Object
+from kubelet.config.thresholds import DEFAULT_HARD, amount
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities
 from kubelet.node.machine import Machine
 from kubelet.pods.resources import milli, whole
 
-MEMORY_FLOOR = 100 << 20  # bytes; the default eviction threshold memory.available<100Mi
-DISK_FLOOR = 0.10  # the default eviction threshold nodefs.available<10%
 ATTACHED = "volumes.kubernetes.io/controller-managed-attach-detach"
 SYSTEMD = (
     "the container runtime uses the cgroup driver systemd, this kubelet cgroupfs: set SystemdCgroup = false "
@@ -49,6 +48,7 @@ class NodeSpec:
     not_isolated: Sequence[str] = ()
     max_images: int = 50  # the number of images in the status; -1: all
     controller_attaches: bool = True  # the attach-detach controller manages this node's volumes
+    thresholds: Mapping[str, str] = field(default_factory=lambda: DEFAULT_HARD)  # evictionHard
 
 
 def node_object(spec: NodeSpec, machine: Machine) -> Object:
@@ -92,11 +92,14 @@ def allocatable(spec: NodeSpec, machine: Machine) -> dict[str, str]:
     def reserved(name: str, read: Any) -> int:
         return sum(read(held[name]) for held in spec.reserved if name in held)
 
+    def kept_free(signal: str, total: int) -> int:
+        return amount(spec.thresholds.get(signal, "0"), total)
+
     cpu = machine.cpus * 1000 - reserved("cpu", milli)
     out["cpu"] = str(quantity.parse(f"{max(0, cpu)}m"))
-    memory = machine.memory - reserved("memory", whole) - MEMORY_FLOOR
+    memory = machine.memory - reserved("memory", whole) - kept_free("memory.available", machine.memory)
     out["memory"] = f"{max(0, memory) // 1024}Ki"
-    disk = int(machine.disk * (1 - DISK_FLOOR)) - reserved("ephemeral-storage", whole)
+    disk = machine.disk - reserved("ephemeral-storage", whole) - kept_free("nodefs.available", machine.disk)
     out["ephemeral-storage"] = str(max(0, disk))
     return out
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from kubelet.linux.atomic import File, check_path
 from kubelet.pods.environment import Sources, field_value, resource_value
+from kubelet.pods.resources import every_container
 
 Object = Mapping[str, Any]
 DEFAULT_MODE = 0o644
@@ -81,10 +82,12 @@ def default_mode(volume: Object) -> int:
     return DEFAULT_MODE
 
 
-def files(
-    pod: Object, volume: Object, material: Material, *, private_tokens: bool = False
-) -> dict[str, File]:
-    """The volume's files by path. Later projections replace earlier ones. Raises `VolumeError`."""
+def files(pod: Object, volume: Object, material: Material) -> dict[str, File]:
+    """The volume's files by path. Later projections replace earlier ones. Raises `VolumeError`.
+
+    With an fsGroup, the group can read every file.
+    """
+    group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
     mode = default_mode(volume)
     out: dict[str, File] = {}
     for kind, body in _projections(volume):
@@ -95,8 +98,9 @@ def files(
         elif kind == "downwardAPI":
             out.update(_downward(pod, body, material.sources, mode))
         elif kind == "serviceAccountToken":
-            token = material.tokens[token_wish(body)]
-            out[body["path"]] = File(token.encode(), 0o600 if private_tokens else mode)
+            token, owner = material.tokens[token_wish(body)], _common_user(pod["spec"])
+            private = group is not None or owner >= 0
+            out[body["path"]] = File(token.encode(), 0o600 if private else mode, owner)
         else:
             raise VolumeError(f"projected volume source {kind!r} is not supported")
     for path in out:
@@ -104,7 +108,17 @@ def files(
             check_path(path)
         except ValueError as error:
             raise VolumeError(str(error)) from error
-    return out
+    return out if group is None else {path: replace(f, mode=f.mode | 0o440) for path, f in out.items()}
+
+
+def _common_user(spec: Object) -> int:
+    """The user that all containers run as; -1 if they differ or the spec does not say.
+
+    If there is one, token files belong to this user.
+    """
+    of_pod = (spec.get("securityContext") or {}).get("runAsUser")
+    users = {(each.get("securityContext") or {}).get("runAsUser", of_pod) for each in every_container(spec)}
+    return int(user) if len(users) == 1 and (user := users.pop()) is not None else -1
 
 
 def _content(obj: Object, what: str) -> dict[str, bytes]:
@@ -129,7 +143,7 @@ def _from_object(
     out = {}
     for item in body["items"]:
         if item["key"] in content:
-            out[item["path"]] = File(content[item["key"]], int(item.get("mode") or mode))
+            out[item["path"]] = File(content[item["key"]], int(item.get("mode", mode)))
         elif not optional:
             namespace = pod["metadata"].get("namespace", "")
             raise VolumeError(f"references non-existent {what} key: {namespace}/{name}: {item['key']}")
@@ -144,5 +158,5 @@ def _downward(pod: Object, body: Object, sources: Sources, mode: int) -> dict[st
         else:
             reference = item["resourceFieldRef"]
             value = resource_value(pod, {"name": reference["containerName"]}, reference, sources.allocatable)
-        out[item["path"]] = File(value.encode(), int(item.get("mode") or mode))
+        out[item["path"]] = File(value.encode(), int(item.get("mode", mode)))
     return out

@@ -188,7 +188,9 @@ def _port_mappings(spec: Mapping[str, Any]) -> list[pb.PortMapping]:
     ]
 
 
-def _annotations(pod: Mapping[str, Any], container: Mapping[str, Any], attempt: int) -> dict[str, str]:
+def _annotations(
+    pod: Mapping[str, Any], container: Mapping[str, Any], attempt: int, round: int
+) -> dict[str, str]:
     """The annotations from which a restarted kubelet learns about a running container."""
     annotations = {
         observed.HASH: observed.fingerprint(container),
@@ -198,6 +200,8 @@ def _annotations(pod: Mapping[str, Any], container: Mapping[str, Any], attempt: 
         observed.POD_GRACE: str(grace_period(pod)),
         observed.RESOURCES: orjson.dumps(container.get("resources") or {}).decode(),
     }
+    if round:
+        annotations[observed.ROUND] = str(round)
     pre_stop = (container.get("lifecycle") or {}).get("preStop")
     if pre_stop:
         annotations[observed.PRE_STOP] = orjson.dumps(pre_stop).decode()
@@ -214,6 +218,7 @@ def container_config(
     image: pb.Image,
     node: NodeFacts,
     target: str = "",
+    round: int = 0,
     users: pb.UserNamespace | None = None,
 ) -> pb.ContainerConfig:
     """The configuration of one container. `attempt` counts its restarts."""
@@ -226,7 +231,7 @@ def container_config(
         envs=[pb.KeyValue(key=key, value=value) for key, value in env.items()],
         mounts=mounts,
         labels={**labels_of(pod), observed.CONTAINER_NAME: container["name"]},
-        annotations=_annotations(pod, container, attempt),
+        annotations=_annotations(pod, container, attempt, round),
         log_path=f"{container['name']}/{attempt}.log",
         stdin=bool(container.get("stdin")),
         stdin_once=bool(container.get("stdinOnce")),

@@ -7,6 +7,7 @@ order. A later value replaces an earlier one. A value in `env` can refer to earl
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -121,7 +122,8 @@ def _all_of(source: Mapping[str, Any], sources: Sources) -> dict[str, str]:
 
 
 def _decode(value: str) -> str:
-    return base64.b64decode(value).decode("utf-8", "surrogateescape")
+    """The text of a Secret's value. Each byte that is not UTF-8 becomes U+FFFD, as containerd would do."""
+    return re.sub("[\udc80-\udcff]", "\ufffd", base64.b64decode(value).decode("utf-8", "surrogateescape"))
 
 
 def _value(

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from kubelet.pods.plan import restartable
+from kubelet.pods.restarts import restartable
 
 ANY = ("", "0.0.0.0", "::")
 

@@ -26,6 +26,7 @@ MESSAGE_POLICY = "io.kubernetes.container.terminationMessagePolicy"
 POD_GRACE = "io.kubernetes.pod.terminationGracePeriod"
 PRE_STOP = "io.kubernetes.container.preStopHandler"
 RESOURCES = "io.kubernetes.container.resources"
+ROUND = "hardway.dev/round"  # how often the pod had restarted all its containers before this one
 
 CREATED, RUNNING, EXITED, UNKNOWN = "created", "running", "exited", "unknown"
 _STATES = {
@@ -56,6 +57,10 @@ class ContainerView:
     image_ref: str = ""
     log_path: str = ""
     annotations: Mapping[str, str] = field(default_factory=dict)
+    unhealthy: bool = False
+    """True if a probe had it killed. This and `outdated` are set by `restarts.marked`."""
+    outdated: bool = False
+    """True if the pod has begun to restart all its containers since this one was created."""
 
     @property
     def alive(self) -> bool:
@@ -83,6 +88,8 @@ class PodView:
     namespace: str = ""
     sandboxes: tuple[SandboxView, ...] = ()
     containers: tuple[ContainerView, ...] = ()
+    round: int = 0
+    """How often the pod has begun to restart all its containers. Set by `restarts.marked`."""
 
     def latest(self, name: str) -> ContainerView | None:
         """The newest container of that name, in any state."""

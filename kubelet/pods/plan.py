@@ -5,6 +5,7 @@ The rules are those of `computePodActions` in Kubernetes:
 - Init containers run one after another, each until it succeeds. A sidecar (restartable init container,
   KEP-753) must have started before the next one begins.
 - Then all containers run at once. They are restarted by the restart policy, after their back-off.
+- If a rule restarts all containers, they are killed at once, and the init containers begin again.
 
 Each plan is executed at most once. Then a new one is computed from the new state, so every step may fail.
 """
@@ -16,8 +17,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from kubelet.pods.observed import CREATED, EXITED, RUNNING, UNKNOWN, ContainerView, PodView, fingerprint
-
-Container = Mapping[str, Any]
+from kubelet.pods.restarts import RESTART_ALL, init_policy, restartable, restarts
+from kubelet.pods.spec import Container
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +38,7 @@ class KillContainer:
     name: str
     message: str
     reason: str = ""
+    """The probe that failed, or RestartAllContainers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,8 @@ class Backoff:
     """The seconds between the end of a crashed container and its restart."""
 
     seconds: float
+    made_from: str = ""
+    """The image and resources that crashed. With others, the container starts at once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,30 +73,6 @@ class Probed:
 
     startup: bool | None = None
     live: bool | None = None
-
-
-def restartable(container: Container) -> bool:
-    """True if an init container is a sidecar."""
-    return container.get("restartPolicy") == "Always"
-
-
-def restarts(container: Container, policy: str, code: int) -> bool:
-    """True if a container that ended with this exit code is restarted.
-
-    Its own rules are checked first, then its own policy (KEP-5307), then the pod's policy.
-    """
-    for rule in container.get("restartPolicyRules") or []:
-        asked = rule.get("exitCodes") or {}
-        listed = code in (asked.get("values") or [])
-        if rule.get("action") == "Restart" and listed is (asked.get("operator") == "In"):
-            return True
-    policy = container.get("restartPolicy") or policy
-    return policy == "Always" or (policy == "OnFailure" and code != 0)
-
-
-def init_policy(policy: str) -> str:
-    """The restart policy for init containers. They must succeed only once, so Always becomes OnFailure."""
-    return "OnFailure" if policy == "Always" else policy
 
 
 def _has_own_policy(container: Container) -> bool:
@@ -114,6 +94,11 @@ def compute_pod_actions(
         return _new_sandbox(spec, view, policy, now, backoffs)
     if sum(1 for sandbox in view.sandboxes if sandbox.ready) > 1:
         return PodActions(kill_pod=True, create_sandbox=True, attempt=_next_attempt(view))
+    if outdated := [each for each in view.containers if each.outdated and each.alive]:
+        text = "Container {} is stopped, because all containers restart"
+        return PodActions(
+            kill=tuple(KillContainer(c.id, c.name, text.format(c.name), RESTART_ALL) for c in outdated)
+        )
     if _finished(spec, view, policy):
         return PodActions(kill_pod=True)
     planner = _Planner(spec, view, policy, now, backoffs, probed)
@@ -134,7 +119,7 @@ def _new_sandbox(
     A new sandbox is created, except if all containers have ended and none may be restarted.
     """
     containers = spec.get("containers", [])
-    once = policy == "Never" and not any(_has_own_policy(container) for container in containers)
+    once = policy == "Never" and not any(map(_has_own_policy, containers)) and not view.round
     if view.sandboxes and once and view.containers:
         return PodActions(kill_pod=view.alive)
     wanted = [
@@ -142,7 +127,7 @@ def _new_sandbox(
         for container in containers
         if (last := view.latest(container["name"])) is None
         or last.state != EXITED
-        or restarts(container, policy, last.exit_code)
+        or restarts(container, policy, last)
     ]
     if not wanted:
         return PodActions(kill_pod=view.alive)
@@ -178,11 +163,11 @@ def _finished(spec: Mapping[str, Any], view: PodView, policy: str) -> bool:
         last = view.latest(container["name"])
         if last is None or last.state != EXITED or last.sandbox_id != sandbox.id or restartable(container):
             continue
-        if last.exit_code != 0 and not restarts(container, init_policy(policy), last.exit_code):
+        if last.exit_code != 0 and not restarts(container, init_policy(policy), last):
             return True
     for container in spec.get("containers", []):
         last = view.latest(container["name"])
-        if last is None or last.state != EXITED or restarts(container, policy, last.exit_code):
+        if last is None or last.state != EXITED or restarts(container, policy, last):
             return False
     return True
 
@@ -217,10 +202,10 @@ class _Planner:
                 self.start.append(StartContainer(container["name"], 0))
 
     def _current(self, name: str) -> ContainerView | None:
-        """The newest container of that name in the current sandbox."""
+        """The newest container of that name in the current sandbox and round."""
         last = self.view.latest(name)
         sandbox = self.view.sandbox
-        return last if last and sandbox and last.sandbox_id == sandbox.id else None
+        return last if last and sandbox and last.sandbox_id == sandbox.id and not last.outdated else None
 
     def _initialized(self) -> bool:
         """Advance the init containers by one step. True if all are done."""
@@ -261,7 +246,7 @@ class _Planner:
         if current is None:
             self._start(name, init)
         elif current.state == EXITED:
-            if restarts(container, policy, current.exit_code):
+            if restarts(container, policy, current):
                 self._start(name, init)
         elif current.state == UNKNOWN:
             text = f'{kind} is in "{UNKNOWN}" state, try killing it before restart'
@@ -272,9 +257,9 @@ class _Planner:
             will = "" if init else ", will be restarted"
             self._replace(current, init, f"{kind} {name} definition changed{will}")
         elif self._verdict(current).live is False:
-            self._unhealthy(current, init, f"{kind} {name} failed liveness probe", "LivenessProbe")
+            self._unhealthy(container, current, init, f"{kind} {name} failed liveness probe", "LivenessProbe")
         elif self._verdict(current).startup is False:
-            self._unhealthy(current, init, f"{kind} {name} failed startup probe", "StartupProbe")
+            self._unhealthy(container, current, init, f"{kind} {name} failed startup probe", "StartupProbe")
 
     def _start(self, name: str, init: bool) -> None:
         last = self.view.latest(name)
@@ -288,7 +273,15 @@ class _Planner:
         self.kill.append(KillContainer(current.id, current.name, message))
         self.start.append(StartContainer(current.name, current.attempt + 1, init))
 
-    def _unhealthy(self, current: ContainerView, init: bool, message: str, reason: str) -> None:
-        """Kill a container whose probe failed. The next plan decides about its restart and back-off."""
-        will = ", will be restarted" if self.policy != "Never" and not init else ""
+    def _unhealthy(
+        self, container: Container, current: ContainerView, init: bool, message: str, reason: str
+    ) -> None:
+        """Kill a container whose probe failed, and restart it unless its policy is Never.
+
+        The back-off counts from the end of its predecessor. While it lasts, a later plan does the restart.
+        """
+        again = (container.get("restartPolicy") or self.policy) != "Never"
+        will = ", will be restarted" if again and not init else ""
         self.kill.append(KillContainer(current.id, current.name, message + will, reason))
+        if again and _ready_at(current.name, self.view.previous(current.name), self.backoffs) <= self.now:
+            self.start.append(StartContainer(current.name, current.attempt + 1, init))

@@ -1,6 +1,9 @@
 """In-place resize of running pods (KEP-1287): finds differences and the steps to apply them. Pure.
 
-The current resources of a container are stored in an annotation when it is created, and in a file of the
+A pod has three sizes. The API's spec has the *wanted* one. The *allocated* one is what the node has granted;
+the kubelet works only with this. The *given* one is what the containers have at present.
+
+The given resources of a container are stored in an annotation when it is created, and in a file of the
 pod's directory after each change. So they survive a restart of the kubelet.
 """
 
@@ -11,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kubelet.pods.observed import RUNNING, PodView
-from kubelet.pods.resources import milli
+from kubelet.pods.resources import every_container, milli
 from kubelet.pods.spec import Container
 
 PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
@@ -63,12 +66,6 @@ class Given:
 NOTHING = Given({}, {})
 
 
-def _resizable(spec: Mapping[str, Any]) -> list[Container]:
-    """The containers that run as long as the pod does."""
-    sidecars = [c for c in spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"]
-    return [*sidecars, *(spec.get("containers") or [])]
-
-
 def pod_differs(spec: Mapping[str, Any], given: Given) -> bool:
     """True if the pod-level resources (KEP-2837) in the spec differ from the present ones."""
     return amounts(spec.get("resources") or {}) != amounts(given.pod)
@@ -81,7 +78,7 @@ def compute_resizes(spec: Mapping[str, Any], view: PodView, given: Given) -> lis
     containers that have no limit of their own.
     """
     out, all_of_them = [], pod_differs(spec, given)
-    for container in _resizable(spec):
+    for container in every_container(spec):
         current = view.latest(container["name"])
         if current is None or current.state != RUNNING or current.id not in given.containers:
             continue
@@ -91,14 +88,58 @@ def compute_resizes(spec: Mapping[str, Any], view: PodView, given: Given) -> lis
     return out
 
 
-def given_pod(pod: Mapping[str, Any], view: PodView, given: Given) -> dict[str, Any]:
-    """The pod with its present resources instead of those in the spec."""
-    spec = dict(pod["spec"])
+def sizes(spec: Mapping[str, Any]) -> dict[str, Resources]:
+    """The resources in a spec by container name; "" has those of the pod as a whole."""
+    return {part.get("name", ""): part.get("resources") or {} for part in (spec, *every_container(spec))}
+
+
+def same_sizes(one: Mapping[str, Resources], other: Mapping[str, Resources]) -> bool:
+    return one == other or all(amounts(one[name]) == amounts(other.get(name, {})) for name in one)
+
+
+def with_sizes(pod: Mapping[str, Any], by_name: Mapping[str, Resources]) -> dict[str, Any]:
+    """The pod with these resources. Parts that are not named keep theirs."""
+
+    def sized(part: Mapping[str, Any]) -> dict[str, Any]:
+        return {**part, "resources": by_name.get(part.get("name", ""), part.get("resources") or {})}
+
+    spec = sized(pod["spec"])
     for kind in ("initContainers", "containers"):
-        containers = []
-        for container in spec.get(kind) or []:
-            current = view.latest(container["name"])
-            held = given.containers.get(current.id) if current is not None else None
-            containers.append(container if held is None else {**container, "resources": held})
-        spec[kind] = containers
-    return {**pod, "spec": {**spec, "resources": given.pod}}
+        if kind in spec:
+            spec[kind] = [sized(container) for container in spec[kind]]
+    return {**pod, "spec": spec}
+
+
+def given_sizes(view: PodView, given: Given) -> dict[str, Resources]:
+    """The present resources of the pod and its running containers, in the form of `sizes`."""
+    running = (each for each in view.containers if each.id in given.containers)
+    return {"": given.pod} | {each.name: given.containers[each.id] for each in running}
+
+
+def reported_sizes(status: Mapping[str, Any]) -> dict[str, Resources]:
+    """The resources of containers in a pod's status, in the form of `sizes`."""
+    told = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    return {each["name"]: each["resources"] for each in told if each.get("resources") is not None}
+
+
+def below_usage(new: Mapping[str, Resources], old: Mapping[str, Resources], usage: Mapping[str, int]) -> str:
+    """The complaint if a memory limit would sink below the bytes in use; "" if none would.
+
+    With cgroup version 2 the kernel would kill the container. All three are by name, as in `sizes`.
+    """
+    for name, limit in lowered_limits(new, old).items():
+        if limit <= usage.get(name, 0):
+            what = f'container "{name}"' if name else "pod"
+            text = f"attempting to set {what} memory limit ({limit}) below current usage ({usage[name]})"
+            return f"cannot decrease memory limits: {text}"
+    return ""
+
+
+def lowered_limits(new: Mapping[str, Resources], old: Mapping[str, Resources]) -> dict[str, int]:
+    """The memory limits in bytes that are new or lower than before."""
+
+    def limit(resources: Resources) -> int:
+        return amounts(resources).get(("limits", "memory"), 0) // 1000
+
+    pairs = {name: (limit(resources), limit(old.get(name, resources))) for name, resources in new.items()}
+    return {name: now for name, (now, before) in pairs.items() if now and (now < before or not before)}

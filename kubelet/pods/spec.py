@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import PurePosixPath
 from typing import Any
 
 Container = Mapping[str, Any]
@@ -33,3 +34,27 @@ def field_path(spec: Mapping[str, Any], name: str) -> str:
 def about_container(pod: Mapping[str, Any], name: str) -> dict[str, Any]:
     """The object for an event about one container of a pod."""
     return {**pod, "fieldPath": field_path(pod["spec"], name)}
+
+
+def used_volumes(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """The volumes that a container refers to. The others are never set up."""
+    names = set()
+    for container in known_containers(spec):
+        for kind in ("volumeMounts", "volumeDevices"):
+            names |= {each["name"] for each in container.get(kind) or ()}
+        origins = (variable.get("valueFrom") or {} for variable in container.get("env") or ())
+        names |= {origin["fileKeyRef"]["volumeName"] for origin in origins if "fileKeyRef" in origin}
+    return [volume for volume in spec.get("volumes") or () if volume["name"] in names]
+
+
+def mount_points_in(spec: Mapping[str, Any], volume: str) -> set[str]:
+    """The paths inside a volume at which some container mounts another one."""
+    found = set()
+    for container in known_containers(spec):
+        mounts = [(m, PurePosixPath("/", m["mountPath"])) for m in container.get("volumeMounts") or ()]
+        for mount, outer in mounts:
+            if mount["name"] == volume and not (mount.get("subPath") or mount.get("subPathExpr")):
+                inner = [path for _, path in mounts if outer in path.parents]
+                nearest = (path for path in inner if not any(other in path.parents for other in inner))
+                found |= {str(path.relative_to(outer)) for path in nearest}
+    return {path for path in found if ".." not in PurePosixPath(path).parts and not path.startswith("..")}

@@ -13,13 +13,17 @@ from typing import Any
 
 from apimachinery import objects as o
 from kubelet.pods.observed import CREATED, EXITED, RUNNING, ContainerView, PodView
-from kubelet.pods.plan import init_policy, restartable, restarts
-from kubelet.pods.resize import NOTHING, Given
+from kubelet.pods.resize import IN_PROGRESS, NOTHING, PENDING, Given
 from kubelet.pods.resources import qos_class
+from kubelet.pods.restarts import can_restart_all, init_policy, is_restarting, restartable, restarts
 
 OVER = ("Succeeded", "Failed")
 DISRUPTED = ("Evicted", "Terminated")
-RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")
+RESIZE_CONDITIONS = (PENDING, IN_PROGRESS)
+RESTARTING = {
+    "reason": "RestartingAllContainers",
+    "message": "The container is removed because RestartAllContainers in place",
+}
 OWN_CONDITIONS = (
     "PodReadyToStartContainers",
     "Initialized",
@@ -27,6 +31,7 @@ OWN_CONDITIONS = (
     "ContainersReady",
     "PodScheduled",
     "DisruptionTarget",
+    "AllContainersRestarting",
     *RESIZE_CONDITIONS,
 )
 
@@ -61,8 +66,11 @@ class Facts:
     given: Given = NOTHING
     """The present resources of the pod and its containers."""
     runtime_name: str = "containerd"
-    resize: tuple[str, str, str] | None = None
-    """The condition type, reason and message of a resize that is pending or in progress."""
+    resize_refused: tuple[str, str] | None = None
+    """The reason and message if the node has not granted the resources that the API's pod asks for."""
+    resizing: bool = False
+    """True if granted resources are not applied yet."""
+    resize_error: str = ""
 
 
 def pod_status(pod: Mapping[str, Any], view: PodView, facts: Facts) -> Status:
@@ -73,7 +81,7 @@ def pod_status(pod: Mapping[str, Any], view: PodView, facts: Facts) -> Status:
     if facts.finished:
         _account_for_lost(spec, init, main)
     status: Status = {
-        "phase": _phase(pod, init, main, facts),
+        "phase": old["phase"] if old.get("phase") in OVER else _phase(pod, view, init, main, facts),
         "qosClass": old.get("qosClass") or qos_class(spec),
         "startTime": old.get("startTime") or o.format_time(facts.now),
         "observedGeneration": pod["metadata"].get("generation"),
@@ -98,6 +106,19 @@ def pod_status(pod: Mapping[str, Any], view: PodView, facts: Facts) -> Status:
     _set_addresses(status, pod, view, facts)
     status["conditions"] = _conditions(pod, view, status, facts)
     return status
+
+
+def held_back(status: Status, old: Mapping[str, Any], view: PodView) -> Status:
+    """The status for the API. It has no final phase while a container may still run.
+
+    Whoever waits for the pod's end, such as a Job, would otherwise go on too early.
+    """
+    if status["phase"] not in OVER or old.get("phase") in OVER or not any(c.alive for c in view.containers):
+        return status
+    before = [each for each in old.get("conditions") or () if each["type"] == "DisruptionTarget"]
+    conditions = [each for each in status["conditions"] if each["type"] != "DisruptionTarget"]
+    rest = {name: value for name, value in status.items() if name not in ("reason", "message")}
+    return {**rest, "phase": old.get("phase") or "Pending", "conditions": conditions + before}
 
 
 def _set_addresses(status: Status, pod: Mapping[str, Any], view: PodView, facts: Facts) -> None:
@@ -137,6 +158,15 @@ def _terminated(container: ContainerView, facts: Facts) -> Status:
     return {"terminated": state}
 
 
+def _last_state(container: ContainerView, facts: Facts) -> Status:
+    """The end of an earlier container. Kubernetes does not keep it if all containers were restarted."""
+    return (
+        {"terminated": {"exitCode": 137, **RESTARTING}}
+        if container.outdated
+        else _terminated(container, facts)
+    )
+
+
 def container_id(container: ContainerView, facts: Facts) -> str:
     return f"{facts.runtime_name}://{container.id}"
 
@@ -165,7 +195,10 @@ def _container_status(
         return status
     status["containerID"] = container_id(current, facts)
     if previous is not None and previous.state == EXITED:
-        status["lastState"] = _terminated(previous, facts)
+        status["lastState"] = _last_state(previous, facts)
+    status["resources"] = dict(facts.given.containers.get(current.id, container.get("resources") or {}))
+    if requests := (container.get("resources") or {}).get("requests"):
+        status["allocatedResources"] = requests
     if current.state == RUNNING:
         _while_running(status, container, current, facts, init=init)
     elif current.state == EXITED:
@@ -201,12 +234,7 @@ def _while_running(
         status["started"] = True
         return
     ready = facts.ready.get(current.id, "readinessProbe" not in container)
-    status["ready"] = bool(status["started"] and ready and not facts.failed)
-    if current.id in facts.given.containers:
-        status["resources"] = dict(facts.given.containers[current.id])
-        requests = status["resources"].get("requests")
-        if requests:
-            status["allocatedResources"] = requests
+    status["ready"] = bool(status["started"] and ready and not facts.failed and not current.outdated)
 
 
 def _after_exit(
@@ -223,18 +251,18 @@ def _after_exit(
     If it waits for a restart, the state is the reason for waiting, and the exit is the last state.
     """
     status["state"] = _terminated(current, facts)
+    if current.outdated:
+        status["lastState"] = _last_state(current, facts)
+        why = facts.waiting.get(current.name)
+        status["state"] = {"waiting": _waiting(why) if why else dict(RESTARTING)}
+        return
     if init and not restartable(container) and current.exit_code == 0:
         status["ready"] = True
         return
     waiting = facts.waiting.get(current.name)
     policy = pod["spec"].get("restartPolicy", "Always")
     policy = init_policy(policy) if init else policy
-    if (
-        waiting
-        and restarts(container, policy, current.exit_code)
-        and not facts.terminating
-        and not facts.finished
-    ):
+    if waiting and restarts(container, policy, current) and not facts.terminating and not facts.finished:
         status["lastState"] = status["state"]
         status["state"] = {"waiting": _waiting(waiting)}
 
@@ -283,7 +311,15 @@ def _old_status(pod: Mapping[str, Any], name: str, init: bool) -> Status | None:
     return next((dict(status) for status in held if status["name"] == name), None)
 
 
-def _phase(pod: Mapping[str, Any], init: list[Status], main: list[Status], facts: Facts) -> str:
+def _comes_back(container: Mapping[str, Any], policy: str, view: PodView, facts: Facts) -> bool:
+    """True if a container that has ended will run again."""
+    ended = view.latest(container["name"])
+    return ended is not None and not facts.finished and restarts(container, policy, ended)
+
+
+def _phase(
+    pod: Mapping[str, Any], view: PodView, init: list[Status], main: list[Status], facts: Facts
+) -> str:
     if facts.failed:
         return "Failed"
     spec = pod["spec"]
@@ -293,7 +329,7 @@ def _phase(pod: Mapping[str, Any], init: list[Status], main: list[Status], facts
         code = (status["state"].get("terminated") or {}).get("exitCode")
         if not code or restartable(container):
             continue
-        if facts.finished or not restarts(container, init_policy(policy), code):
+        if not _comes_back(container, init_policy(policy), view, facts):
             return "Failed"
     running = [s for s in main if "running" in s["state"]]
     ended = [s["state"]["terminated"] for s in main if "terminated" in s["state"]]
@@ -301,8 +337,7 @@ def _phase(pod: Mapping[str, Any], init: list[Status], main: list[Status], facts
     if any(not s["ready"] for s in regular) and not (running or ended or resting):
         return "Pending"
     if len(ended) == len(main) and main:
-        codes = zip(spec["containers"], (state["exitCode"] for state in ended), strict=True)
-        if not facts.finished and any(restarts(container, policy, code) for container, code in codes):
+        if any(_comes_back(container, policy, view, facts) for container in spec["containers"]):
             return "Running"
         return "Succeeded" if all(state["exitCode"] == 0 for state in ended) else "Failed"
     if len(running) + len(ended) + len(resting) < len(main):
@@ -339,10 +374,36 @@ def _conditions(pod: Mapping[str, Any], view: PodView, status: Status, facts: Fa
     if facts.failed and facts.failed[0] in DISRUPTED:
         said = {"reason": "TerminationByKubelet", "message": facts.failed[1]}
         made.append({"type": "DisruptionTarget", "status": "True", **said})
-    if facts.resize and not over:
-        kind, reason, message = facts.resize
-        made.append({"type": kind, "status": "True", "reason": reason, "message": message})
+    if can_restart_all(spec):
+        made.append(_all_restarting(view, status["phase"]))
+    if not over:
+        made += _resize_conditions(facts)
     return _settle(made, old, facts.now, pod["metadata"].get("generation"))
+
+
+def _all_restarting(view: PodView, phase: str) -> Status:
+    condition = {"type": "AllContainersRestarting", "status": "False"}
+    if phase in OVER:
+        return condition | {"reason": "PodCompleted" if phase == "Succeeded" else "PodFailed"}
+    if is_restarting(view):
+        why = {
+            "reason": "RestartAllContainersStarted",
+            "message": "container exited with restart policy rule",
+        }
+        return condition | {"status": "True", **why}
+    return condition
+
+
+def _resize_conditions(facts: Facts) -> list[Status]:
+    """Clients take a new generation without either condition for a finished resize."""
+    made: list[Status] = []
+    if facts.resize_refused:
+        reason, message = facts.resize_refused
+        made.append({"type": PENDING, "status": "True", "reason": reason, "message": message})
+    if facts.resizing:
+        error = {"reason": "Error", "message": facts.resize_error} if facts.resize_error else {}
+        made.append({"type": IN_PROGRESS, "status": "True", **error})
+    return made
 
 
 def _uninitialized(spec: Mapping[str, Any], init: list[Status]) -> list[str]:

@@ -28,7 +28,8 @@ from kubelet.embedded.crilog import Lines
 from kubelet.embedded.streaming import StreamServer, exit_status
 from kubelet.pods import observed
 from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, directions, faults
-from kubelet.pods.plan import restartable
+from kubelet.pods.restarts import restartable
+from kubelet.runtime.logfiles import LogFiles
 from kubelet.server.app import run_servers
 from kubelet.server.remote import Pipe, Wanted
 from kubelet.simulated.hollow import (
@@ -39,7 +40,6 @@ from kubelet.simulated.hollow import (
     HollowRuntime,
     Shared,
 )
-from kubelet.sync.executor import Executor
 from kubelet.sync.probes import Probes
 
 Pod = Mapping[str, Any]
@@ -247,12 +247,6 @@ class DirectedExecutor(HollowExecutor):
             wanted = {**wanted, "imagePullPolicy": "Always"}
         return await super()._image(pod, container, wanted, config)
 
-    async def _make_log_directory(self, place: Path) -> None:
-        await Executor._make_log_directory(self, place)
-
-    async def remove_logs(self, namespace: str, name: str, uid: str) -> None:
-        await Executor.remove_logs(self, namespace, name, uid)
-
 
 class DirectedKubelet(HollowKubelet):
     """The agent of one directed node."""
@@ -260,6 +254,9 @@ class DirectedKubelet(HollowKubelet):
     executor_type = DirectedExecutor
     probes_type = DirectedProbes
     runtime: DirectedRuntime
+
+    def _log_files(self) -> LogFiles:
+        return LogFiles(self.settings.log_root)
 
     def _pod_changed(self, pod: Pod) -> None:
         super()._pod_changed(pod)

@@ -28,11 +28,11 @@ from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime
 from kubelet.node.machine import Machine
-from kubelet.pods.observed import PodView
+from kubelet.pods.observed import ContainerView, PodView
+from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.executor import Executor
 from kubelet.sync.hooks import Outcome
-from kubelet.sync.probes import Probes
-from kubelet.sync.startlimit import Turns, starts_at_once
+from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
 from kubelet.volumes.manager import VolumeManager
 from kubelet.volumes.mounts import Given, mounts
@@ -76,9 +76,12 @@ class HollowVolumes(VolumeManager):
     def uids(self) -> set[str]:
         return set()
 
-    async def ensure(self, pod: Pod) -> dict[str, Path]:
+    async def ensure(self, pod: Pod, *, in_use: bool = False) -> dict[str, Path]:
         place = self.pod_dir(pod["metadata"]["uid"]) / "volumes"
         return {volume["name"]: place / volume["name"] for volume in pod["spec"].get("volumes", [])}
+
+    async def refresh(self, pod: Pod) -> None:
+        return
 
     async def tear_down(self, uid: str) -> None:
         return
@@ -90,12 +93,6 @@ class HollowVolumes(VolumeManager):
 class HollowExecutor(Executor):
     """An executor that writes no files."""
 
-    async def remember_pod(self, pod: Pod) -> None:
-        return
-
-    async def _make_log_directory(self, place: Path) -> None:
-        return
-
     async def _volume_mounts(
         self, pod: Pod, container: Mapping[str, Any], given: Given, env: Mapping[str, str]
     ) -> list[pb.Mount]:
@@ -106,18 +103,18 @@ class HollowExecutor(Executor):
     ) -> list[pb.Mount]:
         return []
 
-    async def remove_logs(self, namespace: str, name: str, uid: str) -> None:
+
+class NoLogFiles(LogFiles):
+    """The logs of containers that write none."""
+
+    async def make_directory(self, pod: Pod) -> None:
         return
 
-    async def _run_hook(
-        self,
-        container: Mapping[str, Any],
-        container_id: str,
-        pod_ip: str,
-        hook: Mapping[str, Any],
-        seconds: float,
-    ) -> Outcome:
-        return await _healthy()
+    async def remove_container(self, pod: Pod, container: ContainerView) -> None:
+        return
+
+    async def remove_pod(self, pod: Pod) -> None:
+        return
 
 
 class Slice:
@@ -197,8 +194,8 @@ class Shared:
 class HollowKubelet(Kubelet):
     """The agent of one hollow node."""
 
-    executor_type: type[HollowExecutor] = HollowExecutor
-    probes_type: type[Probes] = Probes
+    executor_type: type[Executor] = HollowExecutor
+    ask = staticmethod(_healthy)
 
     def __init__(
         self,
@@ -224,27 +221,17 @@ class HollowKubelet(Kubelet):
     def _statuses(self) -> StatusManager:
         return self._shared.statuses
 
-    def _probes(self) -> Probes:
-        return self.probes_type(
-            self.runtime, self.clock, self._tasks, self._changed, self._unhealthy, _healthy
-        )
+    def _log_files(self) -> LogFiles:
+        return NoLogFiles(self.settings.log_root)
+
+    def _resizer(self) -> Resizer:
+        return Resizer(self.runtime, self, self.recorder, self.clock, self.node_facts.rules, None)
 
     def _informers(self) -> tuple[Source, Source]:
         return self._shared.slice_of(self.settings.node_name), self._shared.services
 
-    def _executor(self) -> Executor:
-        made = (self.runtime, self.images, self.objects, self.recorder, self.clock, self.node_facts)
-        turns = Turns(starts_at_once(self.machine.cpus))
-        return self.executor_type(*made, self.volumes.pod_dir, self.sources, turns, self)
-
     async def own_users(self, pod: Pod, handler: str) -> pb.UserNamespace | None:
         return None
-
-    async def prepare(self, pod: Pod, before: Pod | None = None) -> None:
-        return
-
-    async def _sweep_groups(self, keep: set[str]) -> None:
-        return
 
     async def run(self) -> None:
         """Run until cancelled. `Shared.run` must run at the same time."""
@@ -277,7 +264,12 @@ class Herd:
         network = "127" if self.directed else "10"
         address = f"{network}.{128 + number // 65536}.{number // 256 % 256}.{number % 256}"
         config = replace(
-            self.config, change_detection="Cache", static_pod_path="", eviction_hard={}, address=address
+            self.config,
+            cgroups_per_qos=False,
+            change_detection="Cache",
+            static_pod_path="",
+            eviction_hard={},
+            address=address,
         )
         logs = config.log_root if self.directed else "/nowhere"
         return Settings(config, f"{self.prefix}{number}", (address,), Path("/nowhere"), logs)

@@ -1,47 +1,48 @@
-"""Executes the plan of a pod on the runtime: sandboxes, containers and lifecycle hooks."""
+"""Starts sandboxes and containers on the runtime, with their files and their postStart hooks."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import shutil
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
-
-import orjson
+from typing import Any, Protocol, TypeVar
 
 from componentbase.clock import Clock
+from componentbase.tasks import Background
+from kubelet.base.restarting import reason as why
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Handler, Runtime, RuntimeFailure
 from kubelet.objects.source import Objects
-from kubelet.pods import observed, resources
-from kubelet.pods.config import MESSAGE_PATH, NodeFacts, container_config, hosts_file, sandbox_config
+from kubelet.pods import observed
+from kubelet.pods.config import (
+    MESSAGE_PATH,
+    NodeFacts,
+    container_config,
+    grace_period,
+    hosts_file,
+    sandbox_config,
+)
 from kubelet.pods.environment import ConfigError, Sources, environment, references
-from kubelet.pods.observed import ContainerView, PodView
-from kubelet.pods.plan import restartable
-from kubelet.pods.resize import Given as Held
-from kubelet.pods.resize import Resize
-from kubelet.pods.spec import about_container, find_container, known_containers
+from kubelet.pods.observed import PodView
+from kubelet.pods.spec import about_container, find_container
 from kubelet.pods.status import Waiting, pod_ips
-from kubelet.sync.hooks import Outcome, act
+from kubelet.runtime.logfiles import LogFiles
+from kubelet.sync.hooks import Ask
 from kubelet.sync.images import ImageError, ImagePuller, pull_secrets
 from kubelet.sync.startlimit import Rank, Turns
+from kubelet.sync.stopping import Stopper
+from kubelet.sync.work import Pod, Recorder
 from kubelet.volumes.claims import read_only
 from kubelet.volumes.manager import SUB_PATHS
 from kubelet.volumes.mounts import Given, bind_sub_path, mounts
 
 log = logging.getLogger(__name__)
 
-Pod = Mapping[str, Any]
-POD = "pod"  # stands for the whole pod where otherwise a container id is used
-MINIMUM_GRACE = 2.0  # a container has at least this many seconds after its preStop hook
-
-
-class Recorder(Protocol):
-    def event(self, obj: Any, type: str, reason: str, message: str) -> None: ...
+LONGEST_HOOK = 86_400.0  # seconds for a postStart hook; Kubernetes has no limit
+Result = TypeVar("Result")
 
 
 class Host(Protocol):
@@ -55,9 +56,12 @@ class Host(Protocol):
 
 
 class StartFailure(Exception):
-    """A container did not start. Has its waiting state and the seconds until the next attempt."""
+    """A sandbox or container did not start, and an event has said why.
 
-    def __init__(self, waiting: Waiting, retry: float) -> None:
+    `retry` is the seconds until the next attempt. Without it, the worker's back-off applies.
+    """
+
+    def __init__(self, waiting: Waiting, retry: float | None = None) -> None:
         super().__init__(waiting.message)
         self.waiting = waiting
         self.retry = retry
@@ -72,14 +76,6 @@ class Place:
     def message_file(self, container: str, attempt: int) -> Path:
         return self.pod_dir / "containers" / container / str(attempt)
 
-    def resources_file(self, container_id: str) -> Path:
-        return self.pod_dir / "resources" / container_id
-
-    @property
-    def pod_resources(self) -> Path:
-        """The file with the resources that the pod as a whole has."""
-        return self.pod_dir / "resources" / "pod"
-
     @property
     def sub_paths(self) -> Path:
         return self.pod_dir / SUB_PATHS
@@ -90,7 +86,7 @@ class Place:
 
 
 class Executor:
-    """Creates, starts, resizes and stops pods and containers."""
+    """Creates and starts sandboxes and containers. `ask` runs a hook."""
 
     def __init__(
         self,
@@ -104,6 +100,11 @@ class Executor:
         sources: Callable[[Pod], Sources],
         turns: Turns,
         host: Host,
+        *,
+        stopper: Stopper,
+        logs: LogFiles,
+        ask: Ask,
+        tasks: Background,
     ) -> None:
         self._runtime = runtime
         self._images = images
@@ -113,25 +114,52 @@ class Executor:
         self._node = node
         self._place = place
         self._sources = sources
-        self._given: dict[str, dict[str, Mapping[str, Any]]] = {}
         self._turns = turns
         self._host = host
+        self._stopper, self._logs, self._ask, self._tasks = stopper, logs, ask, tasks
+        self._calls: dict[str, asyncio.Task[None]] = {}
 
     def place(self, uid: str) -> Place:
         return Place(self._place(uid))
 
+    async def _whole(self, pod: Pod, rank: Rank, call: Callable[[], Coroutine[Any, Any, Result]]) -> Result:
+        """Make a call to the runtime when it is the pod's turn. Once begun, it outlives a cancelled caller.
+
+        containerd reports a start that was cancelled as a failed container, or leaves it half finished.
+        """
+        uid, results = pod["metadata"]["uid"], list[Result | Exception]()
+
+        async def run() -> None:
+            try:
+                results.append(await call())
+            except Exception as error:
+                results.append(error)
+            finally:
+                del self._calls[uid]
+
+        async with self._turns.turn(rank):
+            self._calls[uid] = self._tasks.spawn(f"start/{uid}", run())
+            await self.settled(uid)
+        if isinstance(results[0], Exception):
+            raise results[0]
+        return results[0]
+
+    async def settled(self, uid: str) -> None:
+        """Wait until no call that starts something of this pod is under way."""
+        if uid in self._calls:
+            await asyncio.wait([self._calls[uid]])
+
     async def create_sandbox(self, pod: Pod, attempt: int) -> str:
-        """Create the pod's sandbox. On failure, record an event and raise `RuntimeFailure`."""
+        """Create the pod's sandbox. Raises `StartFailure`."""
         try:
             handler = await self._handler(pod)
             config = sandbox_config(pod, self._node, attempt, await self._host.own_users(pod, handler))
-            await self._make_log_directory(Path(config.log_directory))
-            async with self._turns.turn(Rank.SANDBOX):
-                return await self._runtime.run_sandbox(config, handler)
-        except (RuntimeFailure, ConfigError, OSError) as error:
-            text = f"Failed to create pod sandbox: {error}"
+            await self._logs.make_directory(pod)
+            return await self._whole(pod, Rank.SANDBOX, lambda: self._runtime.run_sandbox(config, handler))
+        except Exception as error:
+            text = f"Failed to create pod sandbox: {cause(error)}"
             self._events.event(pod, "Warning", "FailedCreatePodSandBox", text)
-            raise RuntimeFailure(str(error)) from error
+            raise StartFailure(Waiting("ContainerCreating", text)) from error
 
     async def _handler(self, pod: Pod) -> str:
         """The runtime handler of the pod's RuntimeClass. Raises `ConfigError`."""
@@ -142,19 +170,31 @@ class Executor:
     ) -> str:
         """Pull the image, create and start the container, and run the postStart hook.
 
-        Returns the container's id. Raises `StartFailure`.
+        Returns the container's id. Raises `StartFailure`, whatever went wrong.
         """
+        try:
+            return await self._start(pod, name, attempt, view, volumes)
+        except StartFailure:
+            raise
+        except ConfigError as error:
+            raise self._failure(pod, name, "CreateContainerConfigError", error) from error
+        except Exception as error:
+            raise self._failure(pod, name, "CreateContainerError", error) from error
+
+    def _failure(self, pod: Pod, name: str, reason: str, error: Exception) -> StartFailure:
+        text = cause(error)
+        self._events.event(about_container(pod, name), "Warning", "Failed", f"Error: {text}")
+        return StartFailure(Waiting(reason, text))
+
+    async def _start(
+        self, pod: Pod, name: str, attempt: int, view: PodView, volumes: Mapping[str, Path]
+    ) -> str:
         sandbox = view.sandbox
         if sandbox is None:
             raise StartFailure(Waiting("ContainerCreating"), 0.5)
         container, uid = find_container(pod["spec"], name), pod["metadata"]["uid"]
-        about = about_container(pod, name)
-        try:
-            handler = await self._handler(pod)
-            users = await self._host.own_users(pod, handler)
-            config = sandbox_config(pod, self._node, sandbox.attempt, users)
-        except (ConfigError, OSError) as error:
-            raise StartFailure(Waiting("CreateContainerConfigError", str(error)), 2.0) from error
+        handler = await self._handler(pod)
+        config = sandbox_config(pod, self._node, sandbox.attempt, await self._host.own_users(pod, handler))
         image = await self._image(pod, container, container, config)
         given = Given(
             volumes,
@@ -163,14 +203,18 @@ class Executor:
             self._host.handler(handler).recursive_read_only,
             [each for each, path in volumes.items() if path.is_relative_to(self.place(uid).pod_dir)],
         )
-        container_id = await self._create(pod, container, attempt, view, given, image, config)
+        wanted = await self._configure(pod, container, attempt, view, given, image, config)
+        about = about_container(pod, name)
+        container_id = await self._whole(
+            pod, Rank.CONTAINER, lambda: self._runtime.create_container(sandbox.id, wanted, config)
+        )
+        self._events.event(about, "Normal", "Created", "Container created")
         try:
-            async with self._turns.turn(Rank.CONTAINER):
-                await self._runtime.start_container(container_id)
+            await self._whole(pod, Rank.CONTAINER, lambda: self._runtime.start_container(container_id))
         except RuntimeFailure as error:
-            self._events.event(about, "Warning", "Failed", f"Error: {error}")
-            raise StartFailure(Waiting("RunContainerError", str(error)), 1.0) from error
+            raise self._failure(pod, name, "RunContainerError", error) from error
         self._events.event(about, "Normal", "Started", "Container started")
+        await self._logs.link(pod, name, container_id, attempt)
         await self._post_start(pod, container, container_id, view)
         return container_id
 
@@ -218,7 +262,7 @@ class Executor:
         self._events.event(about, "Normal", "Pulled", sentence)
         return image
 
-    async def _create(
+    async def _configure(
         self,
         pod: Pod,
         container: Mapping[str, Any],
@@ -227,14 +271,14 @@ class Executor:
         given: Given,
         image: pb.Image,
         config: pb.PodSandboxConfig,
-    ) -> str:
-        about = about_container(pod, container["name"])
+    ) -> pb.ContainerConfig:
+        """The container's configuration, with the files that it names. Raises `ConfigError`."""
         try:
             env = environment(pod, container, await self._env_sources(pod, view))
             places = await self._volume_mounts(pod, container, given, env)
             places += await self._managed_files(pod, container, attempt, view, places)
             _map_users(places, users_of(config))
-            wanted = container_config(
+            return container_config(
                 pod,
                 container,
                 attempt=attempt,
@@ -243,21 +287,11 @@ class Executor:
                 image=image,
                 node=self._node,
                 target=_target(container, view),
+                round=view.round,
                 users=users_of(config),
             )
-        except (ConfigError, OSError) as error:
-            self._events.event(about, "Warning", "Failed", f"Error: {error}")
-            raise StartFailure(Waiting("CreateContainerConfigError", str(error)), 2.0) from error
-        sandbox = view.sandbox
-        assert sandbox is not None
-        try:
-            async with self._turns.turn(Rank.CONTAINER):
-                container_id = await self._runtime.create_container(sandbox.id, wanted, config)
-        except RuntimeFailure as error:
-            self._events.event(about, "Warning", "Failed", f"Error: {error}")
-            raise StartFailure(Waiting("CreateContainerError", str(error)), 1.0) from error
-        self._events.event(about, "Normal", "Created", "Container created")
-        return container_id
+        except OSError as error:
+            raise ConfigError(str(error)) from error
 
     async def _volume_mounts(
         self, pod: Pod, container: Mapping[str, Any], given: Given, env: Mapping[str, str]
@@ -281,9 +315,6 @@ class Executor:
             host_ips=facts.host_ips,
             allocatable=facts.allocatable,
         )
-
-    async def _make_log_directory(self, place: Path) -> None:
-        await asyncio.to_thread(place.mkdir, mode=0o755, parents=True, exist_ok=True)
 
     async def _managed_files(
         self, pod: Pod, container: Mapping[str, Any], attempt: int, view: PodView, taken: Sequence[pb.Mount]
@@ -320,124 +351,23 @@ class Executor:
         hook = (container.get("lifecycle") or {}).get("postStart")
         if not hook:
             return
-        ips = pod_ips(pod["spec"], view, self._node.ips)
-        outcome = await self._run_hook(container, container_id, ips[0] if ips else "", hook, 120.0)
+        ip = next(iter(pod_ips(pod["spec"], view, self._node.ips)), "")
+        outcome = await self._ask(self._runtime, container, container_id, ip, hook, LONGEST_HOOK)
         if not outcome.ok:
-            text = f"PostStartHook failed: {outcome.detail}"
             about = about_container(pod, container["name"])
             # The event has no details, because they can contain secrets of the pod.
             self._events.event(about, "Warning", "FailedPostStartHook", "PostStartHook failed")
-            current = ContainerView(container_id, container["name"], "", 0, observed.RUNNING)
-            await self.kill_container(pod, current, 30.0, "FailedPostStartHook", ips[0] if ips else "")
-            raise StartFailure(Waiting("PostStartHookError", text), 1.0)
+            current = observed.container_view("", await self._runtime.container_status(container_id))
+            await self._stopper.kill_container(pod, current, grace_period(pod), "FailedPostStartHook", ip)
+            raise StartFailure(Waiting("PostStartHookError", f"PostStartHook failed: {outcome.detail}"))
 
-    async def _run_hook(
-        self,
-        container: Mapping[str, Any],
-        container_id: str,
-        pod_ip: str,
-        hook: Mapping[str, Any],
-        seconds: float,
-    ) -> Outcome:
-        return await act(self._runtime, container, container_id, pod_ip, hook, seconds)
 
-    def given(self, pod: Pod, view: PodView) -> Held:
-        """The resources that the pod and its running containers have at present."""
-        uid = pod["metadata"]["uid"]
-        known, out = self._given.get(uid, {}), {}
-        for container in view.containers:
-            said = container.annotations.get(observed.RESOURCES)
-            if container.state == observed.RUNNING and said is not None:
-                file = self.place(uid).resources_file(container.id)
-                out[container.id] = known.get(container.id) or _read_given(file, orjson.loads(said))
-        asked = pod["spec"].get("resources") or {}
-        whole_pod = known.get(POD) or (_read_given(self.place(uid).pod_resources, asked) if asked else {})
-        self._given[uid] = {**out, POD: whole_pod}
-        return Held(out, whole_pod)
-
-    async def remember_pod(self, pod: Pod) -> None:
-        """Store the pod-level resources after they were applied to the pod's cgroup. Raises OSError."""
-        uid, asked = pod["metadata"]["uid"], pod["spec"].get("resources")
-        if asked:
-            await asyncio.to_thread(_write_whole, self.place(uid).pod_resources, orjson.dumps(asked))
-            self._given.setdefault(uid, {})[POD] = asked
-
-    def forget_pod(self, uid: str) -> None:
-        self._given.pop(uid, None)
-
-    async def resize_container(self, pod: Pod, resize: Resize) -> None:
-        """Resize a running container and store its resources. Raises `RuntimeFailure`, OSError."""
-        container = find_container(pod["spec"], resize.name)
-        figures = resources.linux_resources(pod["spec"], container, self._node.rules)
-        await self._runtime.update_container(resize.id, figures)
-        file = self.place(pod["metadata"]["uid"]).resources_file(resize.id)
-        await asyncio.to_thread(_write_whole, file, orjson.dumps(resize.resources))
-        self._given.setdefault(pod["metadata"]["uid"], {})[resize.id] = resize.resources
-
-    async def kill_container(
-        self, pod: Pod, container: ContainerView, grace: float, message: str, pod_ip: str = ""
-    ) -> None:
-        """Run the preStop hook, then stop the container. Raises `RuntimeFailure`.
-
-        Both share `grace` seconds, but after the hook the container has at least `MINIMUM_GRACE` seconds.
-        """
-        about = about_container(pod, container.name)
-        self._events.event(about, "Normal", "Killing", message)
-        began = self._clock.monotonic()
-        hook = container.annotations.get(observed.PRE_STOP)
-        if hook and grace > 0:
-            declared = known_containers(pod["spec"])
-            spec = next((c for c in declared if c["name"] == container.name), {"name": container.name})
-            outcome = await self._run_hook(spec, container.id, pod_ip, orjson.loads(hook), grace)
-            if not outcome.ok:
-                log.warning("preStop hook failed: %s", outcome.detail, extra={"container": container.name})
-                self._events.event(about, "Warning", "FailedPreStopHook", "PreStopHook failed")
-            grace = max(MINIMUM_GRACE, grace - (self._clock.monotonic() - began))
-        await self._runtime.stop_container(container.id, grace)
-
-    async def kill_pod(self, pod: Pod, view: PodView, grace: float) -> None:
-        """Stop containers, then sidecars in reverse order, then sandboxes. Raises `RuntimeFailure`."""
-        began = self._clock.monotonic()
-        ip = view.sandbox.ips[0] if view.sandbox and view.sandbox.ips else ""
-        sidecars = [c["name"] for c in pod["spec"].get("initContainers", []) if restartable(c)]
-        alive = [c for c in view.containers if c.alive or c.state == observed.CREATED]
-
-        def kill(container: ContainerView) -> Awaitable[None]:
-            left = max(0.0, grace - (self._clock.monotonic() - began)) if grace else 0.0
-            text = f"Stopping container {container.name}"
-            return self.kill_container(pod, container, left, text, ip)
-
-        await _all_of(kill(container) for container in alive if container.name not in sidecars)
-        for name in reversed(sidecars):
-            await _all_of(kill(container) for container in alive if container.name == name)
-        await _all_of(self._runtime.stop_sandbox(sandbox.id) for sandbox in view.sandboxes)
-
-    async def remove_pod(self, view: PodView) -> None:
-        """Remove the containers and sandboxes from the runtime. Idempotent. Raises `RuntimeFailure`."""
-        await _all_of(self._runtime.remove_container(container.id) for container in view.containers)
-        await _all_of(self._runtime.remove_sandbox(sandbox.id) for sandbox in view.sandboxes)
-
-    async def remove_logs(self, namespace: str, name: str, uid: str) -> None:
-        where = Path(self._node.log_root) / f"{namespace}_{name}_{uid}"
-        await asyncio.to_thread(shutil.rmtree, where, ignore_errors=True)
-
-    async def prune(self, view: PodView) -> None:
-        """Remove old containers and sandboxes. The newest two containers of each name stay."""
-        seen: dict[str, int] = {}
-        surplus: list[ContainerView] = []
-        for container in view.containers:
-            seen[container.name] = seen.get(container.name, 0) + 1
-            if seen[container.name] > 2 and not container.alive:
-                surplus.append(container)
-        for container in surplus:
-            await self._runtime.remove_container(container.id)
-            if container.log_path:
-                await asyncio.to_thread(Path(container.log_path).unlink, missing_ok=True)
-        gone = {container.id for container in surplus}
-        held = {container.sandbox_id for container in view.containers if container.id not in gone}
-        for sandbox in view.sandboxes[1:]:
-            if not sandbox.ready and sandbox.id not in held:
-                await self._runtime.remove_sandbox(sandbox.id)
+def cause(error: Exception) -> str:
+    """The text for an event. An error that nobody expected is also logged, with its place in the code."""
+    if isinstance(error, (RuntimeFailure, ConfigError, OSError)):
+        return str(error)
+    log.error("unexpected error in the step of a pod", exc_info=error)
+    return why(error)
 
 
 def users_of(config: pb.PodSandboxConfig) -> pb.UserNamespace | None:
@@ -464,31 +394,3 @@ def _target(container: Mapping[str, Any], view: PodView) -> str:
     if found is None or found.state != observed.RUNNING:
         raise ConfigError(f'unable to find target container "{name}"')
     return found.id
-
-
-def _read_given(file: Path, said: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The stored resources, or `said` (those at creation) if none were stored."""
-    try:
-        held: Mapping[str, Any] = orjson.loads(file.read_bytes())
-    except (OSError, ValueError):
-        return said
-    return held
-
-
-def _write_whole(file: Path, content: bytes) -> None:
-    """Replace a file atomically: after a crash it has either the old or the new content."""
-    file.parent.mkdir(parents=True, exist_ok=True)
-    fresh = file.with_name(f".{file.name}")
-    fresh.write_bytes(content)
-    fresh.replace(file)
-
-
-async def _all_of(work: Any) -> None:
-    """Run all, then raise the first failure.
-
-    One stuck container must not prevent the others from stopping.
-    """
-    results = await asyncio.gather(*work, return_exceptions=True)
-    for result in results:
-        if isinstance(result, BaseException):
-            raise result

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,7 +13,6 @@ from componentbase.flags import format_duration
 from kubelet.cri.port import Runtime, RuntimeFailure, TimedOut
 from kubelet.sync import httpget
 
-MAX_BODY = 10 * 1024
 HEALTH = ("UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN")
 """The answers of a gRPC health service, by number."""
 
@@ -24,11 +23,17 @@ class Outcome:
 
     ok: bool | None
     detail: str = ""
+    warning: str = ""
+    """A doubt about a success."""
 
     @property
     def refused(self) -> bool:
         """True if nothing listened, so the container has not noticed the attempt."""
         return self.ok is False and self.detail.endswith("connect: connection refused")
+
+
+Ask = Callable[[Runtime, Mapping[str, Any], str, str, Mapping[str, Any], float], Awaitable[Outcome]]
+"""The type of `act`. Simulated nodes have their own."""
 
 
 class NoPort(ValueError):
@@ -57,13 +62,13 @@ async def act(
 ) -> Outcome:
     """Run one handler (exec, httpGet, tcpSocket, grpc, sleep). Never raises, except when cancelled.
 
-    All but sleep have `timeout` seconds.
+    It has `timeout` seconds.
     """
     try:
         if "exec" in action:
             return await _command(runtime, container_id, action["exec"].get("command", []), timeout)
         if "sleep" in action:
-            await asyncio.sleep(float(action["sleep"].get("seconds", 0)))
+            await asyncio.sleep(min(timeout, float(action["sleep"].get("seconds", 0))))
             return Outcome(True)
         if "httpGet" in action:
             return await _http(container, pod_ip, action["httpGet"], timeout)
@@ -73,7 +78,7 @@ async def act(
             return await _grpc(pod_ip, action["grpc"], timeout)
     except (RuntimeFailure, NoPort) as error:
         return Outcome(None, str(error))
-    except (OSError, ValueError, EOFError, asyncio.LimitOverrunError) as error:
+    except (OSError, ValueError, EOFError) as error:
         return Outcome(False, str(error) or type(error).__name__)
     return Outcome(False, f"handler {sorted(action)} is not supported")
 
@@ -84,7 +89,7 @@ async def _command(runtime: Runtime, container_id: str, command: list[str], time
     except TimedOut:
         text = f'command timed out: "{" ".join(command)}" timed out after {format_duration(timeout)}'
         return Outcome(False, text)
-    output = (result.stdout + result.stderr)[:MAX_BODY].decode("utf-8", "replace")
+    output = (result.stdout + result.stderr)[: httpget.MAX_BODY].decode("utf-8", "replace")
     return Outcome(result.exit_code == 0, output or f"command exited with {result.exit_code}")
 
 
@@ -116,7 +121,7 @@ async def _http(
     asked = httpget.request(action, action.get("host") or pod_ip, port)
     try:
         async with asyncio.timeout(timeout):
-            code = await httpget.status(asked)
+            answer = await httpget.get(asked)
     except TimeoutError:
         why = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
     except ConnectionResetError:
@@ -128,7 +133,8 @@ async def _http(
     except OSError as error:
         why = _not_connected(error, asked.authority)
     else:
-        return Outcome(200 <= code < 400, f"HTTP probe failed with statuscode: {code}")
+        doubt = f"Probe terminated redirects, Response body: {answer.body}" if answer.code // 100 == 3 else ""
+        return Outcome(200 <= answer.code < 400, f"HTTP probe failed with statuscode: {answer.code}", doubt)
     return Outcome(False, f'Get "{asked.url}": {why}')
 
 

@@ -6,8 +6,7 @@ request. So the path is encoded, and invalid headers are refused.
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
+import functools
 import re
 import ssl
 from collections.abc import Mapping
@@ -15,11 +14,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import quote, urljoin, urlsplit
 
-from componentbase import version
+import httpx
+
+from componentbase import tlsutil, version
 
 USER_AGENT = "kube-probe/{}.{}".format(*version.GIT_VERSION.removeprefix("v").split(".")[:2])
 MOST_REDIRECTS = 10
-MOST_HEADERS = 1 << 20  # bytes
+MAX_BODY = 10 * 1024  # bytes of an answer or an output that are kept
 _REDIRECTS = (301, 302, 303, 307, 308)
 _NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # a token, RFC 9110, 5.6.2
 _NOT_IN_VALUE = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
@@ -54,10 +55,23 @@ class Request:
     def url(self) -> str:
         return f"{'https' if self.secure else 'http'}://{self.authority}{self.target}"
 
-    def head(self) -> bytes:
-        lines = [f"GET {self.target} HTTP/1.1", f"Host: {self.named or self.authority}", "Connection: close"]
-        lines += [f"{name}: {value}" for name, value in self.headers]
-        return "\r\n".join([*lines, "", ""]).encode()
+    def message(self) -> httpx.Request:
+        """The request for httpx. The target is sent as it is, also with `..` in it."""
+        headers = [("Host", self.named or self.authority), ("Connection", "close"), *self.headers]
+        return httpx.Request(
+            "GET",
+            httpx.URL(scheme="https" if self.secure else "http", host=self.host, port=self.port),
+            headers=[(name.encode(), value.strip(" \t").encode()) for name, value in headers],
+            extensions={"target": self.target.encode()},
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The last response. `body` is read only from a redirect that was not followed."""
+
+    code: int
+    body: str = ""
 
 
 def request(action: Mapping[str, Any], host: str, port: int) -> Request:
@@ -103,54 +117,49 @@ def redirected(before: Request, to: str) -> Request | None:
     return replace(before, secure=url.scheme == "https", port=port, target=target, named=named)
 
 
-async def status(asked: Request) -> int:
-    """Send the request and return the final status code. Raises OSError, EOFError, ValueError.
-
-    Redirects are followed only on the same host.
-    """
+async def get(asked: Request) -> Answer:
+    """Send the request, and follow redirects on the same host. Raises OSError, EOFError, ValueError."""
     for _ in range(MOST_REDIRECTS):
-        code, to = await _ask(asked)
-        following = redirected(asked, to) if to else None
+        try:
+            answer, following = await _ask(asked)
+        except httpx.HTTPError as error:
+            raise _cause(error) from error
         if following is None:
-            return code
+            return answer
         asked = following
     raise ValueError(f"stopped after {MOST_REDIRECTS} redirects")
 
 
+@functools.cache
 def _unverified() -> ssl.SSLContext:
     """A TLS context without verification. A probe checks that the container answers, not its identity."""
-    context = ssl.create_default_context()
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context
+    return tlsutil.client_context(None, insecure=True)
 
 
-async def _ask(asked: Request) -> tuple[int, str]:
-    """The status code of one response, and the target if it is a redirect."""
-    secure = _unverified() if asked.secure else None
-    reader, writer = await asyncio.open_connection(asked.host, asked.port, ssl=secure)
-    try:
-        writer.write(asked.head())
-        line = await reader.readline()
-        if not line:
-            raise EOFError("no answer")
-        words = line.split()
-        if len(words) < 2 or not words[0].startswith(b"HTTP/") or not words[1].isdigit():
-            raise ValueError("malformed HTTP response")
-        code = int(words[1])
-        return code, await _location(reader) if code in _REDIRECTS else ""
-    finally:
-        with contextlib.suppress(OSError):
-            writer.close()
+async def _ask(asked: Request) -> tuple[Answer, Request | None]:
+    """One response, and the request that follows it. A bare transport uses no proxies and no cookies."""
+    async with httpx.AsyncHTTPTransport(verify=_unverified(), trust_env=False) as transport:
+        response = await transport.handle_async_request(asked.message())
+        code, to = response.status_code, response.headers.get("location")
+        following = redirected(asked, to) if to and code in _REDIRECTS else None
+        body = b""
+        if following is None and code // 100 == 3:
+            async for piece in response.aiter_raw():
+                if len(body := body + piece) >= MAX_BODY:
+                    break
+        return Answer(code, body[:MAX_BODY].decode("utf-8", "replace")), following
 
 
-async def _location(reader: asyncio.StreamReader) -> str:
-    read = 0
-    while (line := await reader.readline()).strip():
-        read += len(line)
-        name, _, value = line.decode("latin-1").partition(":")
-        if name.strip().lower() == "location":
-            return value.strip()
-        if read > MOST_HEADERS:
-            raise ValueError("too many headers")
-    return ""
+def _cause(error: BaseException) -> Exception:
+    """The error of the system behind one of httpx, or else what was wrong with the answer."""
+    inner: BaseException | None = error
+    while inner is not None:
+        if isinstance(inner, OSError) and inner.errno:
+            return inner
+        if isinstance(inner, BaseExceptionGroup):
+            inner = inner.exceptions[0]
+        else:
+            inner = inner.__cause__ or inner.__context__
+    if isinstance(error, httpx.NetworkError) or "without sending a response" in str(error):
+        return EOFError("no answer")
+    return ValueError("malformed HTTP response")

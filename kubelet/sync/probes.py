@@ -2,6 +2,7 @@
 
 A verdict changes only after `successThreshold` or `failureThreshold` equal results in a row. Liveness and
 readiness probes wait for the startup probe. Each change of a verdict wakes the pod's worker.
+A restarted kubelet takes the first verdicts from the pod's status.
 """
 
 from __future__ import annotations
@@ -16,9 +17,11 @@ from componentbase.clock import Clock
 from componentbase.tasks import Background
 from kubelet.base.restarting import reason
 from kubelet.cri.port import Runtime
+from kubelet.pods.expand import expand
 from kubelet.pods.observed import RUNNING, ContainerView, PodView
-from kubelet.pods.plan import Probed, restartable
-from kubelet.sync.hooks import Outcome, act
+from kubelet.pods.plan import Probed
+from kubelet.pods.restarts import restartable
+from kubelet.sync.hooks import Ask, Outcome, act
 
 log = logging.getLogger(__name__)
 
@@ -53,8 +56,34 @@ def tally_for(probe: Mapping[str, Any]) -> Tally:
     return Tally(int(probe.get("successThreshold") or 1), int(probe.get("failureThreshold") or 3))
 
 
-Unhealthy = Callable[[Mapping[str, Any], str, str], None]
-Ask = Callable[[Runtime, Mapping[str, Any], str, str, Mapping[str, Any], float], Awaitable[Outcome]]
+def _earlier_verdict(pod: Mapping[str, Any], container_id: str, kind: str) -> bool | None:
+    """True if the pod's status says that this container has passed the probe, under an earlier kubelet."""
+    status = pod.get("status") or {}
+    told = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
+    own: Mapping[str, Any] = next(
+        (s for s in told if s.get("containerID", "").endswith(f"/{container_id}")), {}
+    )
+    if kind == STARTUP:
+        return own.get("started") or None
+    conditions = {each["type"]: each["status"] for each in status.get("conditions") or ()}
+    # The node controller sets only Ready to false, when it has lost the node. Then the status is too old.
+    lost = conditions.get("Ready") != conditions.get("ContainersReady")
+    return True if kind == READINESS and own.get("ready") and not lost else None
+
+
+def _expanded(probe: Mapping[str, Any], container: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The probe with `$(NAME)` in its command replaced. Only values that are written in the spec count."""
+    if "exec" not in probe:
+        return probe
+    values = {variable["name"]: variable.get("value", "") for variable in container.get("env") or ()}
+    return {
+        **probe,
+        "exec": {"command": [expand(word, values) for word in probe["exec"].get("command") or ()]},
+    }
+
+
+Warn = Callable[[Mapping[str, Any], str, str, str], None]
+"""Records a Warning event, from the pod, the container's name, a reason and a message."""
 
 
 class Probes:
@@ -66,7 +95,7 @@ class Probes:
         clock: Clock,
         tasks: Background,
         on_change: Callable[[str], None],
-        on_unhealthy: Unhealthy,
+        warn: Warn,
         ask: Ask = act,
     ) -> None:
         self._ask = ask
@@ -74,7 +103,7 @@ class Probes:
         self._clock = clock
         self._background = tasks
         self._on_change = on_change
-        self._on_unhealthy = on_unhealthy
+        self._warn = warn
         self._tallies: dict[Key, Tally] = {}
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
 
@@ -126,6 +155,7 @@ class Probes:
         self, key: Key, pod: Mapping[str, Any], container: Mapping[str, Any], current: ContainerView, ip: str
     ) -> None:
         self._tallies[key] = tally_for(container[key[1]])
+        self._tallies[key].verdict = _earlier_verdict(pod, *key)
         work = self._probe(key, pod, container, current, ip)
         self._tasks[key] = (
             pod["metadata"]["uid"],
@@ -141,7 +171,9 @@ class Probes:
         self, key: Key, pod: Mapping[str, Any], container: Mapping[str, Any], current: ContainerView, ip: str
     ) -> None:
         container_id, kind = key
-        probe, tally = container[kind], self._tallies[key]
+        probe, tally = _expanded(container[kind], container), self._tallies[key]
+        if kind == STARTUP and tally.verdict:
+            return
         delay = float(probe.get("initialDelaySeconds") or 0)
         period, timeout = float(probe.get("periodSeconds") or 10), float(probe.get("timeoutSeconds") or 1)
         await self._clock.sleep(max(0.0, current.started_at + delay - self._clock.now()))
@@ -194,9 +226,11 @@ class Probes:
                 extra={"container": container["name"], "why": outcome.detail},
             )
             text = f"{name} probe errored and resulted in unknown state: {outcome.detail}"
-            self._on_unhealthy(pod, container["name"], text)
+            self._warn(pod, container["name"], "Unhealthy", text)
             return
         if not outcome.ok:
-            self._on_unhealthy(pod, container["name"], f"{name} probe failed: {outcome.detail}")
+            self._warn(pod, container["name"], "Unhealthy", f"{name} probe failed: {outcome.detail}")
+        elif outcome.warning:
+            self._warn(pod, container["name"], "ProbeWarning", f"{name} probe warning: {outcome.warning}")
         if tally.record(outcome.ok):
             self._on_change(pod["metadata"]["uid"])

@@ -10,105 +10,44 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from apimachinery import objects as o
-from componentbase.backoff import Backoff as Delay
 from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from componentbase.tasks import Background
 from kubelet.base.restarting import kept
 from kubelet.cri.port import RuntimeFailure
-from kubelet.objects.payload import VolumeError
-from kubelet.pods.config import grace_period
+from kubelet.node import shutdown
 from kubelet.pods.observed import EXITED, PodView, fingerprint
 from kubelet.pods.plan import Backoff, KillContainer, PodActions, StartContainer, compute_pod_actions
-from kubelet.pods.resize import IN_PROGRESS, PENDING, Given, Resize, compute_resizes, given_pod, pod_differs
-from kubelet.pods.spec import about_container, find_container, known_containers
-from kubelet.pods.status import OVER, Facts, Status, Waiting, pod_ips, pod_status
+from kubelet.pods.restarts import RESTART_ALL, marked
+from kubelet.pods.spec import about_container, find_container
+from kubelet.pods.status import OVER, Facts, Status, Waiting, held_back, pod_ips, pod_status
 from kubelet.runtime.cache import RuntimeCache
-from kubelet.sync.executor import Executor, Recorder, StartFailure
+from kubelet.sync.executor import Executor, StartFailure, cause
+from kubelet.sync.mounting import Mounting
 from kubelet.sync.probes import Probes
+from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
+from kubelet.sync.stopping import Stopper, to_their_ends
+from kubelet.sync.work import Lifecycle, Pod, Recorder, Work
 from kubelet.volumes.manager import VolumeManager
 
 log = logging.getLogger(__name__)
 
-Pod = Mapping[str, Any]
 EVICTED = "Evicted"
+SANDBOX = "<sandbox>"  # its name among the holds of a pod
 ROUNDS = 12
+SOON = 0.05  # seconds; the shortest pause between two steps
 CRASH_INITIAL = 10.0
 LET_GO_AGAIN = 5.0  # seconds until the API is asked again to delete the object of an ended pod
-SAY_AGAIN = 120.0  # seconds between two events for volumes that fail in the same way
 FORGIVEN_AFTER = 600.0  # after running this many seconds a container's crashes are forgotten
-
-
-@dataclass(frozen=True, slots=True)
-class Hold:
-    """A delay after a failed start: no new attempt before `until` (epoch seconds).
-
-    It ends early if the container's spec changes. Wake-ups in between neither hide the reason of the failure
-    nor repeat the attempt.
-    """
-
-    made_from: str
-    until: float
-
-
-class Lifecycle(Protocol):
-    """Actions on a pod outside the runtime."""
-
-    async def finished(self, pod: Pod) -> None:
-        """Delete the API object. Called when nothing runs any more and the final status is written."""
-
-    async def released(self, pod: Pod) -> None:
-        """Forget everything about a pod that has left this node."""
-
-    async def before_admission(self, pod: Pod) -> None:
-        """Read again what may have changed since the node was last seen, if the pod depends on it."""
-
-    def refusal(self, pod: Pod) -> tuple[str, str] | None:
-        """The reason and message if the node cannot admit the pod."""
-
-    def resize_refusal(self, pod: Pod) -> tuple[str, str] | None:
-        """The reason (Infeasible, Deferred) and message if the pod's new resources do not fit."""
-
-    async def prepare(self, pod: Pod, before: Pod | None = None) -> None:
-        """Set the limits of the pod's cgroup. With `before`, set the larger of both. Raises OSError."""
-
-
-@dataclass
-class Work:
-    """A worker's own state. It can be lost at a restart without harm."""
-
-    pod: Pod
-    wake: asyncio.Event = field(default_factory=asyncio.Event)
-    gone: bool = False
-    admitted: bool = False
-    failed: tuple[str, str] | None = None
-    kill_grace: float | None = None
-    waiting: dict[str, Waiting] = field(default_factory=dict)
-    held: dict[str, Hold] = field(default_factory=dict)
-    backoffs: dict[str, Backoff] = field(default_factory=dict)
-    retry: Delay = field(default_factory=lambda: Delay(1.0, 20.0))
-    step: asyncio.Task[float | None] | None = None
-    finished: bool = False
-    let_go_again: float = 0.0  # monotonic; changes before it come from the kubelet's own writes
-    resize: tuple[str, str, str] | None = None
-    volumes_said: str = ""
-    say_again: float = 0.0  # monotonic; time of the next event for the same failure
-
-    @property
-    def terminating(self) -> bool:
-        return self.gone or bool(self.pod["metadata"].get("deletionTimestamp"))
-
-    @property
-    def grace(self) -> float:
-        asked = float(grace_period(self.pod))
-        return asked if self.kill_grace is None else min(asked, self.kill_grace)
+PROBES = {"LivenessProbe": "livenessProbe", "StartupProbe": "startupProbe"}
 
 
 class PodWorkers:
@@ -119,6 +58,8 @@ class PodWorkers:
         *,
         cache: RuntimeCache,
         executor: Executor,
+        stopper: Stopper,
+        resizer: Resizer,
         volumes: VolumeManager,
         statuses: StatusManager,
         probes: Probes,
@@ -134,8 +75,8 @@ class PodWorkers:
         """`resync`: seconds between two checks of a pod at most. `crash_max`: the longest back-off."""
         self._resync, self._crash_max = resync, crash_max
         self._cache = cache
-        self._executor = executor
-        self._volumes = volumes
+        self._executor, self._stopper, self._resizer = executor, stopper, resizer
+        self._volumes, self._mounting = volumes, Mounting(volumes, recorder, clock, tasks)
         self._statuses = statuses
         self._probes = probes
         self._events = recorder
@@ -162,20 +103,32 @@ class PodWorkers:
         uid = pod["metadata"]["uid"]
         work = self._work.get(uid)
         if work is None:
-            work = self._work[uid] = Work(pod)
+            work = self._work[uid] = Work(pod, pod)
             self._begin(uid, work)
+            self._adopt(work)
         before, grace = work.terminating, work.grace
-        work.pod = pod
+        work.wanted = pod
         sooner = work.terminating and (not before or work.grace < grace)
         if sooner and work.step is not None:
             work.step.cancel()
         work.wake.set()
 
+    def _adopt(self, work: Work) -> None:
+        """Admit a pod that already ran here. This comes before any new pod or resize asks for room."""
+        status, view = work.pod.get("status") or {}, self._cache.view(work.uid)
+        phase = status.get("phase", "Pending")
+        if phase == "Failed" and status.get("reason"):
+            # Rejected before a restart of the kubelet. This stays, even if something still runs.
+            work.failed = status["reason"], status.get("message", "")
+        if not view.empty or phase != "Pending":
+            work.admitted = True
+            self._resizer.recover(work, view)
+
     def remove(self, pod: Pod) -> None:
         """End a pod that the API no longer has."""
         uid = pod["metadata"]["uid"]
         if uid not in self._work:
-            self._work[uid] = Work(pod, gone=True)
+            self._work[uid] = Work(pod, pod, gone=True)
             self._begin(uid, self._work[uid])
             return
         work = self._work[uid]
@@ -194,7 +147,7 @@ class PodWorkers:
         if work is None:
             return
         work.wake.set()
-        if work.terminating and work.step is not None and not (work.finished or work.gone):
+        if work.stopping and not work.gone:
             try:
                 self._publish(work, self._cache.view(uid))
             except Exception as error:  # the caller may have other pods to wake
@@ -238,57 +191,78 @@ class PodWorkers:
         del self._work[uid]
 
     async def _guarded(self, uid: str, work: Work) -> float | None:
-        """Run one step. Returns the longest pause before the next step, None if the pod has left."""
+        """Run one step. Returns the longest pause before the next step, None if the pod has left.
+
+        Every error becomes an event, so that no pod waits in silence.
+        """
         try:
-            pause = await self._step(uid, work)
-        except (RuntimeFailure, OSError) as error:
-            pause = work.retry.next()
-            log.warning(
-                "pod sync failed: %s", error, extra={"pod": o.key(work.pod), "retry": f"{pause:.1f}s"}
-            )
-        except Exception:
-            pause = work.retry.next()
-            log.exception("pod sync failed", extra={"pod": o.key(work.pod), "retry": f"{pause:.1f}s"})
-        return pause
+            await self._executor.settled(uid)
+            return await self._step(uid, work)
+        except Exception as error:
+            pause, text = work.retry.next(), cause(error)
+            log.warning("pod sync failed: %s", text, extra={"pod": o.key(work.pod), "retry": f"{pause:.1f}s"})
+            if work.terminating:
+                self._events.event(work.pod, "Warning", "FailedKillPod", f"error killing pod: {text}")
+            else:
+                self._events.event(work.pod, "Warning", "FailedSync", f"error syncing pod: {text}")
+            return pause
 
     async def _step(self, uid: str, work: Work) -> float | None:
+        self._allocate(work)
         if work.terminating:
             return await self._terminate(uid, work)
         self._cache.known(uid)
-        if not work.admitted:
+        if not work.admitted and not work.failed:
             await self._lifecycle.before_admission(work.pod)
-            if over := self._admit(uid, work):
-                return over
+            self._admit(work)
         view = self._cache.view(uid)
-        status = self._publish(work, view)
-        if status["phase"] in OVER:
-            return await self._conclude(uid, work, view)
-        work.failed = work.failed or _deadline(work.pod, status, self._clock.now())
-        if work.failed:
-            self._events.event(work.pod, "Normal", work.failed[0], work.failed[1])
-            return await self._conclude(uid, work, view)
+        if self._is_over(work, view):
+            return await self._conclude(uid, work)
+        if _time_left(work.pod, self._statuses.latest(work.pod), self._clock.now()) <= 0:
+            work.failed = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
+            self._events.event(work.pod, "Normal", *work.failed)
+            return await self._conclude(uid, work)
         return await self._converge(uid, work, view)
 
-    def _admit(self, uid: str, work: Work) -> float | None:
-        """Admit the pod, or reject it for good. A pod that already ran here is always admitted."""
-        status = work.pod.get("status") or {}
-        phase = status.get("phase", "Pending")
-        if phase == "Failed" and status.get("reason"):
-            # Rejected before a restart of the kubelet. This stays, even if something still runs.
-            work.failed = status["reason"], status.get("message", "")
-        fresh = self._cache.view(uid).empty and phase == "Pending"
-        refusal = self._lifecycle.refusal(work.pod) if fresh else None
-        if refusal is None:
-            work.admitted = True
-            return None
-        reason, message = refusal
-        work.failed = reason, f"Pod was rejected: {message}"
-        self._events.event(work.pod, "Warning", reason, message)
-        self._publish(work, self._cache.view(uid))
-        return self._resync
+    def _admit(self, work: Work) -> None:
+        """Admit the pod, or reject it for good."""
+        refusal = self._lifecycle.refusal(work.pod)
+        work.admitted = refusal is None
+        if refusal is not None:
+            work.failed = refusal[0], f"Pod was rejected: {refusal[1]}"
+            self._events.event(work.pod, "Warning", *refusal)
 
-    def _publish(self, work: Work, view: PodView, *, finished: bool = False) -> Status:
-        current = {**work.pod, "status": self._statuses.latest(work.pod)}
+    def _allocate(self, work: Work) -> None:
+        if (work.pod is not work.wanted) and self._resizer.allocate(work):
+            self._offer_room()
+
+    def _offer_room(self) -> None:
+        """Wake the pods whose resize waits for room, the most important first."""
+        waiting = [work for work in self._work.values() if work.resize_refused]
+        for work in sorted(waiting, key=lambda work: -int(work.pod["spec"].get("priority") or 0)):
+            work.wake.set()
+
+    def _is_over(self, work: Work, view: PodView) -> bool:
+        """Bring the probes and the status up to date. True if the pod has reached its final phase."""
+        if not work.finished:
+            self._probes.sync(work.pod, view, self._address(work, view))
+        return self._publish(work, view)["phase"] in OVER
+
+    def _address(self, work: Work, view: PodView) -> str:
+        return next(iter(pod_ips(work.pod["spec"], view, self._host_ips)), "")
+
+    def _marked(self, work: Work, view: PodView) -> PodView:
+        """The view with the reasons for restarts. A pod that ends shows its containers as they are."""
+        if work.terminating or work.failed or work.finished:
+            return view
+        return marked(work.pod["spec"], view, work.unhealthy.values())
+
+    def _publish(self, work: Work, view: PodView) -> Status:
+        """Compute the pod's status, and have it written."""
+        self._allocate(work)
+        before = self._statuses.latest(work.pod)
+        if before.get("phase") in OVER and view.empty:
+            return dict(before)
         facts = Facts(
             now=self._clock.now(),
             host_ips=self._host_ips,
@@ -298,237 +272,201 @@ class PodWorkers:
             started=self._probes.started(),
             failed=work.failed,
             terminating=work.terminating,
-            finished=finished,
-            given=self._executor.given(work.pod, view),
-            resize=work.resize,
+            finished=work.finished,
+            given=self._resizer.given(work.pod, view),
+            resize_refused=work.resize_refused,
+            resizing=work.resizing,
+            resize_error=work.resize_error,
         )
-        before = current["status"]
-        if before.get("phase") in OVER and view.empty:
-            return dict(before)
-        status = pod_status(current, view, facts)
+        status = pod_status({**work.pod, "status": before}, self._marked(work, view), facts)
+        last_chance = status.get("reason") == shutdown.REASON  # the machine may be off before the pod ends
         if not work.gone:
-            self._statuses.set(work.pod, status)
+            self._statuses.set(work.pod, status if last_chance else held_back(status, before, view))
         return status
 
     async def _converge(self, uid: str, work: Work, view: PodView) -> float:
-        try:
-            volumes = await self._volumes.ensure(work.pod)
-        except VolumeError as error:
-            now = self._clock.monotonic()
-            if str(error) != work.volumes_said or now >= work.say_again:
-                self._events.event(work.pod, "Warning", "FailedMount", str(error))
-                work.volumes_said, work.say_again = str(error), now + SAY_AGAIN
+        """Plan and execute until nothing is left to do. Returns the seconds until something will be."""
+        if not view.empty:
+            self._mounting.refresh(work)
+        volumes = await self._mounting.places(work, view)
+        if volumes is None:
             return work.retry.next()
-        work.volumes_said = ""
         for _ in range(ROUNDS):
-            ips = pod_ips(work.pod["spec"], view, self._host_ips)
-            self._probes.sync(work.pod, view, ips[0] if ips else "")
-            plan = await self._resize(work, view) or self._plan(work, view)
+            now, resizing = self._clock.now(), work.resizing
+            plan = await self._resizer.apply(work, view) or self._plan(work, view, now)
             if plan.nothing:
-                break
-            await self._execute(work, view, plan, volumes)
+                if resizing or work.resizing:
+                    self._publish(work, view)
+                await self._prune(work, view)
+                work.retry.reset()
+                return self._pause(work, plan, now)
+            await self._execute(work, self._marked(work, view), plan, volumes)
             view = await self._cache.refresh(uid)
-            if self._publish(work, view)["phase"] in OVER:
-                return await self._conclude(uid, work, view)
-        await self._prune(work, view)
-        work.retry.reset()
+            if self._is_over(work, view):
+                return await self._conclude(uid, work)
+        return SOON
+
+    def _pause(self, work: Work, plan: PodActions, planned_at: float) -> float:
+        """The seconds until the next timer of a pod ends."""
         now = self._clock.now()
-        timers = [until - now for until in self._plan(work, view).waiting.values()]
-        timers += [hold.until - now for hold in work.held.values()]
-        limit = work.pod["spec"].get("activeDeadlineSeconds")
-        return max(0.05, min([*timers, self._resync if limit is None else min(self._resync, float(limit))]))
+        ends = [*plan.waiting.values(), *(hold.until for hold in work.held.values())]
+        timers = [end - now for end in ends if end > planned_at]
+        return max(
+            SOON, min(self._resync, _time_left(work.pod, self._statuses.latest(work.pod), now), *timers)
+        )
 
     async def _prune(self, work: Work, view: PodView) -> None:
         """Remove old containers. A failure is only logged, because it does not affect the pod."""
         try:
-            await self._executor.prune(view)
+            await self._stopper.prune(work.pod, view)
         except (RuntimeFailure, OSError) as error:
             log.warning("leftovers not removed: %s", error, extra={"pod": o.key(work.pod)})
 
-    def _plan(self, work: Work, view: PodView) -> PodActions:
+    def _plan(self, work: Work, view: PodView, now: float) -> PodActions:
+        """The next steps, without those that must wait after a failure."""
+        for name, backoff in list(work.backoffs.items()):
+            if backoff.made_from != _made_from(work.pod, name):
+                del work.backoffs[name]
         plan = compute_pod_actions(
-            work.pod, view, now=self._clock.now(), backoffs=work.backoffs, probed=self._probes.probed()
+            work.pod, self._marked(work, view), now=now, backoffs=work.backoffs, probed=self._probes.probed()
         )
-        metadata = work.pod["metadata"]
         for name in plan.waiting:
-            whom = f"container={name} pod={metadata['name']}_{metadata['namespace']}({metadata['uid']})"
-            delay = format_duration(work.backoffs[name].seconds)
-            text = f"back-off {delay} restarting failed {whom}"
-            if work.waiting.get(name) != Waiting("CrashLoopBackOff", text):
-                work.waiting[name] = Waiting("CrashLoopBackOff", text)
-                said = f"Back-off restarting failed container {name} in pod {metadata['name']}"
-                text = f"{said}_{metadata['namespace']}({metadata['uid']})"
-                self._events.event(about_container(work.pod, name), "Warning", "BackOff", text)
-                self._publish(work, view)
-        return self._due(work, plan)
+            self._tell_back_off(work, view, name)
+        if plan.create_sandbox and work.is_held(SANDBOX, "", now):
+            return PodActions()
+        due = (
+            each for each in plan.start if not work.is_held(each.name, _made_from(work.pod, each.name), now)
+        )
+        return replace(plan, start=tuple(due))
 
-    def _due(self, work: Work, plan: PodActions) -> PodActions:
-        """The plan without starts that must wait after a failure."""
-        now = self._clock.now()
-        for start in plan.start:
-            hold = work.held.get(start.name)
-            made_from = fingerprint(find_container(work.pod["spec"], start.name))
-            if hold is not None and (hold.until <= now or hold.made_from != made_from):
-                del work.held[start.name]
-        return replace(plan, start=tuple(start for start in plan.start if start.name not in work.held))
+    def _tell_back_off(self, work: Work, view: PodView, name: str) -> None:
+        metadata = work.pod["metadata"]
+        pod = f"{metadata['name']}_{metadata['namespace']}({metadata['uid']})"
+        delay = format_duration(work.backoffs[name].seconds)
+        waiting = Waiting(
+            "CrashLoopBackOff", f"back-off {delay} restarting failed container={name} pod={pod}"
+        )
+        if work.waiting.get(name) != waiting:
+            work.waiting[name] = waiting
+            text = f"Back-off restarting failed container {name} in pod {pod}"
+            self._events.event(about_container(work.pod, name), "Warning", "BackOff", text)
+            self._publish(work, view)
 
     async def _execute(
         self, work: Work, view: PodView, plan: PodActions, volumes: Mapping[str, Path]
     ) -> None:
-        pod, uid = work.pod, work.pod["metadata"]["uid"]
-        if plan.create_sandbox and view.sandboxes:
+        if plan.create_sandbox and view.sandboxes and SANDBOX not in work.held:
             text = "Pod sandbox changed, it will be killed and re-created."
-            self._events.event(pod, "Normal", "SandboxChanged", text)
+            self._events.event(work.pod, "Normal", "SandboxChanged", text)
         if plan.kill_pod:
-            await self._executor.kill_pod(pod, view, work.grace)
-        for kill in plan.kill:
-            await self._kill(work, view, kill)
+            await self._stopper.kill_pod(work.pod, view, work.grace, self._address(work, view))
+        await to_their_ends(self._kill(work, view, kill) for kill in plan.kill)
         if plan.create_sandbox:
-            await self._lifecycle.prepare(pod)
-            await self._executor.remember_pod(pod)
-            await self._executor.create_sandbox(pod, plan.attempt)
-            view = await self._cache.refresh(uid)
+            await self._resizer.prepare(work.pod)
+            try:
+                await self._executor.create_sandbox(work.pod, plan.attempt)
+            except StartFailure:
+                work.hold(SANDBOX, "", self._clock.now())
+                return
+            work.held.pop(SANDBOX, None)
+            view = self._marked(work, await self._cache.refresh(work.uid))
         for start in plan.start:
             await self._start(work, view, start, volumes)
 
-    async def _resize(self, work: Work, view: PodView) -> PodActions | None:
-        """Resize running containers in place. Returns a plan for containers that must restart, if any."""
-        given = self._executor.given(work.pod, view)
-        wanted = compute_resizes(work.pod["spec"], view, given)
-        differs = bool(wanted) or (view.sandbox is not None and pod_differs(work.pod["spec"], given))
-        refusal = self._lifecycle.resize_refusal(work.pod) if differs else None
-        before, work.resize = work.resize, None
-        if refusal is not None:
-            work.resize = (PENDING, *refusal)
-        elif differs:
-            await self._resize_in_place(
-                work, [resize for resize in wanted if not resize.restart], given, view
-            )
-        if work.resize != before or differs:
-            self._publish(work, view)
-        restarts = [] if refusal is not None else [resize for resize in wanted if resize.restart]
-        if not restarts:
-            return None
-        text = "Container {} resize requires restart"
-        kill = tuple(KillContainer(resize.id, resize.name, text.format(resize.name)) for resize in restarts)
-        attempts = {c.id: c.attempt for c in view.containers}
-        start = tuple(StartContainer(resize.name, attempts[resize.id] + 1) for resize in restarts)
-        return PodActions(kill=kill, start=start)
-
-    async def _resize_in_place(self, work: Work, wanted: list[Resize], given: Given, view: PodView) -> None:
-        """Resize containers. The pod's cgroup grows before its containers do, and shrinks after them."""
-        try:
-            await self._lifecycle.prepare(work.pod, given_pod(work.pod, view, given))
-            for resize in wanted:
-                await self._executor.resize_container(work.pod, resize)
-            await self._lifecycle.prepare(work.pod)
-            await self._executor.remember_pod(work.pod)
-        except (RuntimeFailure, OSError) as error:
-            work.resize = (IN_PROGRESS, "Error", str(error))
-            self._publish(work, view)
-            raise
-
     async def _kill(self, work: Work, view: PodView, kill: KillContainer) -> None:
-        target = next((container for container in view.containers if container.id == kill.id), None)
-        if target is not None:
-            ips = pod_ips(work.pod["spec"], view, self._host_ips)
-            grace = _probe_grace(work.pod, kill, work.grace)
-            await self._executor.kill_container(work.pod, target, grace, kill.message, ips[0] if ips else "")
+        """Stop one container. A probe may have a grace period of its own; a restart of all has none."""
+        target = next(container for container in view.containers if container.id == kill.id)
+        grace = 0.0 if kill.reason == RESTART_ALL else work.grace
+        if kill.reason in PROBES:
+            work.unhealthy[kill.name] = kill.id
+            probe = find_container(work.pod["spec"], kill.name)[PROBES[kill.reason]]
+            grace = float(probe.get("terminationGracePeriodSeconds", grace))
+        await self._stopper.kill_container(work.pod, target, grace, kill.message, self._address(work, view))
 
     async def _start(
         self, work: Work, view: PodView, start: StartContainer, volumes: Mapping[str, Path]
     ) -> None:
-        last = view.latest(start.name)
-        if last is not None and last.state == EXITED:
-            ran = last.finished_at - last.started_at if last.started_at else 0.0
-            before = work.backoffs.get(start.name) if ran < FORGIVEN_AFTER else None
-            work.backoffs[start.name] = Backoff(
-                min(self._crash_max, before.seconds * 2 if before else CRASH_INITIAL)
-            )
+        made_from = _made_from(work.pod, start.name)
         try:
             await self._executor.start_container(work.pod, start.name, start.attempt, view, volumes)
         except StartFailure as failure:
             work.waiting[start.name] = failure.waiting
-            made_from = fingerprint(find_container(work.pod["spec"], start.name))
-            work.held[start.name] = Hold(made_from, self._clock.now() + failure.retry)
-            return
-        work.waiting.pop(start.name, None)
+            work.hold(start.name, made_from, self._clock.now(), failure.retry)
+            if failure.waiting.reason not in ("RunContainerError", "PostStartHookError"):
+                return  # no container has run, so none has crashed
+        else:
+            work.waiting.pop(start.name, None)
+            work.held.pop(start.name, None)
+        last = next((c for c in view.containers if c.name == start.name and c.state == EXITED), None)
+        if last is not None:
+            ran = last.finished_at - last.started_at if last.started_at else 0.0
+            before = work.backoffs.get(start.name) if ran < FORGIVEN_AFTER else None
+            seconds = min(self._crash_max, before.seconds * 2 if before else CRASH_INITIAL)
+            work.backoffs[start.name] = Backoff(seconds, made_from)
 
-    async def _conclude(self, uid: str, work: Work, view: PodView) -> float:
-        """Clean up a pod that has ended: stop what still runs and free its volumes. Logs and status stay."""
-        self._probes.stop(uid)
+    async def _stop(self, work: Work) -> PodView:
+        """Stop all that still runs, and publish the last status. Raises `RuntimeFailure`."""
+        view = await self._cache.refresh(work.uid)
         if view.alive:
-            await self._executor.kill_pod(work.pod, view, work.grace)
-            view = await self._cache.refresh(uid)
-        self._publish(work, view, finished=True)
+            self._publish(work, view)
+            work.stopping = True
+            try:
+                await self._stopper.kill_pod(work.pod, view, work.grace, self._address(work, view))
+            finally:
+                work.stopping = False
+            view = await self._cache.refresh(work.uid)
+            if view.alive:
+                raise RuntimeFailure("the pod is still alive after it was killed")
+        self._probes.stop(work.uid)
         work.finished = True
-        await self._volumes.tear_down(uid)
-        if work.failed and work.failed[0] == EVICTED:
-            await self._vacate(uid, work, view)
-        return self._resync
+        self._publish(work, view)
+        self._offer_room()
+        return view
 
-    async def _vacate(self, uid: str, work: Work, view: PodView) -> None:
-        """Remove the containers and logs of an evicted pod, to free space.
+    async def _conclude(self, uid: str, work: Work) -> float:
+        """Clean up a pod that has ended: stop what still runs and free its volumes. Logs and status stay.
 
-        This happens after its status is written, because the API is then the only record of the pod.
+        An evicted pod also loses its containers and logs, to free space. This happens after its status is
+        written, because the API is then the only record of the pod.
         """
-        await self._statuses.flushed(uid)
-        await self._executor.remove_pod(view)
-        await self._cache.refresh(uid)
-        await self._remove_logs(work.pod)
-
-    async def _remove_logs(self, pod: Pod) -> None:
-        metadata = pod["metadata"]
-        namespace = metadata.get("namespace", "")
-        await self._executor.remove_logs(namespace, metadata["name"], metadata["uid"])
+        self._probes.wind_down(uid)
+        view = self._cache.view(uid)
+        if view.alive or not work.finished:
+            view = await self._stop(work)
+        await self._volumes.tear_down(uid)
+        if work.failed and work.failed[0] == EVICTED and not view.empty:
+            await self._statuses.flushed(uid)
+            await self._stopper.remove_pod(work.pod, view)
+            await self._cache.refresh(uid)
+        return self._resync
 
     async def _terminate(self, uid: str, work: Work) -> float | None:
         """Terminate the pod: stop it, write the last status, delete the API object, remove all its files."""
         if not work.gone and (left := work.let_go_again - self._clock.monotonic()) > 0:
             return left
         self._probes.wind_down(uid)
-        view = await self._cache.refresh(uid)
-        if view.alive:
-            if not work.gone:
-                self._publish(work, view)
-            await self._executor.kill_pod(work.pod, view, work.grace)
-            view = await self._cache.refresh(uid)
-            if view.alive:
-                raise RuntimeFailure("the pod is still alive after it was killed")
-        self._probes.stop(uid)
-        if not work.finished:
-            work.finished = True
-            self._publish(work, view, finished=True)
+        view = await self._stop(work)
         await self._volumes.remove(uid)
         if not work.gone:
             await self._statuses.flushed(uid)
             await self._lifecycle.finished(work.pod)
             work.let_go_again = self._clock.monotonic() + LET_GO_AGAIN
             return LET_GO_AGAIN
-        await self._executor.remove_pod(view)
+        await self._stopper.remove_pod(work.pod, view)
         await self._cache.refresh(uid)  # otherwise housekeeping would take the old view for an orphaned pod
-        await self._remove_logs(work.pod)
         self._statuses.forget(uid)
-        self._executor.forget_pod(uid)
+        self._resizer.forget(uid)
         await self._lifecycle.released(work.pod)
         return None
 
 
-def _deadline(pod: Pod, status: Mapping[str, Any], now: float) -> tuple[str, str] | None:
-    """The reason and message if the pod has exceeded activeDeadlineSeconds."""
-    limit = pod["spec"].get("activeDeadlineSeconds")
-    began = status.get("startTime")
-    if limit is None or not began or now - o.parse_time(began) < float(limit):
-        return None
-    return "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
+def _made_from(pod: Pod, name: str) -> str:
+    """The parts of a container that a user can change to repair it: its image and its resources."""
+    container = find_container(pod["spec"], name)
+    return f"{fingerprint(container)} {container.get('resources') or {}}"
 
 
-def _probe_grace(pod: Pod, kill: KillContainer, default: float) -> float:
-    """The grace period of a container that a probe failed. The probe may define its own."""
-    kind = {"LivenessProbe": "livenessProbe", "StartupProbe": "startupProbe"}.get(kill.reason)
-    if kind:
-        for container in known_containers(pod["spec"]):
-            own = (container.get(kind) or {}).get("terminationGracePeriodSeconds")
-            if container["name"] == kill.name and own is not None:
-                return float(own)
-    return default
+def _time_left(pod: Pod, status: Mapping[str, Any], now: float) -> float:
+    """The seconds until the pod exceeds its activeDeadlineSeconds."""
+    limit, began = pod["spec"].get("activeDeadlineSeconds"), status.get("startTime")
+    return math.inf if limit is None or not began else o.parse_time(began) + float(limit) - now

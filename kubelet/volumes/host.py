@@ -1,8 +1,10 @@
-"""Volumes on the host: hostPath with its type checks, local volumes, and emptyDir. Blocking."""
+"""Volumes on the host: hostPath, local volumes, and a pod's own directories. Blocking."""
 
 from __future__ import annotations
 
 import contextlib
+import errno
+import logging
 import os
 import shutil
 import stat
@@ -13,9 +15,12 @@ from typing import Any
 from componentbase import linux
 from componentbase.mounted import mounted_below, unmount
 from kubelet.base.beneath import by_descriptor, opened
+from kubelet.linux.atomic import give
 from kubelet.objects.payload import VolumeError
-from kubelet.pods.resources import whole
 
+log = logging.getLogger(__name__)
+
+UNFINISHED = 0o1700  # the mode of a tmpfs between its mount and its set-up
 _KINDS = {
     "Directory": (stat.S_ISDIR, "is not a directory"),
     "File": (stat.S_ISREG, "is not a file"),
@@ -83,27 +88,60 @@ def _hand_one(place: int, group: int) -> None:
     if stat.S_ISLNK(mode):
         return
     extra = 0o2770 if stat.S_ISDIR(mode) else 0o660
-    os.chown(by_descriptor(place), -1, group)
+    give(place, -1, group)
     Path(by_descriptor(place)).chmod(stat.S_IMODE(mode) | extra)
 
 
-def make_empty_dir(path: Path, source: Mapping[str, Any], group: int | None) -> None:
-    """Create an emptyDir, as a tmpfs if its medium is Memory. Idempotent. Raises `VolumeError`."""
-    medium = source.get("medium", "") or ""
-    if medium not in ("", "Memory"):
-        raise VolumeError(f"emptyDir medium {medium!r} is not supported")
-    path.mkdir(parents=True, exist_ok=True)
-    if medium == "Memory" and not os.path.ismount(path):
-        limit = source.get("sizeLimit")
-        mount_tmpfs(path, whole(limit) if limit is not None else 0)
-    path.chmod(0o777 if group is None else 0o2777)
-    if group is not None:
-        os.chown(path, -1, group)
+def make_directory(path: Path, group: int | None) -> None:
+    """Create the directory of a volume, once: later its mode belongs to the pod.
+
+    It gets its name last, so that an interrupted attempt is repeated.
+    """
+    if path.is_dir():
+        return
+    fresh = path.with_name(f".{path.name}")
+    fresh.mkdir(parents=True, exist_ok=True)
+    _open_to_all(fresh, 0o777, group)
+    fresh.rename(path)
+
+
+def _open_to_all(path: Path, mode: int, group: int | None) -> None:
+    with opened(path) as directory:
+        if group is not None:
+            give(directory, -1, group)
+        os.fchmod(directory, mode if group is None else mode | stat.S_ISGID)
+
+
+def make_in_memory(path: Path, size: int, group: int | None) -> None:
+    """Create a volume as a tmpfs of at most `size` bytes, once. Files that were on disk there are deleted."""
+    if not os.path.ismount(path):
+        if path.is_dir():
+            shutil.rmtree(path)
+        make_directory(path, group)
+        mount_tmpfs(path, size)
+    if stat.S_IMODE(path.stat().st_mode) == UNFINISHED:
+        _open_to_all(path, 0o1777, group)
+
+
+def make_for_secrets(path: Path, size: int, group: int | None) -> None:
+    """Create a volume in memory. A kubelet that may not mount anything uses the disk, and logs that."""
+    try:
+        make_in_memory(path, size, group)
+    except PermissionError as error:
+        log.warning(
+            "volume is on disk, because no tmpfs can be mounted: %s", error, extra={"path": str(path)}
+        )
 
 
 def mount_tmpfs(path: Path, size: int) -> None:
-    """Mount a tmpfs of at most `size` bytes. With 0, the kernel's default applies: half of the memory."""
-    linux.mount("tmpfs", path, "tmpfs", data=f"size={size}" if size else "")
+    """Mount a tmpfs, which is never swapped to disk if the kernel can promise that."""
+    options = f"size={size},mode={UNFINISHED:o}"
+    try:
+        linux.mount("tmpfs", path, "tmpfs", data=f"{options},noswap")
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+        linux.mount("tmpfs", path, "tmpfs", data=options)
 
 
 def remove_tree(root: Path) -> None:

@@ -1,21 +1,25 @@
 """Creates the volumes of pods, updates their content, and removes them when the pod has ended.
 
-There is no table of mounted volumes. Every step is idempotent and checks the disk, so a restarted kubelet
-continues where the last one stopped.
+A volume is set up once. After that only its content is refreshed, and a failure there leaves it as it is.
+Every step is idempotent and checks the disk, so a restarted kubelet continues where the last one stopped.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import threading
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from componentbase.csi.pb import csi_pb2 as pb
 from kubelet.linux import atomic
-from kubelet.objects.payload import Material, TokenWish, VolumeError, files, needs
+from kubelet.objects.payload import CONTENT_KINDS, Material, TokenWish, VolumeError, files, needs
 from kubelet.pods.environment import Sources
+from kubelet.pods.resources import pod_limit, whole
+from kubelet.pods.spec import mount_points_in, used_volumes
 from kubelet.volumes import claims, host, selinux
 from kubelet.volumes.csi import model
 from kubelet.volumes.csi.volumes import CsiVolumes
@@ -23,10 +27,15 @@ from kubelet.volumes.csi.volumes import CsiVolumes
 log = logging.getLogger(__name__)
 
 Pod = Mapping[str, Any]
-SUPPORTED = (
-    *("emptyDir", "hostPath", "configMap", "secret", "downwardAPI", "projected"),
-    *("persistentVolumeClaim", "ephemeral", "csi"),
-)
+OWN_DIRECTORIES = {
+    "emptyDir": "empty-dir",
+    "configMap": "configmap",
+    "secret": "secret",
+    "downwardAPI": "downward-api",
+    "projected": "projected",
+}
+"""The volumes that live in the pod's directory, with the names that Kubernetes gives them there."""
+SUPPORTED = (*OWN_DIRECTORIES, "hostPath", "persistentVolumeClaim", "ephemeral", "csi")
 SUB_PATHS = "volume-subpaths"
 """The directory of a pod for subPath mounts. Each belongs to one container."""
 
@@ -53,6 +62,34 @@ class Objects(Protocol):
     async def token(self, pod: Pod, wish: TokenWish) -> str: ...
 
 
+@dataclass
+class _Held:
+    """The volumes of one pod that are set up, by name."""
+
+    places: dict[str, Path] = field(default_factory=dict)
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    removed: bool = False
+
+    async def change(self, work: Callable[[], object]) -> None:
+        """Change the pod's files in a thread, unless they are being removed.
+
+        A thread outlives a cancelled caller. Without the lock it could write a Secret to the disk, at the
+        place of a tmpfs that was just unmounted.
+        """
+
+        def locked() -> None:
+            with self.lock:
+                if not self.removed:
+                    work()
+
+        await asyncio.to_thread(locked)
+
+    def close(self) -> None:
+        """Wait for the last change. Blocking."""
+        with self.lock:
+            self.removed = True
+
+
 class VolumeManager:
     """The volumes of all pods, in `<root>/pods/<uid>/volumes`."""
 
@@ -71,6 +108,7 @@ class VolumeManager:
         self.root = root / "pods"
         self._objects = objects
         self._sources = sources
+        self._held: dict[str, _Held] = {}
 
     def pod_dir(self, uid: str) -> Path:
         return self.root / uid
@@ -79,56 +117,74 @@ class VolumeManager:
         """The pods that have a directory on this node."""
         return {entry.name for entry in self.root.iterdir()} if self.root.exists() else set()
 
-    async def ensure(self, pod: Pod) -> dict[str, Path]:
-        """Create or update all volumes of a pod. Returns their paths by name. Raises `VolumeError`.
+    async def ensure(self, pod: Pod, *, in_use: bool = False) -> dict[str, Path]:
+        """Set up the volumes that a pod lacks. Returns the paths of all by name. Raises `VolumeError`.
 
+        With `in_use`, containers of the pod run already: they keep the content that an earlier kubelet wrote.
         Image volumes are left out, because the runtime mounts them.
         """
-        wanted = [volume for volume in pod["spec"].get("volumes") or [] if "image" not in volume]
-        # Wait for all, even if one fails. Otherwise the next attempt could run at the
-        # same time as a slow one.
-        places = await asyncio.gather(*(self._one(pod, volume) for volume in wanted), return_exceptions=True)
-        out = {}
-        for volume, place in zip(wanted, places, strict=True):
-            if isinstance(place, BaseException):
-                raise place
-            out[volume["name"]] = place
-        return out
+        held = self._held.setdefault(pod["metadata"]["uid"], _Held())
 
-    async def _one(self, pod: Pod, volume: Mapping[str, Any]) -> Path:
-        name = volume["name"]
-        try:
-            kind = next((kind for kind in SUPPORTED if kind in volume), None)
-            if kind is None:
-                asked = sorted(key for key in volume if key != "name")
-                raise VolumeError(f"volume source {asked} is not supported")
-            return await self._set_up(kind, pod, volume)
-        except Exception as error:
-            raise VolumeError(f'MountVolume.SetUp failed for volume "{name}" : {error}') from error
+        async def set_up(volume: Mapping[str, Any]) -> None:
+            held.places[volume["name"]] = await self._set_up(pod, volume, held, in_use)
 
-    async def _set_up(self, kind: str, pod: Pod, volume: Mapping[str, Any]) -> Path:
+        wanted = [volume for volume in used_volumes(pod["spec"]) if "image" not in volume]
+        await _for_each([volume for volume in wanted if volume["name"] not in held.places], set_up)
+        return dict(held.places)
+
+    async def refresh(self, pod: Pod) -> None:
+        """Bring the content of the volumes that are set up to the present state. Raises `VolumeError`."""
+        held = self._held.get(pod["metadata"]["uid"], _Held())
+
+        async def renew(volume: Mapping[str, Any]) -> None:
+            if _kind(volume) in CONTENT_KINDS:
+                await self._write(pod, volume, held)
+            elif self._csi is not None:
+                await self._csi.republish(pod, held.places[volume["name"]])
+
+        await _for_each([v for v in pod["spec"].get("volumes") or () if v["name"] in held.places], renew)
+
+    async def _set_up(self, pod: Pod, volume: Mapping[str, Any], held: _Held, in_use: bool) -> Path:
+        kind = _kind(volume)
         if kind == "hostPath":
             return await asyncio.to_thread(host.check_host_path, volume["hostPath"])
         if kind in ("persistentVolumeClaim", "ephemeral"):
             return await self._claimed(pod, volume)
         if kind == "csi":
             return await self._mount(pod, model.inline(pod, volume))
-        directory = kind.replace("configMap", "configmap").replace("emptyDir", "empty-dir")
-        directory = directory.replace("downwardAPI", "downward-api")
-        volumes = self.pod_dir(pod["metadata"]["uid"]) / "volumes"
-        place: Path = volumes / f"kubernetes.io~{directory}" / volume["name"]
-        group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
-        if kind == "emptyDir":
-            await asyncio.to_thread(host.make_empty_dir, place, volume["emptyDir"] or {}, group)
-            return place
-        owner = _common_user(pod["spec"])
-        material = await self._material(pod, volume)
-        content = files(pod, volume, material, private_tokens=group is not None or owner is not None)
-        if group is not None:
-            content = {path: atomic.File(f.content, f.mode | 0o440) for path, f in content.items()}
-        token_owner = owner if group is None and needs(volume).tokens else None
-        await asyncio.to_thread(atomic.write, place, content, group=group, owner=token_owner)
+        place = self._place(pod, volume)
+        if not (in_use and await asyncio.to_thread(atomic.is_written, place)):
+            await held.change(self._maker(pod, volume, place))
+            if kind in CONTENT_KINDS:
+                await self._write(pod, volume, held)
         return place
+
+    def _place(self, pod: Pod, volume: Mapping[str, Any]) -> Path:
+        volumes = self.pod_dir(pod["metadata"]["uid"]) / "volumes"
+        return volumes / f"kubernetes.io~{OWN_DIRECTORIES[_kind(volume)]}" / str(volume["name"])
+
+    def _maker(self, pod: Pod, volume: Mapping[str, Any], place: Path) -> Callable[[], None]:
+        """The function that creates a volume's directory. Only ConfigMaps and plain emptyDirs are on disk."""
+        kind, group = _kind(volume), (pod["spec"].get("securityContext") or {}).get("fsGroup")
+        source = volume.get("emptyDir") or {}
+        if (medium := source.get("medium") or "") not in ("", "Memory"):
+            raise VolumeError(f"emptyDir medium {medium!r} is not supported")
+        if kind == "configMap" or (kind == "emptyDir" and not medium):
+            return lambda: host.make_directory(place, group)
+        limits = (
+            whole(source.get("sizeLimit") or 0),
+            (pod_limit(pod["spec"], "memory") or 0) // 1000,
+            whole(self._sources(pod).allocatable.get("memory") or 0),
+        )
+        size = min((limit for limit in limits if limit), default=0)
+        make = host.make_in_memory if kind == "emptyDir" else host.make_for_secrets
+        return lambda: make(place, size, group)
+
+    async def _write(self, pod: Pod, volume: Mapping[str, Any], held: _Held) -> None:
+        content = files(pod, volume, await self._material(pod, volume))
+        place, nested = self._place(pod, volume), mount_points_in(pod["spec"], volume["name"])
+        group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
+        await held.change(lambda: atomic.write(place, content, group=group, mount_points=nested))
 
     async def _claimed(self, pod: Pod, volume: Mapping[str, Any]) -> Path:
         """The directory of a bound claim's volume."""
@@ -189,6 +245,9 @@ class VolumeManager:
 
     async def tear_down(self, uid: str) -> None:
         """Unmount and delete the volumes of a pod that has ended. Idempotent. Raises OSError."""
+        if uid in self._held:
+            await asyncio.to_thread(self._held[uid].close)
+            self._held.pop(uid, None)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / SUB_PATHS)
         await self._unmount(uid)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / "volumes")
@@ -203,14 +262,22 @@ class VolumeManager:
             await self._csi.unmount(uid)
 
 
-def _common_user(spec: Mapping[str, Any]) -> int | None:
-    """The user that all containers run as; None if they differ or the spec does not say.
+def _kind(volume: Mapping[str, Any]) -> str:
+    """The source of a volume. Raises `VolumeError`."""
+    kind = next((kind for kind in SUPPORTED if kind in volume), None)
+    if kind is None:
+        raise VolumeError(f"volume source {sorted(key for key in volume if key != 'name')} is not supported")
+    return kind
 
-    If there is one, token files can be readable for this user only.
+
+async def _for_each(
+    volumes: list[Mapping[str, Any]], work: Callable[[Mapping[str, Any]], Awaitable[None]]
+) -> None:
+    """Work on all volumes at once. Raises `VolumeError` for the first that failed.
+
+    It waits for all. Otherwise the next attempt could run at the same time as a slow one.
     """
-    of_pod = (spec.get("securityContext") or {}).get("runAsUser")
-    users = {
-        (container.get("securityContext") or {}).get("runAsUser", of_pod)
-        for container in [*spec.get("initContainers", []), *spec.get("containers", [])]
-    }
-    return int(user) if len(users) == 1 and (user := users.pop()) is not None else None
+    results = await asyncio.gather(*map(work, volumes), return_exceptions=True)
+    for volume, error in zip(volumes, results, strict=True):
+        if error is not None:
+            raise VolumeError(f'MountVolume.SetUp failed for volume "{volume["name"]}" : {error}') from error

@@ -10,7 +10,22 @@ import pytest
 
 from kubelet import agent
 from kubelet.linux import cgroups
+from kubelet.volumes import host
 from tests.kubelet.world import World
+
+
+@pytest.fixture(autouse=True)
+def in_memory(monkeypatch: pytest.MonkeyPatch) -> dict[Path, int]:
+    """The size of each tmpfs that a kubelet in this process asks for. None is mounted on the machine."""
+    sizes: dict[Path, int] = {}
+
+    def mount(path: Path, size: int) -> None:
+        assert not list(path.iterdir()), "these files would stay on the disk"
+        sizes[path] = size
+        path.chmod(host.UNFINISHED)
+
+    monkeypatch.setattr(host, "mount_tmpfs", mount)
+    return sizes
 
 
 @pytest.fixture

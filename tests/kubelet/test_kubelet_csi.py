@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import tempfile
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -16,7 +17,7 @@ from componentbase.mounted import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
 from kubelet.server.stats import summary
-from kubelet.volumes.csi import attachments, expansion, registration, volumes
+from kubelet.volumes.csi import attachments, expansion, model, records, registration, volumes
 from kubelet.volumes.csi.model import attachment_name, persistent
 from tests.kubelet.csidriver import NAME, MemoryDriver
 from tests.kubelet.world import NODE, World
@@ -162,6 +163,21 @@ def test_a_volume_that_cannot_grow_says_so(play_csi: Callable[..., None]) -> Non
     play_csi(scenario)
 
 
+def test_a_mount_counts_only_after_the_last_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(records, "mounted_below", lambda folder: [str(folder / "mount")])
+    written, record = records.Records(tmp_path, "worker-0"), records.Record(NAME, "disk", "pv")
+    folder = written.published("uid", "pv")
+    written.write(folder, record, unfinished=True)
+    assert not records.is_complete(folder) and written.of_pods() == [("uid", record)]
+    written.write(folder, record)
+    assert records.is_complete(folder)
+
+
+@pytest.mark.parametrize(("mode", "takes"), [("ReadWriteOncePod", True), ("ReadWriteMany", False)])
+def test_a_volume_of_one_node_gets_the_group(mode: str, takes: bool) -> None:
+    assert model.takes_group(model.CsiVolume(NAME, "disk", "pv", fs_type="ext4", modes=(mode,)), {}) is takes
+
+
 def test_two_pods_share_one_staged_volume(play_csi: Callable[..., None]) -> None:
     async def scenario(world: World, driver: MemoryDriver) -> None:
         await provide(world)
@@ -208,7 +224,13 @@ def test_an_inline_volume_lives_as_long_as_its_pod(
         tokens = [{"audience": "vault", "expirationSeconds": 600}]
         rules = {"podInfoOnMount": True, "requiresRepublish": True, "tokenRequests": tokens}
         await provide(world, volumeLifecycleModes=["Ephemeral"], **rules)
-        await world.pod("p", volumes=[volume], containers=[CONTAINER], serviceAccountName="robot")
+        await world.pod(
+            "p",
+            volumes=[volume],
+            containers=[CONTAINER],
+            serviceAccountName="robot",
+            securityContext={"fsGroup": os.getgid()},
+        )
         await world.until_ready("p")
         context = dict(driver.last(pb.NodePublishVolumeRequest).volume_context)
         given = orjson.loads(context.pop("csi.storage.k8s.io/serviceAccount.tokens"))
@@ -222,8 +244,10 @@ def test_an_inline_volume_lives_as_long_as_its_pod(
             "csi.storage.k8s.io/ephemeral": "true",
         }
         assert world.kubelet is not None
-        await world.kubelet.volumes.ensure(world.api.pod("p") or {})  # as whenever the pod is checked
+        first = driver.last(pb.NodePublishVolumeRequest)
+        await world.kubelet.volumes.refresh(world.api.pod("p") or {})  # as whenever the pod is checked
         assert driver.calls["NodePublishVolume"] > 1
+        assert driver.last(pb.NodePublishVolumeRequest) == first
         assert not driver.staged
         await gone(world, "p")
         assert not driver.published

@@ -29,11 +29,14 @@ from kubelet.node.eviction import (
 )
 from kubelet.node.imagegc import ImageLedger, Policy, excess
 from kubelet.node.machine import Free, Machine, free
+from kubelet.node.status import NodeSpec, allocatable
 from kubelet.node.upkeep import Upkeep
 from kubelet.pods import observed
+from kubelet.pods.resources import whole
 from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.server.stats import exposition, living
+from kubelet.simulated import hollow
 from tests.kubeclient.loops import eventually
 from tests.kubelet.builders import container, pod
 from tests.kubelet.world import NODE, World
@@ -359,3 +362,15 @@ def test_unused_images_go_before_pods_and_pods_only_if_that_was_not_enough(
 def test_usage_is_of_the_file_system_that_is_short(signal: str, dedicated: bool, total: int) -> None:
     found = disk_usage(Crossed(signal, 2, 1), dedicated, {"c": 1}, {"c": 2, "d": 0}, {"v": 4})
     assert found == Usage(total, {"c": 3, "d": 0})
+
+
+@pytest.mark.parametrize(
+    ("thresholds", "memory", "disk"),
+    [({}, 0, 0), ({"memory.available": "1Gi", "nodefs.available": "25%"}, 1 << 30, 25 << 30)],
+)
+def test_allocatable_leaves_the_configured_thresholds_free(
+    thresholds: dict[str, str], memory: int, disk: int
+) -> None:
+    found = allocatable(NodeSpec("n", (), 0, 110, "", thresholds=thresholds), hollow.MACHINE)
+    assert whole(found["memory"]) == hollow.MACHINE.memory - memory
+    assert whole(found["ephemeral-storage"]) == hollow.MACHINE.disk - disk

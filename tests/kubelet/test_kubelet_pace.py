@@ -12,13 +12,14 @@ import pytest
 
 from componentbase.clock import FakeClock
 from componentbase.tasks import Background
-from kubelet.agent import SEARCH, Kubelet, Settings
+from kubelet.agent import Kubelet, Settings
 from kubelet.base.folders import holds_nothing
 from kubelet.config.file import KubeletConfig
 from kubelet.cri.fake import FakeRuntime
 from kubelet.linux import cgroups
 from kubelet.node.agent import NETWORK_LOOK
 from kubelet.sync.hooks import Outcome
+from kubelet.sync.housekeeping import SEARCH
 from kubelet.sync.probes import Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view
 

@@ -158,6 +158,12 @@ def test_a_redirect_to_another_host_is_not_followed() -> None:
     assert (outcome.ok, asked) == (True, ["/"])
 
 
+def test_a_redirect_that_is_not_followed_is_a_warning() -> None:
+    answer = b"HTTP/1.1 302 Found\r\nLocation: http://elsewhere.invalid/\r\nContent-Length: 5\r\n\r\nFound"
+    outcome, _ = http_outcome(answer)
+    assert (outcome.ok, outcome.warning) == (True, "Probe terminated redirects, Response body: Found")
+
+
 def test_redirects_come_to_an_end() -> None:
     outcome, asked = redirects({"/": "/"})
     assert (outcome, len(asked)) == (Outcome(False, "stopped after 10 redirects"), 10)

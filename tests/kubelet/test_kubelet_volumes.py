@@ -128,7 +128,7 @@ def test_projected_volume_joins_its_sources() -> None:
     ]
     volume = {"name": "v", "projected": {"sources": sources, "defaultMode": 0o640}}
     assert needs(volume).tokens == {TokenWish("", 3600), TokenWish("vault", 600)}
-    assert files(pod(), volume, MATERIAL, private_tokens=True) == {
+    assert files(pod(securityContext={"runAsUser": 1000}), volume, MATERIAL) == {
         "token": File(b"token", 0o600),
         "vault": File(b"other", 0o600),
         "sub/k": File(b"v", 0o440),

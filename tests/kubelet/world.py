@@ -39,7 +39,14 @@ class World:
         self._tasks.append(self._group.create_task(self._run()))
 
     async def _run(self) -> None:
-        settings = Settings(self.config, "worker-0", ("10.240.0.20",), self.root, str(self.root / "logs"))
+        settings = Settings(
+            self.config,
+            "worker-0",
+            ("10.240.0.20",),
+            self.root,
+            str(self.root / "logs"),
+            log_links=str(self.root / "links"),
+        )
         target = Target(f"http://127.0.0.1:{self.port}")
         async with RestClient(target) as client, Background("kubelet") as tasks:
             self.kubelet = Kubelet(settings, client, self.runtime, RealClock(), tasks)
@@ -65,9 +72,32 @@ class World:
             server.cancel()
 
     async def pod(self, name: str, **spec: Any) -> dict[str, Any]:
-        containers = [{"name": "c", "image": "busybox:1.36", "command": ["sleep", "1000"]}]
+        """Create a pod. Its default container mounts all volumes."""
+        containers: list[dict[str, Any]] = [
+            {"name": "c", "image": "busybox:1.36", "command": ["sleep", "1000"]}
+        ]
+        if "volumes" in spec:
+            containers[0]["volumeMounts"] = [
+                {"name": v["name"], "mountPath": f"/{v['name']}"} for v in spec["volumes"]
+            ]
         body = {"nodeName": "worker-0", "containers": containers, **spec}
         return await self.api.add_pod({"metadata": {"name": name}, "spec": body})
+
+    async def change(self, name: str, **spec: Any) -> None:
+        """Replace fields of a pod's spec, as a new generation."""
+        held = self.api.pod(name)
+        assert held is not None
+        metadata = {**held["metadata"], "generation": held["metadata"].get("generation", 1) + 1}
+        changed = {**held, "metadata": metadata, "spec": {**held["spec"], **spec}}
+        await self.api.write(f"/api/v1/namespaces/default/pods/{name}", changed)
+
+    def statuses(self, name: str) -> list[dict[str, Any]]:
+        """Every status that the pod has had."""
+        return [obj["status"] for _, path, obj in self.api.history if path.endswith(f"/pods/{name}")]
+
+    def running(self, container: str) -> str:
+        """The id of the running container of this name; "" if there is none."""
+        return next((id for id in self.living() if self.runtime.config_of(id).metadata.name == container), "")
 
     def status(self, name: str) -> dict[str, Any]:
         held = self.api.pod(name)
@@ -79,7 +109,7 @@ class World:
 
     def condition(self, path: str, kind: str, field: str = "status") -> str:
         held = self.api.objects.get(path, {}).get("status", {}).get("conditions", [])
-        return next((str(c[field]) for c in held if c["type"] == kind), "")
+        return next((str(c.get(field, "")) for c in held if c["type"] == kind), "")
 
     async def until_ready(self, name: str) -> None:
         path = f"/api/v1/namespaces/default/pods/{name}"

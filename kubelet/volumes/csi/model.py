@@ -127,7 +127,9 @@ def takes_group(volume: CsiVolume, rules: Object) -> bool:
         return False
     if policy == "File":
         return True
-    return bool(volume.fs_type) and (volume.inline or "ReadWriteOnce" in volume.modes)
+    return bool(volume.fs_type) and (
+        volume.inline or bool({"ReadWriteOnce", "ReadWriteOncePod"} & {*volume.modes})
+    )
 
 
 def token_wishes(rules: Object) -> list[TokenWish]:

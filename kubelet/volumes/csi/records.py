@@ -26,6 +26,7 @@ from kubelet.volumes.csi.model import CsiVolume
 log = logging.getLogger(__name__)
 
 FILE = "vol_data.json"
+UNFINISHED = "unfinished"
 PUBLISHED, STAGED = "mount", "globalmount"
 
 
@@ -59,8 +60,11 @@ class Records:
         digest = hashlib.sha256(handle.encode()).hexdigest()
         return self._root / "plugins" / "kubernetes.io" / "csi" / driver / digest
 
-    def write(self, folder: Path, record: Record) -> None:
-        """Create the directory with its record, as one step for any reader."""
+    def write(self, folder: Path, record: Record, *, unfinished: bool = False) -> None:
+        """Create the directory with its record, as one step for any reader.
+
+        A record is `unfinished` until the last step has succeeded: a failed call can leave a mount.
+        """
         said = {
             "driverName": record.driver,
             "volumeHandle": record.handle,
@@ -68,6 +72,7 @@ class Records:
             "nodeName": self.node,
             "attachmentID": record.attachment,
             "volumeLifecycleMode": "Ephemeral" if record.inline else "Persistent",
+            **({UNFINISHED: "true"} if unfinished else {}),
         }
         folder.mkdir(mode=0o750, parents=True, exist_ok=True)
         fresh = folder / f".{FILE}"
@@ -97,7 +102,11 @@ class Records:
 
 def is_complete(folder: Path) -> bool:
     """True if the volume was published, also by an earlier kubelet."""
-    return (folder / FILE).exists() and str(folder / PUBLISHED) in mounted_below(folder)
+    try:
+        finished = UNFINISHED not in orjson.loads((folder / FILE).read_bytes())
+    except (FileNotFoundError, ValueError):
+        return False
+    return finished and str(folder / PUBLISHED) in mounted_below(folder)
 
 
 def _read(file: Path) -> Iterator[Record]:

@@ -42,7 +42,7 @@ class CsiService:
         self._drivers = Drivers(root, client, clock, node)
         self.attachments = Attachments(client, clock, name, report, controller_attaches)
         records = Records(root, name)
-        self.volumes = CsiVolumes(records, self._drivers, self.attachments, objects, clock, tell, tasks)
+        self.volumes = CsiVolumes(records, self._drivers, self.attachments, objects, clock, tasks)
         self._expansion = Expansion(client, objects, self.volumes, clock, tell)
 
     async def run(self) -> None:

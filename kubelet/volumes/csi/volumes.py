@@ -43,7 +43,7 @@ REPUBLISH = 50.0  # seconds between two NodePublishVolume for drivers with requi
 
 
 class CsiVolumes:
-    """The CSI volumes of this node's pods. `tell` records an event."""
+    """The CSI volumes of this node's pods."""
 
     def __init__(
         self,
@@ -52,13 +52,12 @@ class CsiVolumes:
         attachments: Attachments,
         objects: Objects,
         clock: Clock,
-        tell: Tell,
         tasks: Background,
     ) -> None:
         self.records, self.drivers, self.attachments = records, drivers, attachments
-        self._objects, self._clock, self._tell, self._tasks = objects, clock, tell, tasks
+        self._objects, self._clock, self._tasks = objects, clock, tasks
         self._locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
-        self._mounted: dict[tuple[str, str], float] = {}  # pod and volume -> time of the next publication
+        self._mounted: dict[Path, tuple[CsiVolume, float]] = {}  # with the time of the next publication
         attachments.restore(
             ((uid, each.name), f"kubernetes.io/csi/{each.driver}^{each.handle}")
             for uid, each in records.of_pods()
@@ -76,22 +75,31 @@ class CsiVolumes:
     async def mount(self, pod: Pod, volume: CsiVolume) -> Path:
         """Mount a volume for a pod. Returns its directory. Raises `VolumeError`, OSError, `ConfigError`."""
         uid = pod["metadata"]["uid"]
-        folder, key = self.records.published(uid, volume.name), (uid, volume.name)
-        if key not in self._mounted and await asyncio.to_thread(is_complete, folder):
-            self._mounted[key] = 0.0
-        if key not in self._mounted:
+        folder = self.records.published(uid, volume.name)
+        if folder not in self._mounted and await asyncio.to_thread(is_complete, folder):
+            self._mounted[folder] = volume, 0.0
+        if folder not in self._mounted:
             rules = model.rules_of(await self._objects.csi_driver(volume.driver))
             model.check_lifecycle(volume, rules)
-            volume = model.labelled(volume, rules)
-            driver, context, attachment = self.drivers.get(volume.driver), dict[str, str](), ""
-            if model.needs_attaching(volume, rules):
-                context = await self.attachments.wait(uid, volume)
-                attachment = model.attachment_name(volume, self.records.node)
-            record = record_of(volume, attachment)
-            await self._to_its_end(pod, volume, self._first(driver, pod, volume, rules, context, record))
-        elif self._mounted[key] <= self._clock.monotonic():
-            await self._to_its_end(pod, volume, self._again(pod, volume))
+            driver, context = self.drivers.get(volume.driver), await self._context(uid, volume, rules)
+            await self._to_its_end(pod, volume, self._first(driver, pod, volume, rules, context))
         return folder / PUBLISHED
+
+    async def republish(self, pod: Pod, place: Path) -> None:
+        """Publish the volume at `place` again, if its driver wants that (KEP-1855) and it is time."""
+        volume, due = self._mounted.get(place.parent, (None, 0.0))
+        if volume is None or due > self._clock.monotonic():
+            return
+        rules = model.rules_of(await self._objects.csi_driver(volume.driver))
+        if place.parent in self._mounted:
+            self._mounted[place.parent] = volume, self._next(rules)
+        if rules.get("requiresRepublish"):
+            context = await self._context(pod["metadata"]["uid"], volume, rules)
+            await self._to_its_end(pod, volume, self._again(pod, volume, rules, context))
+
+    async def _context(self, uid: str, volume: CsiVolume, rules: Mapping[str, Any]) -> Mapping[str, str]:
+        """The attacher's data for the driver, once the volume is attached. Raises `VolumeError`."""
+        return await self.attachments.wait(uid, volume) if model.needs_attaching(volume, rules) else {}
 
     async def _to_its_end(self, pod: Pod, volume: CsiVolume, work: Coroutine[Any, Any, None]) -> None:
         """Run `work` with the pod's and the volume's lock. It goes on if the caller is cancelled."""
@@ -119,21 +127,21 @@ class CsiVolumes:
         volume: CsiVolume,
         rules: Mapping[str, Any],
         context: Mapping[str, str],
-        record: Record,
     ) -> None:
-        uid = pod["metadata"]["uid"]
-        folder = self.records.published(uid, volume.name)
-        await asyncio.to_thread(self.records.write, folder, record)
-        group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
-        delegated = group if Ability.VOLUME_MOUNT_GROUP in driver.abilities else None
-        usage = model.capability(volume, driver.abilities, delegated)
+        folder = self.records.published(pod["metadata"]["uid"], volume.name)
+        attached = model.needs_attaching(volume, rules)
+        record = record_of(volume, model.attachment_name(volume, self.records.node) if attached else "")
+        await asyncio.to_thread(self.records.write, folder, record, unfinished=True)
+        usage = _usage_of(driver, pod, volume, rules)
         if not volume.inline and Ability.STAGE_UNSTAGE_VOLUME in driver.abilities:
             await self._stage(driver, volume, usage, context)
         await self._publish(driver, pod, volume, rules, usage, context)
-        if group is not None and delegated is None and model.takes_group(volume, rules):
-            policy = pod["spec"]["securityContext"].get("fsGroupChangePolicy")
-            await asyncio.to_thread(_give, folder / PUBLISHED, group, policy)
-        self._mounted[uid, volume.name] = self._next(rules)
+        security = pod["spec"].get("securityContext") or {}
+        group = security.get("fsGroup")
+        if group is not None and not usage.mount.volume_mount_group and model.takes_group(volume, rules):
+            await asyncio.to_thread(_give, folder / PUBLISHED, group, security.get("fsGroupChangePolicy"))
+        await asyncio.to_thread(self.records.write, folder, record)
+        self._mounted[folder] = volume, self._next(rules)
 
     def _next(self, rules: Mapping[str, Any]) -> float:
         return self._clock.monotonic() + REPUBLISH if rules.get("requiresRepublish") else float("inf")
@@ -179,19 +187,13 @@ class CsiVolumes:
         )
         await driver.call("NodePublishVolume", request)
 
-    async def _again(self, pod: Pod, volume: CsiVolume) -> None:
-        """Publish a mounted volume again if its driver wants that (KEP-1855). A failure is only an event."""
-        key = pod["metadata"]["uid"], volume.name
-        try:
-            rules = model.rules_of(await self._objects.csi_driver(volume.driver))
-            self._mounted[key] = self._next(rules)
-            if rules.get("requiresRepublish"):
-                driver = self.drivers.get(volume.driver)
-                usage = model.capability(model.labelled(volume, rules), driver.abilities)
-                await self._publish(driver, pod, volume, rules, usage, {})
-        except Exception as error:
-            text = f'MountVolume.SetUp failed for volume "{volume.name}" : {error}'
-            self._tell(pod, "Warning", "FailedMount", text)
+    async def _again(
+        self, pod: Pod, volume: CsiVolume, rules: Mapping[str, Any], context: Mapping[str, str]
+    ) -> None:
+        """Repeat the first publication, unless the volume was unmounted meanwhile."""
+        if self.records.published(pod["metadata"]["uid"], volume.name) in self._mounted:
+            driver = self.drivers.get(volume.driver)
+            await self._publish(driver, pod, volume, rules, _usage_of(driver, pod, volume, rules), context)
 
     def staging_path(self, driver: Driver, handle: str, *, inline: bool) -> str:
         """The path where a volume is staged; "" if its driver does not stage volumes."""
@@ -236,7 +238,7 @@ class CsiVolumes:
         request = pb.NodeUnpublishVolumeRequest(volume_id=record.handle, target_path=str(folder / PUBLISHED))
         await self._driver(record).call("NodeUnpublishVolume", request)
         await asyncio.to_thread(self.records.clear, folder)
-        self._mounted.pop((uid, record.name), None)
+        self._mounted.pop(folder, None)
 
     async def _unstage(self, record: Record) -> None:
         """Unstage a volume, unless another pod of this node uses it."""
@@ -291,6 +293,13 @@ class CsiVolumes:
             log.debug("usage of a volume not read: %s", error, extra={"volume": record.name})
             return None
         return answer
+
+
+def _usage_of(driver: Driver, pod: Pod, volume: CsiVolume, rules: Mapping[str, Any]) -> pb.VolumeCapability:
+    """How the pod uses the volume. It names the fsGroup if the driver applies that itself."""
+    group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
+    delegated = group if Ability.VOLUME_MOUNT_GROUP in driver.abilities else None
+    return model.capability(model.labelled(volume, rules), driver.abilities, delegated)
 
 
 def _give(place: Path, group: int, policy: str | None) -> None:

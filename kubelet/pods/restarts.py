@@ -1,0 +1,80 @@
+"""Decides whether a container that has ended runs again. Pure.
+
+A rule with the action RestartAllContainers (KEP-5532) begins a new *round* of the pod. Each container carries
+the number of its round in an annotation, so a restarted kubelet knows which ones are outdated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from typing import Any
+
+from kubelet.pods.observed import EXITED, ROUND, ContainerView, PodView
+from kubelet.pods.resources import every_container
+from kubelet.pods.spec import Container
+
+RESTART_ALL = "RestartAllContainers"
+
+
+def restartable(container: Container) -> bool:
+    """True if an init container is a sidecar."""
+    return container.get("restartPolicy") == "Always"
+
+
+def init_policy(policy: str) -> str:
+    """The restart policy for init containers. They must succeed only once, so Always becomes OnFailure."""
+    return "OnFailure" if policy == "Always" else policy
+
+
+def _action(container: Container, code: int) -> str:
+    """The action of the first rule that matches the exit code; "" if none does."""
+    for rule in container.get("restartPolicyRules") or ():
+        asked = rule.get("exitCodes") or {}
+        if (code in (asked.get("values") or ())) is (asked.get("operator") == "In"):
+            return str(rule.get("action"))
+    return ""
+
+
+def restarts(container: Container, policy: str, ended: ContainerView) -> bool:
+    """True if a container that has ended is restarted.
+
+    Its own rules are checked first, then its own policy (KEP-5307), then the pod's policy. A container that a
+    probe had killed has failed, whatever its exit code.
+    """
+    if ended.outdated or _action(container, ended.exit_code):
+        return True
+    policy = container.get("restartPolicy") or policy
+    return policy == "Always" or (policy == "OnFailure" and (ended.exit_code != 0 or ended.unhealthy))
+
+
+def can_restart_all(spec: Mapping[str, Any]) -> bool:
+    rules = (rule for each in every_container(spec) for rule in each.get("restartPolicyRules") or ())
+    return any(rule.get("action") == RESTART_ALL for rule in rules)
+
+
+def marked(spec: Mapping[str, Any], view: PodView, unhealthy: Collection[str] = ()) -> PodView:
+    """The view with the pod's round and the marks of its containers. `unhealthy` has ids."""
+    if not unhealthy and not can_restart_all(spec):
+        return view
+    declared = {container["name"]: container for container in every_container(spec)}
+
+    def own_round(container: ContainerView) -> int:
+        return int(container.annotations.get(ROUND, 0))
+
+    def ends_its_round(each: ContainerView) -> bool:
+        return each.state == EXITED and _action(declared.get(each.name, {}), each.exit_code) == RESTART_ALL
+
+    latest = max((own_round(each) + ends_its_round(each) for each in view.containers), default=0)
+    containers = tuple(
+        replace(
+            each, unhealthy=each.id in unhealthy, outdated=each.name in declared and own_round(each) < latest
+        )
+        for each in view.containers
+    )
+    return replace(view, containers=containers, round=latest)
+
+
+def is_restarting(view: PodView) -> bool:
+    """True from the end of a round until the first container of the next one exists."""
+    return view.round > 0 and all(each.annotations.get(ROUND) != str(view.round) for each in view.containers)

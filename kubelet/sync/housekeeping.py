@@ -1,0 +1,92 @@
+"""Removes what no pod needs any more, and rotates the logs of containers."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from pathlib import Path
+
+from componentbase.clock import Clock
+from kubelet.base.restarting import reason
+from kubelet.config.file import KubeletConfig
+from kubelet.cri.port import Runtime
+from kubelet.linux import cgroups
+from kubelet.pods.observed import RUNNING, ContainerView
+from kubelet.pods.resources import whole
+from kubelet.runtime import logs
+from kubelet.runtime.cache import RuntimeCache
+from kubelet.sync.workers import PodWorkers
+from kubelet.volumes.manager import VolumeManager
+
+log = logging.getLogger(__name__)
+
+SEARCH = 60.0  # seconds between searches for directories and cgroups, while no pod ends and none are found
+
+
+class Housekeeping:
+    """Finds containers, directories and cgroups without a pod."""
+
+    def __init__(
+        self,
+        config: KubeletConfig,
+        runtime: Runtime,
+        cache: RuntimeCache,
+        workers: PodWorkers,
+        volumes: VolumeManager,
+        clock: Clock,
+    ) -> None:
+        self._config, self._runtime, self._cache = config, runtime, cache
+        self._workers, self._volumes, self._clock = workers, volumes, clock
+        self._search_at = 0.0
+
+    async def once(self) -> None:
+        """Run one pass. The workers must know all pods of the node by now."""
+        for uid in self._cache.uids() - self._workers.uids():
+            view = self._cache.view(uid)
+            if view.empty:
+                continue
+            log.info("orphaned pod found", extra={"uid": uid, "pod": f"{view.namespace}/{view.name}"})
+            metadata = {"uid": uid, "name": view.name, "namespace": view.namespace}
+            self._workers.remove(
+                {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": []}}
+            )
+        if self._clock.monotonic() >= self._search_at:
+            await self._remove_leftovers()
+
+    async def released(self, uid: str) -> None:
+        """Remove the cgroup of a pod that has left, and look for more at the next pass."""
+        await self._sweep_groups(self._workers.uids() - {uid})
+        self._search_at = 0.0
+
+    async def _remove_leftovers(self) -> None:
+        """Remove directories and cgroups of pods that are gone. If there are any, look again next time."""
+        self._search_at = self._clock.monotonic() + SEARCH
+        for uid in await asyncio.to_thread(self._volumes.uids) - self._workers.uids() - self._cache.uids():
+            self._search_at = 0.0
+            try:
+                await self._volumes.remove(uid)
+            except Exception as error:
+                log.warning("volumes of a pod that is gone not removed: %s", error, extra={"uid": uid})
+        await self._sweep_groups(self._workers.uids() | self._cache.uids())
+
+    async def _sweep_groups(self, keep: set[str]) -> None:
+        config = self._config
+        if config.cgroups_per_qos and await asyncio.to_thread(cgroups.sweep, config.cgroup_root, keep):
+            self._search_at = 0.0
+
+    async def rotate_logs(self) -> None:
+        """Rotate logs that are too large, and tell the runtime to reopen them."""
+        workers = asyncio.Semaphore(self._config.log_workers)
+        found = [each for uid in self._cache.uids() for each in self._cache.view(uid).containers]
+        living = [each for each in found if each.state == RUNNING and each.log_path]
+        await asyncio.gather(*(self._rotate(container, workers) for container in living))
+
+    async def _rotate(self, container: ContainerView, workers: asyncio.Semaphore) -> None:
+        path, config = Path(container.log_path), self._config
+        async with workers:
+            try:
+                if await asyncio.to_thread(logs.oversized, path, whole(config.log_max_size)):
+                    await asyncio.to_thread(logs.rotate, path, config.log_max_files)
+                    await self._runtime.reopen_log(container.id)
+            except Exception as error:
+                log.warning("log not rotated: %s", reason(error), extra={"log": container.log_path})

@@ -1,0 +1,108 @@
+"""Whole kubelets: resizing pods in place."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from kubelet.sync import work
+from tests.kubelet.builders import container
+from tests.kubelet.world import World
+
+Play = Callable[..., None]
+PATH = "/api/v1/namespaces/default/pods/p"
+MEBI = 1 << 20
+
+
+def sized(memory: int, name: str = "c", **fields: Any) -> dict[str, Any]:
+    amounts = {"memory": f"{memory}Mi"}
+    return container(name, resources={"requests": amounts, "limits": amounts}, **fields)
+
+
+def limit(world: World, name: str = "c") -> int:
+    return world.runtime.config_of(world.running(name)).linux.resources.memory_limit_in_bytes // MEBI
+
+
+def looks_done(status: dict[str, Any], generation: int) -> bool:
+    """The test of clients for a finished resize."""
+    busy = any(each["type"].startswith("PodResize") for each in status["conditions"])
+    return status.get("observedGeneration") == generation and not busy
+
+
+@pytest.mark.parametrize("policy", ["NotRequired", "RestartContainer"])
+@pytest.mark.parametrize("kind", ["containers", "initContainers"])
+def test_a_resize_never_looks_done_before_it_is(play: Play, kind: str, policy: str) -> None:
+    async def scenario(world: World) -> None:
+        rules = [{"resourceName": "memory", "restartPolicy": policy}]
+        await world.pod("p", **{kind: [sized(10, "it", resizePolicy=rules)]})
+        await world.api.until(lambda: world.running("it"))
+        for generation in (2, 3):
+            await world.change("p", **{kind: [sized(10 * generation, "it", resizePolicy=rules)]})
+            await world.api.until(lambda generation=generation: looks_done(world.status("p"), generation))  # type: ignore[misc]
+            first = next(status for status in world.statuses("p") if looks_done(status, generation))
+            (told,) = first[f"{kind[:-1]}Statuses"]
+            assert told["resources"] == sized(10 * generation)["resources"]
+            assert told["allocatedResources"] == told["resources"]["requests"]
+            assert told["restartCount"] == (generation - 1 if policy == "RestartContainer" else 0)
+            assert limit(world, "it") == 10 * generation
+        await world.api.until(
+            lambda: world.api.events("ResizeStarted") and world.api.events("ResizeCompleted")
+        )
+
+    play(scenario)
+
+
+def test_a_resize_that_was_not_granted_has_no_effect(play: Play) -> None:
+    async def scenario(world: World) -> None:
+        await world.pod("p", containers=[sized(10)])
+        await world.until_ready("p")
+        await world.change("p", containers=[sized(1 << 30)])
+        await world.api.until(lambda: world.condition(PATH, "PodResizePending", "reason") == "Infeasible")
+        await world.api.until(lambda: world.api.events("ResizeInfeasible"))
+        await world.kill()
+        world.runtime.exit_container(world.running("c"), 1)
+        await world.start()
+        await world.api.until(lambda: world.container("p")["restartCount"] and world.running("c"))
+        assert limit(world) == 10
+        assert world.condition(PATH, "PodResizePending", "reason") == "Infeasible"
+        await world.pod("other", containers=[sized(10)])
+        await world.until_ready("other")
+
+    play(scenario)
+
+
+def test_a_deferred_resize_is_granted_when_there_is_room(play: Play) -> None:
+    async def scenario(world: World) -> None:
+        await world.pod("p", containers=[sized(10)])
+        await world.until_ready("p")
+        assert world.kubelet is not None
+        most = int(world.kubelet.allocatable["memory"].removesuffix("Ki")) // 1024 * 2 // 3
+        await world.pod("big", containers=[sized(most, "big")])
+        await world.until_ready("big")
+        await world.change("p", containers=[sized(most)])
+        await world.api.until(lambda: world.condition(PATH, "PodResizePending", "reason") == "Deferred")
+        await world.api.delete_pod("big")
+        await world.api.until(lambda: looks_done(world.status("p"), 2))
+        assert limit(world) == most
+
+    play(scenario)
+
+
+def test_a_memory_limit_is_not_lowered_below_the_usage(play: Play, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(work, "FIRST_HOLD", 0.01)
+
+    async def scenario(world: World) -> None:
+        world.runtime.memory["c"] = 50 * MEBI
+        await world.pod("p", containers=[sized(100)])
+        await world.until_ready("p")
+        await world.change("p", containers=[sized(20)])
+        await world.api.until(lambda: "below current usage" in str(world.status("p")))
+        assert limit(world) == 100
+        assert world.container("p")["allocatedResources"] == {"memory": "20Mi"}
+        world.runtime.memory["c"] = MEBI
+        await world.api.until(lambda: looks_done(world.status("p"), 2))
+        assert limit(world) == 20
+
+    play(scenario)
