@@ -4,7 +4,7 @@ ConsensusError
 ├── NoLeader          nobody to propose to or to read from; nothing was proposed, safe to retry
 ├── ProposalDropped   the leader refused the proposal (leadership transfer, backlog full); safe to retry
 ├── TooLarge          the proposal is over `max_request_bytes`
-├── WaitsForRoom      the disk is too full for the state that the others sent; safe to retry elsewhere
+├── WaitsForRoom      the disk is too full for the log or a snapshot; safe to retry elsewhere
 ├── Stopped           the member is shutting down, has failed, or was removed from the cluster
 ├── DeadlineExceeded  the wait ended without an answer; a proposal may still commit
 └── BadChange         a membership change that Raft must not make (unknown member, not a learner, ...)
@@ -28,7 +28,7 @@ class ProposalDropped(ConsensusError):
 
 
 class WaitsForRoom(ConsensusError):
-    """The disk is full, and the member needs room to install a snapshot. Nothing was proposed."""
+    """The disk is full, so the log cannot grow or a snapshot cannot be installed. Nothing was proposed."""
 
 
 class TooLarge(ConsensusError):

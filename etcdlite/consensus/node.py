@@ -81,6 +81,7 @@ class Consensus:
         self._inbox: list[m.Message] = []
         self._stopped: ConsensusError | None = None
         self._no_room = ""  # the reason while a snapshot cannot be installed
+        self._disk_full = ""  # the same, and while the log cannot grow
         self._shown = NOBODY, Role.FOLLOWER, Term(0)  # leader, role and term of which listeners know
         self._leaving = False
         self._listeners: list[Callable[[ConsensusStatus], None]] = []
@@ -173,10 +174,6 @@ class Consensus:
         if self._stopped is not None:
             raise self._stopped
 
-    def _check_room(self) -> None:
-        if self._no_room:
-            raise WaitsForRoom(self._no_room)
-
     def _tick(self) -> None:
         self._tick_due = True
         self._turn()
@@ -212,6 +209,7 @@ class Consensus:
         """The disk is full: hand over leadership, and try again after a second."""
         what = "a snapshot cannot be installed" if job.has_run else "the log cannot grow"
         log.error("%s, trying again: %s", what, reason)
+        self._disk_full = str(reason)
         if job.has_run:
             self._no_room = str(reason)
         self._opened.node.step_aside()
@@ -226,7 +224,7 @@ class Consensus:
         try:
             outcome()
             self._opened.complete(job)
-            self._no_room = ""
+            self._no_room = self._disk_full = ""
         except NoRoom as reason:
             spawn(self._tasks, self._wait_for_room(job, reason), "wait for room")
         except Exception as reason:
@@ -440,6 +438,7 @@ class Consensus:
             role=raft.role.value,
             members=engine.membership.members,
             is_learner=own is not None and own.is_learner,
+            disk_full=bool(self._disk_full),
         )
 
     def rest(self, resting: bool) -> None:
@@ -478,7 +477,8 @@ class Consensus:
         is lost with a leader, it is proposed again, until `settled` returns True: its outcome is known, or
         nobody waits for it any more. Raises NoLeader, ProposalDropped, TooLarge, WaitsForRoom, Stopped.
         """
-        self._check_room()
+        if self._disk_full:
+            raise WaitsForRoom(self._disk_full)
         if len(data) > self.config.max_request_bytes:
             raise TooLarge(f"request of {len(data)} bytes is over {self.config.max_request_bytes}")
         if self._leader() == NOBODY:
@@ -493,7 +493,8 @@ class Consensus:
         all later callers wait for the next. Raises NoLeader, DeadlineExceeded, WaitsForRoom, Stopped.
         """
         self._check_running()
-        self._check_room()
+        if self._no_room:
+            raise WaitsForRoom(self._no_room)
         future = self._reads.add()
         self._wake()
         try:

@@ -174,6 +174,7 @@ class Maintenance:
         """Status of this member, answered without asking others."""
         status = self._requests.consensus.status()
         problems = [] if status.leader_id else [errors.NoLeader.text]
+        problems += [errors.WaitsForRoom.text] if status.disk_full else []
         problems += [
             f"memberID:{member} alarm:{rpc.AlarmType.Name(alarm)} "
             for member, alarm in sorted(self._machine.alarms)

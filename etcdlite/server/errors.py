@@ -64,7 +64,7 @@ class RequestTimeout(StoreError):
 
 
 class WaitsForRoom(StoreError):
-    """The member is behind, and cannot install the state that the others have sent."""
+    """The member cannot write its log, or install the state that the others have sent."""
 
     text = "etcdlite: the disk of this member is full, ask another member"
 

@@ -118,8 +118,12 @@ async def _check(member: Member, name: str) -> str:
 
 
 async def health(member: Member, *, serializable: bool, excluded: Sequence[str]) -> Answer:
-    """The response of `/health`: no alarm (except excluded ones), a leader, and a working read."""
-    reason = ""
+    """The response of `/health`: no alarm (except excluded ones), a leader, and a working read.
+
+    A full disk counts as NOSPACE does: a probe that restarts the member excludes it.
+    """
+    is_full = member.requests.consensus.status().disk_full and "NOSPACE" not in excluded
+    reason = "DISK FULL" if is_full else ""
     for _, alarm in sorted(member.machine.alarms):
         name = rpc.AlarmType.Name(alarm)
         if name not in excluded:

@@ -285,6 +285,10 @@ def test_a_member_with_a_full_disk_lets_others_lead_and_comes_back(
                 await asyncio.gather(*(cluster.put(name, name.encode(), 10) for name in others))
                 # The others can commit these writes before the leader has handed over.
                 await cluster.until(another_leads, 20)
+                assert cluster.members[full].status().disk_full
+                with pytest.raises(WaitsForRoom, match="No space left"):
+                    await cluster.members[full].propose(b"x", lambda: False)
+            await cluster.until(lambda: not cluster.members[full].status().disk_full)
             await cluster.put(full, b"there is room again", 10)
             await cluster.settled()
 
