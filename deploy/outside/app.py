@@ -13,8 +13,9 @@ from pathlib import Path
 
 from componentbase import flags, log, tasks, version
 from componentbase.backoff import Backoff
+from componentbase.http import server
 from deploy.hosts.start import IMAGES
-from deploy.outside import online, plainhttp, plan, prepare, proxy, resolver, standins
+from deploy.outside import online, plan, prepare, proxy, pulls, resolver, standins
 from deploy.outside.distribution import Distribution
 from deploy.outside.doors import Doors
 from deploy.outside.hosting import Hosting
@@ -29,6 +30,8 @@ from kubeclient.resources import ENDPOINTSLICES, SERVICES
 from kubeclient.rest import RestClient
 
 logger = logging.getLogger(__name__)
+
+GRACE = 0.5  # seconds for pulls when the gateway ends; nodes try again
 
 
 def declare_flags() -> flags.Flags:
@@ -106,9 +109,11 @@ async def _local_registry(values: flags.Values, lab: Lab, hosting: Hosting) -> N
     report = Path(plan.REGISTRY_REPORT)
     registry = LocalRegistry(values.registry_port, process, accounts.Accounts(asking), owners, report)
     address, _, port = values.registry_listen.rpartition(":")
-    pulls = plainhttp.pulls_only(IPv4Network(values.hosts), registry.pull)
-    async with plainhttp.serving(await lab.listening(address, int(port)), pulls):
-        await registry.run(hosting.set_open)
+    for_hosts = pulls.application(IPv4Network(values.hosts), registry.pull)
+    sock = await lab.listening(address, int(port))
+    await tasks.until_one_ends(
+        server.serve(for_hosts, sock=sock, shutdown_grace=GRACE), registry.run(hosting.set_open)
+    )
 
 
 async def _stand_ins(values: flags.Values, lab: Lab, names: resolver.Resolver, notices: Notices) -> None:
@@ -118,9 +123,8 @@ async def _stand_ins(values: flags.Values, lab: Lab, names: resolver.Resolver, n
     )
     address, _, port = values.stand_ins_listen.rpartition(":")
     async with tasks.Background("stand-ins") as background:
-        pulls = plainhttp.pulls_only(IPv4Network(values.hosts), standins.StandIns(sources, background).pull)
-        async with plainhttp.serving(await lab.listening(address, int(port)), pulls):
-            await asyncio.Event().wait()
+        for_hosts = pulls.application(IPv4Network(values.hosts), standins.StandIns(sources, background).pull)
+        await server.serve(for_hosts, sock=await lab.listening(address, int(port)), shutdown_grace=GRACE)
 
 
 async def _use_the_api(values: flags.Values, lab: Lab, hosting: Hosting, notices: Notices) -> None:

@@ -36,7 +36,7 @@ class Distribution:
     """The registry with its images in `storage`. `run` is a folder for its socket and its settings."""
 
     def __init__(self, run: Path, storage: Path, program: Callable[[], Awaitable[Path]]) -> None:
-        self._socket, self._settings = run / "registry.sock", run / "registry.json"
+        self.socket, self._settings = run / "registry.sock", run / "registry.json"
         self._storage, self._program = storage, program
         self._process: subprocess.Popen[bytes] | None = None
         self._turn = asyncio.Lock()
@@ -52,14 +52,14 @@ class Distribution:
     async def _answering(self) -> Streams | None:
         """A connection, also to the process of a gateway that was killed."""
         try:
-            return await asyncio.open_unix_connection(str(self._socket))
+            return await asyncio.open_unix_connection(str(self.socket))
         except (FileNotFoundError, ConnectionRefusedError):
             return None
 
     async def _start(self) -> Streams:
         await self.end()
         program = await self._program()
-        self._settings.write_text(json.dumps(configuration(self._socket, self._storage)))
+        self._settings.write_text(json.dumps(configuration(self.socket, self._storage)))
         # It would take variables as settings, and those of podman begin with REGISTRY_ too.
         self._process = subprocess.Popen([program, "serve", self._settings], env={})  # noqa: ASYNC220
         pause = Backoff(0.01, 0.2)

@@ -11,20 +11,30 @@ import contextlib
 import errno
 import json
 import logging
+import re
 import socket
 from collections.abc import Callable, Collection
 from pathlib import Path
 
+import httpx
+from starlette.requests import Request
+from starlette.responses import StreamingResponse
+from starlette.types import ASGIApp, Receive, Scope, Send
+
 from componentbase.backoff import Backoff
-from deploy.outside import plainhttp, relay
+from deploy.outside import relay
 from deploy.outside.distribution import Distribution, Streams
-from deploy.outside.plainhttp import Refusal, Request
 from deploy.outside.prepare import NotPrepared
+from deploy.outside.pulls import Refusal
 from deploy.system.accounts import Accounts
 
 log = logging.getLogger(__name__)
 
 NO_IPV6 = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
+HEAD_TIMEOUT = 10.0
+PULL_TIMEOUT = 60.0  # seconds for each step of a pull
+PASSED_ON = ("host", "accept", "range", "if-range", "if-none-match")
+OF_THE_CONNECTION = ("connection", "date", "keep-alive", "transfer-encoding")
 
 
 def listen(port: int) -> list[socket.socket]:
@@ -45,12 +55,15 @@ def _refused(request: bytes, refusal: Refusal) -> bytes:
 
     Tools first ask for the version, and then whether a blob is there. They show only a later error's cause.
     """
+    status, reason, body = refusal.status, re.sub(r"[^ -~]+", " ", str(refusal))[:500], refusal.body
     if request.startswith(b"GET /v2/ "):
-        fields = {"Content-Length": "0", "Docker-Distribution-Api-Version": "registry/2.0"}
-        return plainhttp.head(200, "OK", fields)
-    if request.startswith(b"HEAD "):
-        return (Refusal(404, str(refusal)) if b"/blobs/" in request else refusal).answer(body=False)
-    return refusal.answer()
+        status, reason, body = 200, "OK", b""
+    elif request.startswith(b"HEAD "):  # only its first line can have the cause
+        status, body = 404 if b"/blobs/" in request else status, b""
+    fields = (
+        "Content-Type: application/json\r\nDocker-Distribution-Api-Version: registry/2.0\r\nConnection: close"
+    )
+    return f"HTTP/1.1 {status} {reason}\r\n{fields}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
 
 
 class LocalRegistry:
@@ -69,7 +82,7 @@ class LocalRegistry:
         try:
             async with contextlib.AsyncExitStack() as servers:
                 for sock in await self._sockets(on_open):
-                    await servers.enter_async_context(plainhttp.serving(sock, self._from_the_machine))
+                    await servers.enter_async_context(relay.serving(sock, self._from_the_machine))
                 self._tell("")
                 on_open(True)
                 await asyncio.Event().wait()
@@ -98,18 +111,29 @@ class LocalRegistry:
             far = await self._connect()
         except Refusal as refusal:
             # A client may begin with TLS. An answer that is no TLS makes it try again without.
-            async with asyncio.timeout(plainhttp.HEAD_TIMEOUT):
+            async with asyncio.timeout(HEAD_TIMEOUT):
                 first = await reader.read(relay.CHUNK)
             writer.write(_refused(first, refusal))
         else:
             await relay.join((reader, writer), far)
 
-    async def pull(self, request: Request, writer: asyncio.StreamWriter) -> None:
-        """Answer one request of a host. Nothing else that it sends reaches the registry. Raises Refusal."""
-        reader, far = await self._connect()
-        with contextlib.closing(far):
-            far.write(request.alone())
-            await relay.pump(reader, writer)
+    async def pull(self, request: Request) -> ASGIApp:
+        """The answer to a host. Nothing else that it sends reaches the registry. Raises Refusal."""
+        (await self._connect())[1].close()
+        url = httpx.URL("http://registry", raw_path=request.scope["raw_path"])
+        url = url.copy_with(query=request.scope["query_string"] or None)
+        asked = [(name, value) for name, value in request.headers.raw if name.decode() in PASSED_ON]
+
+        async def forward(scope: Scope, receive: Receive, send: Send) -> None:
+            transport = httpx.AsyncHTTPTransport(uds=str(self._process.socket), verify=False)
+            async with (
+                httpx.AsyncClient(transport=transport, timeout=PULL_TIMEOUT, trust_env=False) as client,
+                client.stream(request.method, url, headers=asked) as far,
+            ):
+                fields = {name: value for name, value in far.headers.items() if name not in OF_THE_CONNECTION}
+                await StreamingResponse(far.aiter_raw(), far.status_code, fields)(scope, receive, send)
+
+        return forward
 
     async def _connect(self) -> Streams:
         try:

@@ -4,8 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable
+
+log = logging.getLogger(__name__)
 
 CHUNK = 1 << 16
+MAX_CONNECTIONS = 256
+
+Connected = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 async def pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -31,3 +39,31 @@ async def join(
     finally:
         for _, writer in (near, far):
             writer.close()
+
+
+@contextlib.asynccontextmanager
+async def serving(sock: socket.socket, connected: Connected) -> AsyncIterator[None]:
+    """Accept connections during the block. Each is closed when `connected` ends."""
+    running: set[asyncio.Task[object]] = set()
+
+    async def guarded(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        running.add(task)
+        try:
+            if len(running) <= MAX_CONNECTIONS:
+                await connected(reader, writer)
+        except (OSError, EOFError, asyncio.LimitOverrunError) as error:
+            log.debug("connection ended: %r", error)
+        finally:
+            running.discard(task)
+            writer.close()
+
+    server = await asyncio.start_server(guarded, sock=sock)
+    try:
+        yield
+    finally:
+        server.close()
+        for task in running:
+            task.cancel()
+        await asyncio.gather(*running, return_exceptions=True)

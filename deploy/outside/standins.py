@@ -9,21 +9,23 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from starlette.requests import Request
+from starlette.responses import Response, StreamingResponse
+
 from componentbase.tasks import Background
 from deploy.images import kept, lessons
-from deploy.outside import plainhttp
-from deploy.outside.plainhttp import Refusal, Request
 from deploy.outside.prepare import NotPrepared
+from deploy.outside.pulls import Refusal
 from ociimage import files, layout, streams
 from ociimage.errors import BadImage
 
 log = logging.getLogger(__name__)
 
-TARGET = re.compile(r"/v2/([a-z0-9/._-]+)/(manifests|blobs)/([\w.:-]+)(\?.*)?")
+TARGET = re.compile(r"/v2/([a-z0-9/._-]+)/(manifests|blobs)/([\w.:-]+)")
 PUBLIC = "library/"  # the other repositories are not in any public registry
 
 
@@ -70,16 +72,15 @@ class StandIns:
         self._builds: dict[str, asyncio.Future[Path | str]] = {}  # the archive, or why there is none
         self._contents: dict[str, Content] = {}
 
-    async def pull(self, request: Request, writer: asyncio.StreamWriter) -> None:
-        """Answer one request. Raises Refusal, OSError."""
-        target = TARGET.fullmatch(request.target)
+    async def pull(self, request: Request) -> Response:
+        """Answer one request. Raises Refusal."""
+        target = TARGET.fullmatch(request.scope["path"])
         content = await self._find(target[1], target[2], target[3]) if target else None
         if content is None:
             raise Refusal(404, "Not Found")
         fields = {"Content-Type": content.media_type, "Content-Length": str(content.size)}
-        writer.write(plainhttp.head(200, "OK", {**fields, "Docker-Content-Digest": content.digest}))
-        if request.method == "GET":
-            await _send(content, writer)
+        fields["Docker-Content-Digest"] = content.digest
+        return StreamingResponse(_chunks(content) if request.method == "GET" else (), headers=fields)
 
     async def _find(self, repository: str, kind: str, reference: str) -> Content | None:
         if kind == "blobs" or ":" in reference:
@@ -121,10 +122,9 @@ class StandIns:
             result.set_result(str(error))
 
 
-async def _send(content: Content, writer: asyncio.StreamWriter) -> None:
+def _chunks(content: Content) -> Iterator[bytes]:
+    """It blocks, so the response runs it in a thread."""
     with content.archive.open("rb") as file:
-        archive = await asyncio.to_thread(files.Tar, file)
-        part = archive.open(layout.place(content.digest))
-        while data := await asyncio.to_thread(part.read, streams.CHUNK):
-            writer.write(data)
-            await writer.drain()
+        part = files.Tar(file).open(layout.place(content.digest))
+        while data := part.read(streams.CHUNK):
+            yield data

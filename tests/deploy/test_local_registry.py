@@ -19,7 +19,8 @@ import pytest
 import yaml
 
 from componentbase import programs
-from deploy.outside import plainhttp, plan, prepare
+from componentbase.http import server as http
+from deploy.outside import localregistry, plan, prepare, pulls
 from deploy.outside.distribution import Distribution
 from deploy.outside.localregistry import LocalRegistry, listen
 from deploy.plan import sizes
@@ -72,22 +73,8 @@ def test_the_account_of_a_connection_is_known_until_it_is_closed() -> None:
             assert found.of(address, (address[0], 1)) is None, "a listening socket is no client"
 
 
-@pytest.mark.parametrize(
-    "head",
-    [b"GET /v2/\r\n\r\n", b"\x16\x03\x01\r\n\r\n", b"GET / HTTP/1.1\r\nA: b\n\nPUT / HTTP/1.1\r\n\r\n"],
-)
-def test_only_one_proper_request_is_understood(head: bytes) -> None:
-    with pytest.raises(plainhttp.Refusal, match="no HTTP request"):
-        plainhttp.parse(head)
-
-
-def test_a_request_is_passed_on_without_a_body() -> None:
-    request = plainhttp.parse(b"GET /v2/ HTTP/1.1\r\nAccept: a\r\nContent-Length: 9\r\nConnection: x\r\n\r\n")
-    assert request.alone() == b"GET /v2/ HTTP/1.1\r\nAccept: a\r\nConnection: close\r\n\r\n"
-
-
 def test_a_cause_stays_in_the_first_line() -> None:
-    answer = plainhttp.Refusal(503, "one\r\nTwo: ü").answer(body=False)
+    answer = localregistry._refused(b"HEAD /v2/a/manifests/1 HTTP/1.1", pulls.Refusal(503, "one\r\nTwo: ü"))
     assert answer.startswith(b"HTTP/1.1 503 one Two:  \r\nContent-Type:") and answer.endswith(b"\r\n\r\n")
 
 
@@ -128,14 +115,15 @@ async def running(
         process = Distribution(Path(run), folder / "images", program)
         registry = LocalRegistry(port, process, accounts.Accounts(asking), {owner}, folder / "report.json")
         async with (
-            plainhttp.serving(inner, plainhttp.pulls_only(hosts, registry.pull)),
             httpx.AsyncClient(trust_env=False, timeout=60, verify=False) as client,
             asyncio.TaskGroup() as group,
         ):
             task = group.create_task(registry.run(opened.put_nowait))
+            for_hosts = group.create_task(http.serve(pulls.application(hosts, registry.pull), sock=inner))
             lab = f"http://127.0.0.1:{inner.getsockname()[1]}/v2"
             yield Running(f"http://localhost:{port}/v2", lab, opened, folder / "report.json", client)
             task.cancel()
+            for_hosts.cancel()
 
 
 async def absent() -> Path:
@@ -154,6 +142,8 @@ def test_the_owner_pushes_and_hosts_only_pull_also_after_a_restart(tmp_path: Pat
             blob = f"{second.lab}/app/blobs/{digest(BLOB)}"
             assert (await second.client.delete(blob)).status_code == 405
             assert (await second.client.get(blob)).content == BLOB
+            assert (await second.client.head(f"{blob}?ns=a")).headers["Content-Length"] == str(len(BLOB))
+            assert (await second.client.get(blob, headers={"Range": "bytes=3-"})).content == BLOB[3:]
 
     asyncio.run(run())
 
@@ -181,8 +171,8 @@ def test_a_missing_package_is_named_and_tried_again(tmp_path: Path) -> None:
     async def run() -> None:
         async with running(tmp_path, lambda: turns.pop()()) as there:
             assert await there.opened.get()
-            answer = await there.client.head(f"{there.lab}/app/manifests/1")
-            assert answer.status_code == 503 and "docker-registry: not downloaded" in answer.reason_phrase
+            answer = await there.client.get(f"{there.lab}/app/manifests/1")
+            assert answer.status_code == 503 and "docker-registry: not downloaded" in answer.text
             assert there.problem == "it cannot start: package docker-registry: not downloaded"
             assert "false ended with 1" in (await there.push(there.machine)).text
             assert (await there.push(there.machine)).status_code == 201

@@ -12,9 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from componentbase.http import server
 from componentbase.tasks import Background
 from deploy.bringup import registries
-from deploy.outside import online, plainhttp, prepare
+from deploy.outside import online, prepare, pulls, relay
 from deploy.outside.standins import Sources, StandIns
 from deploy.topology import Registry
 from kubelet.cri.pb import api_pb2 as pb
@@ -62,9 +63,9 @@ class Scene:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(registries.hosts_toml(Registry(name=self.public, plain_http=True), last))
         async with Background("test") as background:
-            pulls = plainhttp.pulls_only(IPv4Network("127.0.0.0/8"), StandIns(sources, background).pull)
-            async with plainhttp.serving(sock, pulls):
-                yield
+            for_hosts = pulls.application(IPv4Network("127.0.0.0/8"), StandIns(sources, background).pull)
+            background.spawn("server", server.serve(for_hosts, sock=sock))
+            yield
 
     async def pull(self, image: str, auth: pb.AuthConfig | None = None, node: str = "node") -> bytes:
         """Pull an image, and return its page."""
@@ -157,12 +158,12 @@ def test_a_proxy_says_whether_the_machine_is_online(status: int, direct: str, re
 
     async def proxy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         asked.append((await reader.readuntil(b"\r\n\r\n")).split()[:2])
-        writer.write(plainhttp.head(status, "Said", {}))
+        writer.write(b"HTTP/1.1 %d Said\r\n\r\n" % status)
 
     async def run() -> bool:
         sock = socket.create_server(("127.0.0.1", 0))
         environment = {"https_proxy": f"127.0.0.1:{sock.getsockname()[1]}", "NO_PROXY": direct}
-        async with plainhttp.serving(sock, proxy):
+        async with relay.serving(sock, proxy):
             return await online.reaches_any([f"https://{NAME}"], environment, loopback)
 
     assert asyncio.run(run()) is reached

@@ -1,0 +1,44 @@
+"""The side of the gateway's registries that hosts use: HTTP, and only to read."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable
+from ipaddress import IPv4Address, IPv4Network
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+# The error codes of the OCI distribution-spec.
+CODES = {403: "DENIED", 404: "NAME_UNKNOWN", 405: "UNSUPPORTED", 503: "UNAVAILABLE"}
+
+
+class Refusal(Exception):
+    """A request gets an error as its answer; the message is the cause."""
+
+    def __init__(self, status: int, message: str) -> None:
+        super().__init__(message)
+        self.status = status
+
+    @property
+    def body(self) -> bytes:
+        return json.dumps({"errors": [{"code": CODES[self.status], "message": str(self)}]}).encode()
+
+
+def application(clients: IPv4Network, answer: Callable[[Request], Awaitable[ASGIApp]]) -> ASGIApp:
+    """An application that gives `answer` those requests of `clients` that only read."""
+
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        request = Request(scope)
+        try:
+            if request.client is None or IPv4Address(request.client.host) not in clients:
+                raise Refusal(403, "this registry is for the hosts of the lab")
+            if request.method not in ("GET", "HEAD"):
+                raise Refusal(405, "images cannot be pushed from inside the cluster")
+            response = await answer(request)
+        except Refusal as refusal:
+            response = Response(refusal.body, refusal.status, media_type="application/json")
+        await response(scope, receive, send)
+
+    return serve
