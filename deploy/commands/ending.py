@@ -7,7 +7,7 @@ import sys
 from deploy.bringup import down
 from deploy.chaos import commands as chaos
 from deploy.commands.context import Context
-from deploy.machines.up import ask, each
+from deploy.machines import facts, up
 from deploy.operate import userconfig
 
 
@@ -24,7 +24,7 @@ def end(context: Context) -> int:
 def clean(context: Context) -> int:
     down.refuse_foreign(context.state)
     code = end(context)
-    userconfig.forget(context.admin_kubeconfig, context.topology.name)
+    _forget_context(context)
     with context.lock():
         try:
             print(down.clean(context.state))
@@ -34,15 +34,28 @@ def clean(context: Context) -> int:
 
 
 def end_on_machines(context: Context, word: str = "stop") -> int:
+    others = []
     with context.lock():
-        hosts = context.topology.hosts
         for role in ("worker", "balancer", "controller"):
-            each([host for host in hosts if host.role == role], lambda host: ask(host, word))
-    print(f"ended {len(hosts)} hosts")
+            hosts = context.topology.by_role(role)
+            ended = up.each(hosts, lambda host: up.end(host, context.state, word))
+            others += [host.name for host, done in zip(hosts, ended, strict=True) if not done]
+    for name in others:
+        print(f"{name}: left alone, since {facts.ANOTHER}")
+    print(f"ended {len(context.topology.hosts) - len(others)} hosts")
     return 0
 
 
 def clean_on_machines(context: Context) -> int:
     end_on_machines(context, "remove")
+    _forget_context(context)
     print(down.clean(context.state))
     return 0
+
+
+def _forget_context(context: Context) -> None:
+    """Take the cluster out of the user's kubeconfig. One that cannot be read does not stop `clean`."""
+    try:
+        userconfig.forget(context.admin_kubeconfig, context.topology.name)
+    except (ValueError, OSError) as error:
+        print(f"warning: the cluster's context stays in your kubeconfig: {error}", file=sys.stderr)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO
 
 from deploy.machines.ssh import Remote, command_line
-from deploy.machines.up import Up
+from deploy.machines.up import Up, ask, authority
 from deploy.operate import backup
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
@@ -44,11 +44,12 @@ def restore(run: Up, file: Path) -> None:
     ):
         backup.check(content, topology)
         for host in topology.by_role("controller"):
-            data_dir = Path(folder) / host.name
-            backup.make_member(content, topology, host, data_dir)
-            _send(host, data_dir)
+            backup.make_member(content, topology, host, Path(folder) / host.name)
+        backup.write_keys(content, state.root / "pki")  # by them, `clean` knows the machines as ours
+        for host in topology.by_role("controller"):
+            ask(host, "reserve", authority(state))
+            _send(host, Path(folder) / host.name)
             run.report.step(f"{host.name}: has its part of the store")
-        backup.write_keys(content, state.root / "pki")
 
 
 def _send(host: Host, data_dir: Path) -> None:

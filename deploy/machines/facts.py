@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from cryptography import x509
+
 from deploy.machines import plan
 from deploy.plan.units import Unit
 from deploy.topology import Host
@@ -28,6 +30,10 @@ PROGRAMS: Mapping[str, Mapping[str, str]] = {
     "balancer": {"haproxy": "haproxy"},
 }
 
+ANOTHER = (
+    "the machine is a host of another cluster; that cluster's `hardway clean` frees it, and so does "
+    "`python3 /var/lib/hardway/install.py remove` there"
+)
 # Programs of others that can replace a daemon (`units.NAME.exec`), with their Debian packages.
 OTHERS = {"etcd": "etcd-server"}
 
@@ -47,8 +53,8 @@ def troubles(
 ) -> Iterator[str]:
     """Everything that prevents the units of a host from working on its machine.
 
-    `found` are the facts of the machine (`install.facts`). `here` are `machine` and `libc` of this one, and
-    the interval [`before`, `after`] in which the facts were collected.
+    `found` are the facts of the machine (`install.facts`). `here` are `machine` and `libc` of this one, the
+    cluster's `ca` if it has one yet, and the interval [`before`, `after`] in which the facts were collected.
     """
     if found["machine"] != here["machine"]:
         yield f"its architecture is {found['machine']}, this machine's is {here['machine']}"
@@ -68,7 +74,23 @@ def troubles(
         yield f"packages are missing: apt-get install --no-install-recommends {' '.join(names)}"
     if found["host"] not in ("", host.name):
         yield f"the machine is {found['host']} already"
+    elif is_of_another_cluster(found, here.get("ca", "")):
+        yield ANOTHER
+    names = dict.fromkeys(("", *(unit.name for unit in units)))
+    yield from (sentence for unit, sentence in found.get("obstacles", {}).items() if unit in names)
     yield from _taken(units, found)
+
+
+def is_of_another_cluster(found: Mapping[str, Any], ca: str) -> bool:
+    """True if a machine has a host of a cluster with another CA. A CA keeps its key when it is renewed."""
+    return bool(found.get("ca")) and _key(found["ca"]) != _key(ca)
+
+
+def _key(certificate: str) -> object:
+    try:
+        return x509.load_pem_x509_certificate(certificate.encode()).public_key()
+    except ValueError:
+        return certificate
 
 
 def _taken(units: Iterable[Unit], found: Mapping[str, Any]) -> Iterator[str]:

@@ -5,9 +5,11 @@
     install.py status                print the state of every unit, as JSON
     install.py undo                  go back to what the machine had before the last change
     install.py stop                  end all units, and keep them from starting with the machine
-    install.py remove                end all units, and remove them with all their data
+    install.py remove                end all units, remove them with their data, and put back replaced files
+    install.py reserve CA            record that the store's data, which a restore brings next, is ours
 
-Running it again goes on where it was interrupted, and restarts only units whose files have changed.
+Running it again goes on where it was interrupted, and restarts only units whose files have changed. Each
+change is first recorded in MADE, and `remove` takes back only what that record has.
 """
 
 from __future__ import annotations
@@ -37,15 +39,22 @@ UNITS = Path("/etc/systemd/system")
 INSTALLED = KEPT / "manifest.json"
 STARTED = KEPT / "started.json"
 IMAGES = KEPT / "images"
-# The installation before the last change, as a folder that can be installed again.
-BEFORE = KEPT / "before"
+BEFORE = KEPT / "before"  # the installation before the last change, as a folder that can be installed again
 STORE = Path("/var/lib/etcd")
-# In /run, since a member joins only once.
-JOIN = Path("/run/systemd/system/etcdlite.service.d/join.conf")
-DATA = ("/var/lib/etcd", "/var/lib/kubelet", "/var/lib/containerd")
+JOIN = Path("/run/systemd/system/etcdlite.service.d/join.conf")  # in /run, since a member joins only once
+MADE = "made.json"  # in KEPT, beside the replaced `files`
+OWN = (
+    *("incoming", "environment", "images", "files", "install.py", "started.json"),
+    *("before", ".before.new", "undoing"),
+)
+KUBELET, CONTAINERD = Path("/var/lib/kubelet"), Path("/var/lib/containerd")
+RUNTIME, TASKS = Path("/run/containerd"), Path("/run/containerd/io.containerd.runtime.v2.task")
+CA = "/etc/kubernetes/pki/ca.pem"
+CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"  # a daemon writes it
+# The kubelet reads this link. Pods cannot reach the loopback address that systemd-resolved puts into /etc.
+RESOLVER, RESOLVED = Path("/etc/hardway/resolv.conf"), Path("/run/systemd/resolve/resolv.conf")
 TIMEOUT = 120.0
-# The longest time for one answer. Without a store, an API server needs 5 seconds to say so.
-ANSWER = 15.0
+ANSWER = 15.0  # seconds for one answer; without a store, an API server needs 5 to say so
 POLL = 0.2
 LOG_LINES = 8
 
@@ -79,6 +88,13 @@ def run(*command: str) -> str:
     if done.returncode != 0:
         sys.exit(f"{command[0]} {command[1]}: {(done.stderr or done.stdout).strip()}")
     return done.stdout
+
+
+def attempt(*command: str) -> str | None:
+    """The output of a program, or None if it is absent or fails."""
+    with contextlib.suppress(OSError, subprocess.SubprocessError):
+        return subprocess.run(command, capture_output=True, text=True, check=True, timeout=TIMEOUT).stdout
+    return None
 
 
 class Patience:
@@ -128,7 +144,54 @@ def free(path: Path) -> int:
 
 def active(name: str) -> bool:
     """True if systemd runs this unit."""
-    return subprocess.run(["systemctl", "is-active", "--quiet", name]).returncode == 0
+    return attempt("systemctl", "is-active", "--quiet", name) is not None
+
+
+def entries(folder: Path) -> list[Path]:
+    """The content of a folder, which may be absent or a disk of its own."""
+    return [path for path in folder.glob("*") if path.name != "lost+found"]
+
+
+def shims() -> dict[int, str]:
+    """The processes that hold the containers of this containerd: pid -> namespace."""
+    found = {}
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError, ValueError, IndexError):
+            words = path.read_text().split("\0")
+            is_shim = Path(words[0]).name == "containerd-shim-runc-v2"
+            if is_shim and words[words.index("-address") + 1] == f"{RUNTIME}/containerd.sock":
+                found[int(path.parent.name)] = words[words.index("-namespace") + 1]
+    return found
+
+
+def record() -> dict[str, Any]:
+    """What was changed here. Releases without this record had only their manifest."""
+    installed = read(INSTALLED, {"files": {}, "units": []})
+    environments = [each.get("environment") for each in (installed, read(BEFORE / "manifest.json", {}))]
+    made = {
+        "ca": (content(Path(CA)) or b"").decode() if CA in installed["files"] else "",
+        "units": {unit["name"]: [] for unit in installed["units"]},  # each with what it was before
+        "files": dict.fromkeys(installed["files"], False),  # true if it has replaced one
+        "folders": [],
+        "images": [] if installed["units"] else None,  # those that containerd had
+        "environments": [name for name in environments if name],
+    }
+    return {**made, **read(KEPT / MADE, {})}
+
+
+def obstacles() -> dict[str, str]:
+    """What of other programs is in the way: unit -> sentence. The unit "" stands for all."""
+    others = ", ".join(sorted(set(shims().values())))
+    found = {
+        "": (KEPT / "pki").exists() and f"{KEPT} is the state folder of a cluster",
+        "etcdlite": (STORE / "member").exists() and f"{STORE} has the data of another store",
+        "kubelet": entries(KUBELET) and f"{KUBELET} has the data of another kubelet",
+        "containerd": others and f"its containerd runs other containers (namespace {others})",
+        "haproxy": "haproxy" in listeners().values() and "its haproxy serves something else",
+    }
+    return {
+        unit: str(sentence) for unit, sentence in found.items() if sentence and unit not in record()["units"]
+    }
 
 
 def facts(programs: Sequence[str]) -> dict[str, Any]:
@@ -141,22 +204,62 @@ def facts(programs: Sequence[str]) -> dict[str, Any]:
         "init": Path("/proc/1/comm").read_text().strip(),
         "time": time.time(),
         "free": {str(path): free(path) for path in (HOME, KEPT)},
-        "absent": [
-            name
-            for name in programs
-            if not (Path(name).exists() if "/" in name else shutil.which(name, path=search))
-        ],
+        "absent": [name for name in programs if not shutil.which(name, path=search)],
         "ports": listeners(),
         "host": installed.get("host", ""),
-        "store": STORE.is_dir() and any(STORE.iterdir()),
+        "ca": record()["ca"],
+        "obstacles": obstacles(),
+        "store": (STORE / "member").exists(),
         "active": [unit["name"] for unit in installed["units"] if active(unit["name"])],
-        "blobs": [
-            path.name for path in [*HOME.glob("*"), *IMAGES.glob("*")] if not path.name.startswith(".")
-        ],
+        "blobs": [path.name for path in [*HOME.glob("[!.]*"), *IMAGES.glob("[!.]*")]],
     }
 
 
 # -- installing -------------------------------------------------------------------------------------------
+
+
+def take(ca: str, units: Sequence[str], files: Sequence[str] = (), environment: str = "") -> None:
+    """Record what is about to be changed, and keep the files that will be replaced."""
+    if wrong := [sentence for unit, sentence in obstacles().items() if unit in ("", *units)]:
+        sys.exit("; ".join(wrong))
+    made = {**record(), "ca": ca}
+    for folder in (KEPT, KEPT / "files"):
+        folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    for name in set(units) - set(made["units"]):
+        was = [word for word in ("enabled", "active") if attempt("systemctl", f"is-{word}", name)]
+        made["units"][name] = [*was, *(["empty"] if name == "containerd" and not entries(CONTAINERD) else [])]
+    for path in (Path(name) for name in files if name not in made["files"]):
+        made["files"][str(path)] = os.path.lexists(path)
+        made["folders"] += [str(folder) for folder in path.parents if not folder.exists()]
+        if os.path.lexists(path):
+            run("cp", "--archive", "--remove-destination", "--parents", str(path), str(KEPT / "files"))
+    made["environments"] = sorted({*made["environments"], environment} - {""})
+    write(KEPT / MADE, json.dumps(made).encode())
+
+
+def give_back(units: Sequence[str], files: Sequence[str]) -> None:
+    """Remove files or put back their originals, and leave units as they were before the installation."""
+    made = record()
+    for path in files:
+        if made["files"].pop(path):
+            run("cp", "--archive", "--remove-destination", "-T", str(packed(KEPT, path)), path)
+        else:
+            Path(path).unlink(missing_ok=True)
+    run("systemctl", "daemon-reload")
+    for name in units:
+        was = made["units"].pop(name)
+        for word, verb in (("enabled", "enable"), ("active", "start")):
+            if word in was:
+                attempt("systemctl", verb, "--quiet", name)
+    write(KEPT / MADE, json.dumps(made).encode())
+
+
+def link(path: Path, target: str | Path) -> None:
+    """Make or replace a symbolic link atomically."""
+    fresh = path.with_name(f".{path.name}.new")
+    fresh.unlink(missing_ok=True)
+    fresh.symlink_to(target)
+    fresh.replace(path)
 
 
 def unpack(archive: Path, digest: str) -> None:
@@ -170,16 +273,17 @@ def unpack(archive: Path, digest: str) -> None:
         fresh.rename(place)
 
 
-def switch(digest: str) -> None:
-    """Make a Python environment the current one; keep that of BEFORE, and remove others."""
-    link, fresh = HOME / "current", HOME / ".current.new"
-    fresh.unlink(missing_ok=True)
-    fresh.symlink_to(digest)
-    fresh.replace(link)
-    kept = {digest, "current", read(BEFORE / "manifest.json", {}).get("environment")}
-    for path in HOME.glob("[!.]*"):
-        if path.name not in kept:
-            shutil.rmtree(path, ignore_errors=True)
+def place_blobs(blobs: Path, manifest: Mapping[str, Any]) -> None:
+    """Put the images and the Python environment in place. Keep those of BEFORE, and remove older ones."""
+    before = read(BEFORE / "manifest.json", {"images": (), "environment": ""})
+    IMAGES.mkdir(exist_ok=True)
+    for name in set(manifest["images"]) - {path.name for path in entries(IMAGES)}:
+        shutil.move(blobs / name, IMAGES / name)
+    erase(*(path for path in entries(IMAGES) if path.name not in (*manifest["images"], *before["images"])))
+    if digest := manifest["environment"]:
+        unpack(blobs / digest, digest)
+        link(HOME / "current", digest)
+        erase(*(HOME / name for name in set(record()["environments"]) - {digest, before["environment"]}))
 
 
 def differs(folder: Path, manifest: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
@@ -212,19 +316,14 @@ def keep(before: Mapping[str, Any]) -> None:
 
 
 def fingerprint(unit: Mapping[str, Any], manifest: Mapping[str, Any]) -> str:
-    """A digest of everything that a unit reads at its start:
-
-    all files that it names, directly or in other files.
-    """
+    """A digest of all that a unit reads at its start: the files that it names, directly or in others."""
     pending, seen = [f"{UNITS}/{unit['name']}.service"], {}
     while pending:
         path = pending.pop()
         if path not in seen:
             seen[path] = Path(path).read_bytes()
             text = seen[path].decode(errors="replace")
-            pending += [
-                other for other in manifest["files"] if re.search(re.escape(other) + r"(?![\w.-])", text)
-            ]
+            pending += [one for one in manifest["files"] if re.search(re.escape(one) + r"(?![\w.-])", text)]
     digest = hashlib.sha256(manifest["environment"].encode() if unit["python"] else b"")
     for path in sorted(seen):
         digest.update(path.encode() + b"\0" + seen[path])
@@ -264,22 +363,25 @@ def start(manifest: Mapping[str, Any]) -> None:
             load_images(manifest["images"])
 
 
+def ctr(*words: str) -> list[str] | None:
+    """The words that containerd answers about the pods' namespace. None if it fails."""
+    said = attempt("ctr", "--connect-timeout", "5s", "-n", "k8s.io", *words)
+    return None if said is None else said.split()
+
+
 def load_images(images: Mapping[str, Sequence[str]]) -> None:
-    """Give containerd the images that it lacks."""
-    ctr = ["ctr", "--connect-timeout", "5s", "-n", "k8s.io", "images"]
+    """Give containerd the images that it lacks. The first time, record those that it has."""
     patience = Patience(TIMEOUT)
-    while True:
-        done = subprocess.run([*ctr, "list", "-q"], capture_output=True, text=True)
-        if done.returncode == 0:
-            break
+    while (present := ctr("images", "list", "-q")) is None:
         if patience.is_over():
-            sys.exit(f"containerd does not answer: {done.stderr.strip()}")
+            sys.exit("containerd does not answer; /var/log/containerd.log may say why")
         time.sleep(POLL)
-    present = set(done.stdout.split())
+    if record()["images"] is None:
+        write(KEPT / MADE, json.dumps({**record(), "images": present}).encode())
     for name, references in images.items():
-        if not set(references) <= present:
+        if not set(references) <= set(present):
             print(f"loads the image {references[-1]}", flush=True)
-            run(*ctr, "import", str(IMAGES / name))
+            run("ctr", "-n", "k8s.io", "images", "import", str(IMAGES / name))
 
 
 def lacking(unit: Mapping[str, Any]) -> str:
@@ -324,17 +426,6 @@ def await_units(units: Sequence[Mapping[str, Any]], timeout: float) -> bool:
     return True
 
 
-def forget(manifest: Mapping[str, Any], before: Mapping[str, Any]) -> None:
-    """End and remove what an earlier installation had and this one has not."""
-    names = {unit["name"] for unit in manifest["units"]}
-    for unit in before["units"]:
-        if unit["name"] not in names:
-            subprocess.run(["systemctl", "disable", "--now", "--quiet", unit["name"]])
-    for path in before["files"]:
-        if path not in manifest["files"]:
-            Path(path).unlink(missing_ok=True)
-
-
 def install(folder: Path, timeout: float) -> bool:
     """Install the host in `folder`. True if everything works in the end."""
     manifest = json.loads((folder / "manifest.json").read_bytes())
@@ -344,26 +435,25 @@ def install(folder: Path, timeout: float) -> bool:
     if os.geteuid() != 0:
         sys.exit("this needs root")
     os.umask(0o022)
-    KEPT.mkdir(parents=True, exist_ok=True, mode=0o700)
-    IMAGES.mkdir(exist_ok=True)
-    for name in manifest["images"]:
-        if not (IMAGES / name).exists():
-            shutil.move(folder / "blobs" / name, IMAGES / name)
+    units = [unit["name"] for unit in manifest["units"]]
+    files = [*manifest["files"], *([CNI_CONF, str(RESOLVER)] if "kubelet" in units else [])]
+    take((content(packed(folder, CA)) or b"").decode(), units, files, manifest["environment"])
+    if installer := content(folder / "install.py"):  # so that the machine can be freed without the cluster
+        write(KEPT / "install.py", installer, 0o700)
     if before["units"] and before.get("works", True) and differs(folder, manifest, before):
         keep(before)
-    kept = {*manifest["images"], *read(BEFORE / "manifest.json", {"images": ()})["images"]}
-    for path in IMAGES.iterdir():
-        if path.name not in kept:
-            path.unlink()
-    if manifest["environment"]:
-        unpack(folder / "blobs" / manifest["environment"], manifest["environment"])
-        switch(manifest["environment"])
+    place_blobs(folder / "blobs", manifest)
     # First the union of both, so that an interrupted installation can still be removed as a whole.
     union = {**manifest, "works": False, "files": {**before["files"], **manifest["files"]}}
     write(INSTALLED, json.dumps(union).encode())
     for path, mode in manifest["files"].items():
         write(Path(path), packed(folder, path).read_bytes(), mode)
-    forget(manifest, before)
+    if "kubelet" in units:
+        link(RESOLVER, RESOLVED if RESOLVED.exists() and active("systemd-resolved") else "/etc/resolv.conf")
+    gone = [name for name in record()["units"] if name not in units]
+    for name in gone:
+        attempt("systemctl", "disable", "--now", "--quiet", name)
+    give_back(gone, [path for path in record()["files"] if path not in files])
     start(manifest)
     works = await_units(manifest["units"], timeout)
     write(INSTALLED, json.dumps({**manifest, "works": works}).encode())
@@ -387,51 +477,91 @@ def undo(timeout: float) -> bool:
 
 def status() -> list[dict[str, str]]:
     """The state of every unit."""
-    rows = []
+    rows, properties = [], "ActiveState,SubState,NRestarts,ActiveEnterTimestamp"
     for unit in read(INSTALLED, {"units": []})["units"]:
-        shown = run(
-            "systemctl", "show", "-p", "ActiveState,SubState,NRestarts,ActiveEnterTimestamp", unit["name"]
-        )
+        shown = run("systemctl", "show", "-p", properties, unit["name"])
         found = dict(line.partition("=")[::2] for line in shown.splitlines())
         rows.append({"name": unit["name"], "lacking": lacking(unit), **found})
     return rows
 
 
 def stop() -> list[str]:
-    """End all units, the last one first."""
-    units = read(INSTALLED, {"units": []})["units"]
-    for unit in reversed(units):
-        subprocess.run(["systemctl", "disable", "--now", "--quiet", unit["name"]])
-    end_pods()
-    return [unit["name"] for unit in units]
+    """End all units, the last one first. A containerd that others use by now goes on."""
+    names = [unit["name"] for unit in read(INSTALLED, {"units": []})["units"]]
+    for name in reversed(names):
+        is_shared = name == "containerd" and set(shims().values()) - {"k8s.io"}
+        attempt("systemctl", "disable", "--quiet", *([] if is_shared else ["--now"]), name)
+    if "kubelet" in names:
+        end_pods()
+    return names
+
+
+def mounts() -> list[Path]:
+    """The places of all mounts, the last one first."""
+    fields = [line.split(b" ")[1] for line in Path("/proc/self/mounts").read_bytes().splitlines()]
+    return [Path(os.fsdecode(each.decode("unicode_escape").encode("latin-1"))) for each in reversed(fields)]
 
 
 def end_pods() -> None:
-    """End the containers, which go on without containerd and the kubelet."""
-    for pid in subprocess.run(
-        ["pidof", "containerd-shim-runc-v2"], capture_output=True, text=True
-    ).stdout.split():
-        children = Path(f"/proc/{pid}/task/{pid}/children")
-        with contextlib.suppress(OSError):
-            for child in [*children.read_text().split(), pid]:
-                os.kill(int(child), 9)
-    mounts = [line.split()[1] for line in Path("/proc/self/mounts").read_text().splitlines()]
-    for mount in reversed(mounts):
-        if mount.startswith(("/run/containerd/", "/var/lib/kubelet/", "/run/netns/cni-")):
-            subprocess.run(["umount", "--lazy", mount])
-    for link in ("cni0",):
-        subprocess.run(["ip", "link", "delete", link], capture_output=True)
+    """End the pods' containers, which go on without containerd and the kubelet, and unmount what they had."""
+    specs = [read(path, {}).get("linux", {}) for path in TASKS.glob("k8s.io/*/config.json")]
+    networks = [Path(each.get("path", "")) for spec in specs for each in spec.get("namespaces", ())]
+    for shim in (pid for pid, namespace in shims().items() if namespace == "k8s.io"):
+        children = b" ".join(content(file) or b"" for file in Path(f"/proc/{shim}/task").glob("*/children"))
+        for pid in (*map(int, children.split()), shim):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, 9)
+    ours = {TASKS / "k8s.io", RUNTIME / "io.containerd.grpc.v1.cri", KUBELET.resolve()}
+    pinned = {path.resolve() for path in networks if path.name.startswith("cni-")}
+    for mount in mounts():
+        if mount in pinned or not ours.isdisjoint(mount.parents):
+            attempt("umount", "--lazy", str(mount))
+    attempt("ip", "link", "delete", "cni0")
+
+
+def erase(*paths: Path) -> None:
+    """Remove files and trees, except those in which something is mounted."""
+    for path in paths:
+        if any(mount.is_relative_to(path.parent.resolve() / path.name) for mount in mounts()):
+            print(f"{path} stays, since something is mounted there", file=sys.stderr)
+        elif path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
+
+
+def empty_containerd(made: Mapping[str, Any]) -> None:
+    """Remove the pods' containers and images. All data goes only if nobody else has ever put any there."""
+    attempt("systemctl", "start", "containerd")
+    namespaces = ctr("namespaces", "list", "-q") or [path.name for path in CONTAINERD.glob("*.v2.task/*")]
+    for name in ctr("containers", "list", "-q") or ():
+        ctr("tasks", "delete", "--force", name)
+        ctr("containers", "delete", name)
+    if made["images"] is not None:
+        ctr("images", "delete", "--sync", *set(ctr("images", "list", "-q") or ()) - set(made["images"]))
+    stop()
+    if "empty" in made["units"]["containerd"] and set(namespaces) <= {"k8s.io"}:
+        erase(*CONTAINERD.glob("io.containerd.*"), CONTAINERD / "opt", CONTAINERD / "tmpmounts")
 
 
 def remove() -> list[str]:
-    """End all units, and remove them with their data."""
-    names = stop()
-    for path in read(INSTALLED, {"files": {}})["files"]:
-        Path(path).unlink(missing_ok=True)
-    JOIN.unlink(missing_ok=True)
-    for path in (*DATA, str(HOME), str(KEPT)):
-        shutil.rmtree(path, ignore_errors=True)
-    run("systemctl", "daemon-reload")
+    """End all units, remove them with their data, and put back what they have replaced."""
+    names, made = stop(), record()
+    erase(KEPT / "incoming")
+    if names or (KEPT / MADE).exists():
+        if "containerd" in names:
+            empty_containerd(made)
+        erase(*(entries(KUBELET) if "kubelet" in names else ()))
+        erase(*([STORE / "member", JOIN] if "etcdlite" in made["units"] else ()))
+        erase(*(HOME / name for each in made["environments"] for name in (each, f".{each}.new", "current")))
+        write(KEPT / MADE, json.dumps(made).encode())
+        erase(INSTALLED)
+        give_back(list(made["units"]), list(made["files"]))
+        erase(*(KEPT / name for name in OWN), KEPT / MADE)
+    data = [folder for unit, folder in (("etcdlite", STORE), ("kubelet", KUBELET)) if unit in made["units"]]
+    for folder in (*sorted(made["folders"], reverse=True), *data, HOME, KEPT):
+        with contextlib.suppress(OSError):
+            Path(folder).rmdir()
     return names
 
 
@@ -443,6 +573,8 @@ def main(words: Sequence[str]) -> int:
         print(json.dumps(status()))
     elif words in (["stop"], ["remove"]):
         print(json.dumps(stop() if words == ["stop"] else remove()))
+    elif words[:1] == ["reserve"] and len(words) == 2:
+        take(words[1], ["etcdlite"])
     elif words[:1] == ["undo"] and len(words) in (1, 3):
         return 0 if undo(float(words[2]) if words[1:2] == ["--timeout"] else TIMEOUT) else 1
     elif not words or (words[0] == "--timeout" and len(words) == 2):

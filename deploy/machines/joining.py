@@ -81,7 +81,7 @@ class Door:
         self._check_place(host)
         worker, now = joined.fill(self.text, name, address, token), time.time()
         here: dict[str, Any] = {"machine": platform.machine(), "libc": json.loads(self.text)["libc"]}
-        here |= {"before": now - DELAY, "after": now}
+        here |= {"ca": worker.files[install.CA][0].decode(), "before": now - DELAY, "after": now}
         if wrong := list(facts.troubles(host, worker.units, found, here)):
             raise Refused("; ".join(wrong))
         images = install.read(install.INSTALLED, {})["images"]

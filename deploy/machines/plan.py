@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy import addons, systemd
+from deploy.machines import install
 from deploy.plan import configs
 from deploy.plan.units import ADDONS, CLOUD_CONFIG, ETC, PKI, Unit, overlay, units_for
 from deploy.systemd.unitfile import command_line
@@ -38,7 +39,7 @@ WORKER_TEMPLATE = f"{ETC}/worker-template.json"
 MACHINE = configs.Machine(restrict_oom=True, python=PYTHON, shared=False)
 SETTINGS = {"containerd": "OOMScoreAdjust=-999\n"}
 LOG_ROTATION = """\
-/var/log/{%s}.log {
+%s {
     daily
     rotate 5
     size 50M
@@ -126,6 +127,8 @@ def _flags(unit: Unit, topology: Topology) -> dict[str, str]:
     kept = {flag: value for flag, value in unit.flags.items() if flag not in LAB_FLAGS}
     if unit.name == "overlay":
         kept["tunnel-ends"] = ",".join(host.address for host in topology.hosts)
+    if unit.package == "etcdlite":  # a machine may be paused within a lease; the real etcd has no such flag
+        kept.setdefault("lease-reads", "false")
     return {**FLAGS.get(unit.name, {}), **kept}
 
 
@@ -164,7 +167,7 @@ def service(unit: Unit) -> str:
     words = " \\\n    ".join(_quoted(word) for word in command_line(unit))
     lines = "".join(f"Environment={_quoted(f'{name}={value}')}\n" for name, value in unit.environment.items())
     start = f"{SETTINGS.get(unit.name, '')}{lines}ExecStart={words}\n"
-    text = re.sub(r"ExecStart=.*(?:\\\n.*)*\n", lambda _: start, template, count=1)
+    text = re.sub(r"ExecStart=(?:.*\\\n)*.*\n", lambda _: start, template, count=1)
     # A daemon that waits for others may fail often. It must be started again each time.
     return text.replace("[Unit]\n", "[Unit]\nStartLimitIntervalSec=0\n", 1)
 
@@ -176,12 +179,13 @@ def credentials(inventory: Inventory, host: Host) -> dict[str, Path]:
 
 def files(topology: Topology, host: Host, values: Mapping[str, str]) -> dict[str, tuple[bytes, int]]:
     """The rendered files of a machine: path -> (content, mode). `values` are those of the add-ons."""
-    rendered = configs.files_for(topology, host, MACHINE, cgroup_root="/")
+    kubelet = {"resolvConf": str(install.RESOLVER), **topology.kubelet}
+    rendered = configs.files_for(replace(topology, kubelet=kubelet), host, MACHINE, cgroup_root="/")
     texts = {path: text for path, text in rendered.items() if path not in LEFT_OUT}
     planned = units(topology, host)
     for unit in planned:
         texts[f"{systemd.DIRECTORY}/{unit.name}.service"] = service(unit)
-    texts["/etc/logrotate.d/hardway"] = LOG_ROTATION % ",".join(unit.name for unit in planned)
+    texts["/etc/logrotate.d/hardway"] = LOG_ROTATION % " ".join(unit.log for unit in planned)
     if host.role == "controller":
         for name in addons.names():
             if name not in LAB_ADDONS:

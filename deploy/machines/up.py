@@ -93,7 +93,7 @@ class Up:
     def look(self, host: Host) -> dict[str, Any]:
         """The facts about one machine. Raises HostTrouble."""
         here: dict[str, Any] = {"machine": platform.machine(), "libc": os.confstr("CS_GNU_LIBC_VERSION")}
-        here["before"] = time.time()
+        here |= {"ca": authority(self.state), "before": time.time()}
         units = plan.units(self.topology, host)
         found: dict[str, Any] = json.loads(ask(host, "facts", *facts.programs(host, units)))
         here["after"] = time.time()
@@ -155,6 +155,20 @@ def _answers(api: Api) -> str | None:
     except (Unreachable, APIError) as error:
         return str(error)
     return None
+
+
+def authority(state: State) -> str:
+    """The certificate of the cluster's CA, by which its machines are known. Empty before the first `up`."""
+    path = state.root / "pki" / "ca.pem"
+    return path.read_text() if path.exists() else ""
+
+
+def end(host: Host, state: State, word: str) -> bool:
+    """`stop` or `remove` a host. False if its machine belongs to another cluster. Raises HostTrouble."""
+    if facts.is_of_another_cluster(json.loads(ask(host, "facts")), authority(state)):
+        return False
+    ask(host, word)
+    return True
 
 
 def ask(host: Host, *words: str) -> str:

@@ -261,6 +261,8 @@ GOOD = {
     "free": {"/opt/hardway": 5 << 30},
     "ports": {"22": "sshd"},
     "host": "",
+    "ca": "",
+    "obstacles": {},
     "store": False,
     "active": [],
     "blobs": [],
@@ -284,6 +286,8 @@ GOOD = {
             {"absent": ["runc", "nft"]},
             ["packages are missing: apt-get install --no-install-recommends runc nftables"],
         ),
+        ({"host": "worker-0", "ca": "of others"}, [facts.ANOTHER]),
+        ({"obstacles": {"kubelet": "another kubelet", "etcdlite": "another store"}}, ["another kubelet"]),
         ({"host": "worker-7"}, ["the machine is worker-7 already"]),
         ({"ports": {"10250": "python"}}, ["port 10250, which kubelet needs, is in use by python"]),
         ({"ports": {"10250": "python"}, "active": ["kubelet"]}, []),
@@ -354,10 +358,13 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     running: set[str] = set()
 
     def run(*command: str) -> str:
+        if command[0] == "cp":
+            return subprocess.run(command, check=True, capture_output=True, text=True).stdout
         (running.add if command[1] == "restart" else running.discard)(command[-1])
         return ""
 
     monkeypatch.setattr(install, "run", run)
+    monkeypatch.setattr(install, "attempt", lambda *command: None)
     monkeypatch.setattr(install, "active", lambda name: name in running)
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     return tmp_path

@@ -66,8 +66,8 @@ def test_a_balancer_is_installed_from_its_archive(far: World, tmp_path: Path) ->
     # The other machine does not exist: `up` says so, and changes nothing.
     assert "controller-0: it is not reachable" in _sh(far, tmp_path, f"{hardway} up", code=1)
 
-    removed = far.on(BALANCER, "python3 /root/far-balancer/install.py remove; ls /etc/haproxy")
-    assert "haproxy.cfg" not in removed.stdout.split("\n")[1:], removed.stdout
+    removed = far.on(BALANCER, "python3 /var/lib/hardway/install.py remove; grep -r kubernetes /etc/haproxy")
+    assert removed.stdout == '["haproxy"]\n'
 
 
 def test_the_page_leads_to_a_cluster(far: World, tmp_path: Path) -> None:
