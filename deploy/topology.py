@@ -117,6 +117,16 @@ class Registry:
         return tuple(dict.fromkeys((*self.mirrors, self.server)))
 
 
+@dataclass(frozen=True)
+class Share:
+    """A folder of the machine that appears at `at` on some hosts. Without `hosts`, all get it."""
+
+    folder: Path
+    at: str
+    writable: bool = False
+    hosts: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, kw_only=True)
 class Topology:
     """A whole cluster."""
@@ -129,6 +139,7 @@ class Topology:
     kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
     runtime: str = "auto"  # `deploy.access.runtimes` decides what `auto` means on a machine
     registries: Mapping[str, Registry] = field(default_factory=dict)
+    shares: tuple[Share, ...] = ()
     local_registry: int | None = None  # its port at localhost
     control_plane: str = "units"  # what runs the controllers' daemons: pid 1, or kubelets as static pods
 
@@ -196,6 +207,12 @@ class Topology:
 
 Fields = Mapping[str, Any]
 """The values of a record of `topologyfields`."""
+# A share cannot take the place of these folders of a host, and cannot lie in those of NOT_SHARED.
+HOSTS_OWN = (
+    *("/", "/etc", "/etc/cni", "/etc/systemd", "/etc/systemd/system", "/run", "/tmp", "/usr"),
+    *("/var", "/var/lib", "/var/log"),
+)
+NOT_SHARED = ("/proc", "/sys", "/dev", "/run/hardway")
 # Settings that only a lab on one machine can have.
 NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "network.loadBalancers": lambda found: found.network.load_balancers,
@@ -205,6 +222,7 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "runtime: embedded": lambda found: found.runtime == "embedded",
     "controlPlane: pods": lambda found: found.has_static_pods,
     "registries": lambda found: found.registries,
+    "shares": lambda found: found.shares,
     "localRegistry": lambda found: found.local_registry,
 }
 
@@ -360,7 +378,26 @@ def _units(where: str, given: Mapping[str, Fields]) -> dict[str, UnitOverride]:
     return units
 
 
-def _topology(given: Fields) -> Topology:
+def _shares(given: Sequence[Fields], hosts: Sequence[Host], base: Path) -> tuple[Share, ...]:
+    shares: list[Share] = []
+    names = {host.name for host in hosts}
+    for number, fields in enumerate(given):
+        folder = Path(os.path.normpath(base.absolute() / os.path.expanduser(fields["folder"])))  # noqa: PTH111
+        at = "/" + os.path.normpath(fields["at"] or folder).lstrip("/")
+        if at in HOSTS_OWN or any(Path(at).is_relative_to(part) for part in NOT_SHARED):
+            raise Invalid(
+                f"shares[{number}].at", f"{at} is a host's own; choose another path, such as /mnt/data"
+            )
+        if unknown := set(fields["hosts"]) - names:
+            raise Invalid(f"shares[{number}].hosts", f"there is no host {min(unknown)}")
+        share = Share(folder, at, fields["writable"], tuple(fields["hosts"]))
+        if any(one.at == at and set(one.hosts or names) & set(share.hosts or names) for one in shares):
+            raise Invalid(f"shares[{number}].at", f"an earlier share is at {at} already")
+        shares.append(share)
+    return tuple(shares)
+
+
+def _topology(given: Fields, base: Path) -> Topology:
     name, hosts = given["name"], _hosts(given["hosts"])
     network = _network(given["network"], name, hosts)
     for at, host in enumerate(hosts):
@@ -378,6 +415,7 @@ def _topology(given: Fields) -> Topology:
             host: Registry(name=host, mirrors=way["mirrors"], ca=way["ca"], plain_http=way["plainHTTP"])
             for host, way in given["registries"].items()
         },
+        shares=_shares(given["shares"], hosts, base),
         local_registry=_local_registry(given["localRegistry"], name, on_machines=bool(balancer.machine)),
         control_plane=given["controlPlane"],
     )
@@ -397,7 +435,7 @@ def _check_machines(topology: Topology, balancer: Host) -> None:
 
 def _read(source: Path | Node) -> Topology:
     with reading(source, TopologyError) as root:
-        return _topology(TOPOLOGY.read(root, ""))
+        return _topology(TOPOLOGY.read(root, ""), source.parent if isinstance(source, Path) else Path())
 
 
 def parse(document: object) -> Topology:

@@ -172,6 +172,16 @@ REGISTRY_WAY = Record(
     Field("plainHTTP", Switch(), False,
           meaning="The registry has no TLS."),
 )
+SHARE = Record(
+    Field("folder", Text("the path of a folder", re.compile(r"[^\0]+")),
+          meaning="A folder of this machine. The path may begin with `~`, or be relative to this file."),
+    Field("at", Text("a full path", PATH.pattern), None, optional=True, usually="as on the machine",
+          meaning="Its path on the hosts, which a pod names in `hostPath`."),
+    Field("writable", Switch(), False,
+          meaning="Hosts and pods may change the machine's files in it."),
+    Field("hosts", ListOf(Text("the name of a host", HOST_NAME)), (), usually="all",
+          meaning="The hosts that get it."),
+)
 TOPOLOGY = Record(
     Field("name", Text("a lower-case label of at most 15 characters", SHORT_NAME),
           meaning="The name of the cluster."),
@@ -190,6 +200,8 @@ TOPOLOGY = Record(
           meaning="The port of the cluster's own registry. `auto` is 5000 for `lab`, and none on machines."),
     Field("registries", MapOf(REGISTRY_WAY, Text("a host, with its port if it has one", REGISTRY), "HOST"),
           {}, meaning="Ways to image registries, by their names in the names of images."),
+    Field("shares", ListOf(SHARE), (),
+          meaning="[Folders of this machine](applications.md#folders-and-hostpath) that hosts get."),
     Field("units", UNIT_CHANGES, {},
           meaning="Changes to the [daemons](hosts.md) of all hosts."),
     Field("kubelet", MapOf(Anything(), Text(), "FIELD"), {},

@@ -61,7 +61,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "tun": lambda: os.access("/dev/net/tun", os.R_OK | os.W_OK),
     **{
         name: lambda name=name: bool(shutil.which(name))
-        for name in ("buildah", "mmdebstrap", "umoci", "zstd")
+        for name in ("buildah", "logrotate", "mmdebstrap", "umoci", "zstd")
     },
 }
 """A machine has these or not."""

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from deploy.access.control import Control, HostDown
 from deploy.bringup import doctor, registries
+from deploy.hosts import shares
 from deploy.hosts import start as hosts
 from deploy.plan import configs
 from deploy.plan.state import State
@@ -21,9 +22,10 @@ def root(state: State, host: Host) -> Path:
 
 
 def of_hosts(topology: Topology, state: State, up: Iterable[Host]) -> None:
-    """Update the list of the topology's machines."""
+    """Update the list of the topology's machines. Raises ValueError if a host lacks its shares."""
     cloud = {CLOUD_CONFIG: (configs.cloud_config(topology).encode(), configs.mode(CLOUD_CONFIG))}
     for host in up:
+        shares.refuse_changed(state, topology, host)
         names = {"/etc/hosts": (configs.hosts_file(topology, host).encode(), 0o644)}
         with contextlib.suppress(HostDown):
             hosts.write_files(root(state, host), names | (cloud if host.role == "controller" else {}))

@@ -13,14 +13,14 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NoReturn
 
 from componentbase import linux
 from deploy import systemd
 from deploy.access.control import Control, HostDown
-from deploy.hosts import network
+from deploy.hosts import network, shares
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
 from deploy.plan import mounts
@@ -280,6 +280,7 @@ class Raising:
 def begin(state: State, plan: HostPlan, groups: cgroups.Hierarchies) -> Raising:
     """Fork the host's first process. The caller must have one thread and have imported the daemons."""
     prepare(state, plan)
+    shares.remember(state, plan.host, plan.shares)
     cgroups.make(groups, state.host_cgroup(plan.host.name))
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
     sys.stdout.flush()
@@ -302,6 +303,7 @@ def raise_hosts(
     on_up: Callable[[str], None] = lambda name: None,
 ) -> None:
     """Start all hosts of `plans` at once. Raises HostError, NetworkError."""
+    plans = [replace(plan, shares=shares.of(topology, plan.host)) for plan in plans]
     raising = [begin(state, plan, groups) for plan in plans]
     deadline = time.monotonic() + START_TIMEOUT
     for one in raising:

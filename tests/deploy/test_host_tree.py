@@ -19,7 +19,7 @@ from deploy.topology import TOPOLOGIES
 from tests import elsewhere
 from tests.deploy.test_hosts import eventually
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+pytestmark = [pytest.mark.needs("root", "ip"), pytest.mark.slow]
 MACHINE = """
 mount --bind "$0" /srv && mount --make-shared /srv && cd /srv
 mkdir -p home/project home/out 'home/usb, disk' closed && chmod 700 closed && ln -s home/project link
@@ -45,6 +45,7 @@ class Machine:
 
     front: list[str]
     owner: list[str]
+    folder: Path
 
     def sh(self, script: str) -> str:
         return elsewhere.run([*self.owner, "sh", "-ec", script])
@@ -63,6 +64,10 @@ class Machine:
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
+    def share(self, *shares: dict[str, object]) -> None:
+        document = yaml.safe_load((self.folder / "lab.yaml").read_text())
+        (self.folder / "lab.yaml").write_text(yaml.safe_dump({**document, "shares": list(shares)}))
+
     def files(self) -> str:
         listing = "find /srv -path /srv/home/state -prune -o -type f -exec md5sum {} + | sort"
         return elsewhere.run([*self.front, "sh", "-c", f"{listing}; grep -v ' /run/' /proc/self/mounts"])
@@ -76,7 +81,7 @@ def machine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Machine]
     with elsewhere.machine(reachable=[tmp_path]) as front:
         elsewhere.run([*front, "sh", "-ec", MACHINE, str(tmp_path), str(request.param)])
         user = elsewhere.as_user(Path("/srv/home")) if request.param else ["env", "HOME=/srv/home"]
-        made = Machine(front, [*front, *user, "HARDWAY_OUTSIDE=none"])
+        made = Machine(front, [*front, *user, "HARDWAY_OUTSIDE=none"], tmp_path)
         try:
             yield made
         finally:
@@ -117,3 +122,19 @@ def test_a_host_follows_the_machine(machine: Machine) -> None:
     assert machine.files() == before
     elsewhere.run([*machine.front, "umount", "/srv/home/usb, disk"])
     eventually(lambda: "usb" not in machine.on("worker-0", "cat /proc/1/mountinfo"))
+
+
+def test_a_share_is_read_only_unless_the_topology_says_otherwise(machine: Machine) -> None:
+    machine.share(
+        {"folder": "link", "at": "/usr/share/project"},
+        {"folder": "~/out", "at": "/var/lib/out", "writable": True, "hosts": ["worker-0"]},
+    )
+    machine.bare("up", "worker-0", "worker-1")
+    attempts = "cd /usr/share/project; cat file; touch new inner/new 2>&1 | grep -c Read-only"
+    assert machine.on("worker-1", f"{attempts}; test ! -e /var/lib/out") == "first\n2\n"
+    machine.on("worker-0", "echo result > /var/lib/out/file")
+    machine.share({"folder": "absent"})
+    with pytest.raises(AssertionError, match="shares: /srv/absent is no folder"):
+        machine.bare("up", "controller-0")
+    assert machine.hardway("clean").returncode == 0
+    assert machine.sh("cat /srv/home/out/file") == "result\n"

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from deploy.hosts import layers
+import pytest
+import yaml
+
+from deploy import topology
+from deploy.hosts import layers, shares
 from deploy.plan import mounts
+from deploy.plan.state import State
 
 LAPTOP = mounts.parse(rb"""
 29 1 8:2 / / rw,relatime shared:1 - ext4 /dev/sda2 rw
@@ -67,3 +72,37 @@ def test_in_a_user_namespace_folders_with_mounts_are_rebuilt() -> None:
 def test_folders_can_be_rebuilt_on_request() -> None:
     planned = layers.plan(LAPTOP[:1], [Path("/")], REPLACED, entries, Path("/home/ann/state").parents)
     assert [path for path, way in ways(planned).items() if way == "REBUILT"] == ["/", "/home", "/home/ann"]
+
+
+def _with(tmp_path: Path, *given: dict[str, object]) -> topology.Topology:
+    document = yaml.safe_load((topology.TOPOLOGIES / "lab.yaml").read_text())
+    (tmp_path / "lab.yaml").write_text(yaml.safe_dump({**document, "shares": list(given)}))
+    return topology.load(tmp_path / "lab.yaml")
+
+
+@pytest.mark.parametrize(
+    ("given", "message"),
+    [
+        ([{"folder": "/"}], r"shares\[0\].at: / is a host's own"),
+        ([{"folder": ".", "at": "//var/lib/x/.."}], "/var/lib is a host's own"),
+        ([{"folder": ".", "at": "/proc/x"}], "/proc/x is a host's own"),
+        ([{"folder": ".", "at": "data"}], "a full path"),
+        ([{"folder": ".", "hosts": ["worker-9"]}], "there is no host worker-9"),
+        ([{"folder": "a", "at": "/x"}, {"folder": "b", "at": "/x/", "hosts": ["worker-0"]}], "earlier share"),
+    ],
+)
+def test_a_share_that_cannot_work_is_refused(
+    tmp_path: Path, given: list[dict[str, object]], message: str
+) -> None:
+    with pytest.raises(topology.TopologyError, match=message):
+        _with(tmp_path, *given)
+
+
+def test_a_running_host_cannot_get_other_shares(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(State, "run", tmp_path)
+    state, before = State("lab", tmp_path), _with(tmp_path, {"folder": ".", "writable": True})
+    host = before.host("worker-0")
+    shares.remember(state, host, shares.of(before, host))
+    shares.refuse_changed(state, before, host)
+    with pytest.raises(ValueError, match="worker-0 is up with other shares"):
+        shares.refuse_changed(state, _with(tmp_path, {"folder": "."}), host)
