@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery import objects as o
+from apimachinery.kinds.resourcenames import is_extended
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid
 from apiserver.admission.pods import PodPlugin
-from apiserver.kinds.resourcenames import is_extended
 from apiserver.registry.call import Call
 
 ALWAYS = "Always"

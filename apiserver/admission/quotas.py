@@ -15,12 +15,12 @@ from typing import Any
 
 from apimachinery import errors, quantity
 from apimachinery.errors import StatusError
+from apimachinery.kinds.resourcenames import COUNTED
 from apimachinery.objects import Object
 from apimachinery.quantity import ZERO, Quantity
 from apimachinery.scheme import Kind
 from apiserver.admission.base import Context, Plugin, forbid, is_create
 from apiserver.admission.limits import pod_total
-from apiserver.kinds.resourcenames import COUNTED
 from apiserver.registry.call import Call
 
 Usage = dict[str, Quantity]

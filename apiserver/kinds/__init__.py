@@ -6,6 +6,7 @@ docs/api.md lists the kinds of Kubernetes that are not served. apidoc.py writes 
 
 from __future__ import annotations
 
+from apimachinery.kinds import pods
 from apimachinery.scheme import Scheme
 from apiserver.kinds import (
     apiservices,
@@ -28,7 +29,6 @@ from apiserver.kinds import (
     networking,
     networkpolicies,
     nodes,
-    pods,
     policies,
     policy,
     quotas,

@@ -7,8 +7,8 @@ from typing import Any
 
 from apimachinery import field, selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
 from apimachinery.objects import Object
-from apiserver.kinds import checks, common
 
 FAILURE_POLICIES = ("Fail", "Ignore")
 MATCH_POLICIES = ("Equivalent", "Exact")

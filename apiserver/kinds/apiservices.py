@@ -10,10 +10,10 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import column, spec_of, status_of
 
 GROUP = "apiregistration.k8s.io"
 AVAILABLE = "Available"

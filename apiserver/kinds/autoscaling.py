@@ -6,10 +6,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import NONE, UNKNOWN, column, number, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.common import NONE, UNKNOWN, column, number, spec_of, status_of
+from apiserver.kinds import workloads
 from apiserver.kinds.scalerrules import SOURCES, validate_spec
 
 DEFAULT_CPU_PERCENT = 80

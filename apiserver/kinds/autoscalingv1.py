@@ -13,10 +13,11 @@ import orjson
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import autoscaling, common, scalerforms, workloads
-from apiserver.kinds.common import column, spec_of, status_of
+from apiserver.kinds import autoscaling, scalerforms, workloads
 
 PREFIX = "autoscaling.alpha.kubernetes.io/"
 _SPEC = ("maxReplicas", "minReplicas", "scaleTargetRef")

@@ -12,11 +12,11 @@ from cryptography.exceptions import UnsupportedAlgorithm
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import NONE, column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import human_duration
-from apiserver.kinds import checks, common
-from apiserver.kinds.common import NONE, column, spec_of, status_of
 
 MIN_SECONDS = 600
 STATUSES = ("False", "True", "Unknown")

@@ -16,10 +16,10 @@ from cryptography.hazmat.primitives import serialization
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import column
 
 SIZE_LIMIT = 1024 * 1024  # bytes of all values together
 OPAQUE, TLS = "Opaque", "kubernetes.io/tls"

@@ -9,12 +9,13 @@ from collections.abc import Iterator
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import NONE, Since, column, spec_of, status_of
+from apimachinery.kinds.pod.defaults import default_template
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.common import NONE, Since, column, spec_of, status_of
+from apiserver.kinds import workloads
 from apiserver.kinds.jobspec import default_policies, validate_job_spec
-from apiserver.kinds.pod.defaults import default_template
 
 NAME_LIMIT = 52  # a Job's name is up to eleven characters longer
 

@@ -9,6 +9,8 @@ from urllib.parse import urlsplit
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import spec_of
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind, Strategy
@@ -17,8 +19,6 @@ from apiserver.cel import formats
 from apiserver.extensions import conditions, schemas, structural
 from apiserver.extensions.conversion import REVIEWS
 from apiserver.extensions.rules import field_path
-from apiserver.kinds import common
-from apiserver.kinds.common import spec_of
 from apiserver.kinds.hookclients import client_config
 
 SCOPES = ("Cluster", "Namespaced")

@@ -8,11 +8,12 @@ from typing import Any
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import NONE, column, number, spec_of
+from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.common import NONE, column, number, spec_of
-from apiserver.kinds.pod.spec import validate_template
+from apiserver.kinds import workloads
 
 
 def _default(daemon_set: Object) -> None:

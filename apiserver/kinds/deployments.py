@@ -7,10 +7,11 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, number, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scale, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.common import column, number, spec_of, status_of
+from apiserver.kinds import workloads
 
 PROGRESS_SECONDS = 600
 SLACK = "25%"

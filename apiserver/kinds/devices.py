@@ -14,11 +14,11 @@ import orjson
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common, resourcenames
+from apimachinery.kinds.common import column, dig, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.cel.devices import unusable
-from apiserver.kinds import checks, common, resourcenames
-from apiserver.kinds.common import column, dig, spec_of, status_of
 
 GROUP = "resource.k8s.io"
 MODES = ("All", "ExactCount")

@@ -8,11 +8,12 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.checks import PROTOCOLS
+from apimachinery.kinds.common import NONE, column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, ipchecks
-from apiserver.kinds.checks import PROTOCOLS
-from apiserver.kinds.common import NONE, column
+from apiserver.kinds import ipchecks
 
 _MORE = 3  # endpoints shown before "+ n more..."
 

@@ -8,10 +8,10 @@ from dataclasses import replace
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import Since, column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import Since, column
 
 # Names in core/v1 -> names in events.k8s.io/v1, where they differ.
 _RENAMED = {

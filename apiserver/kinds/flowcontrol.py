@@ -8,12 +8,12 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import NONE, column, dig, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.flowcontrol import defaults
 from apiserver.flowcontrol.defaults import DANGLING, GROUP
-from apiserver.kinds import checks, common
-from apiserver.kinds.common import NONE, column, dig, spec_of, status_of
 
 PRECEDENCE, MAX_PRECEDENCE = 1000, 10_000
 SHARES, QUEUES, HAND_SIZE, LENGTH_LIMIT = 30, 64, 8, 50

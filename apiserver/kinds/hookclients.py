@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apiserver.kinds import checks
+from apimachinery.kinds import checks
 
 _FORM = "; desired format: https://host[/path]"
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apiserver.kinds import common
+from apimachinery.kinds import common
 
 MAX_RULES, MAX_EXIT_CODES, MAX_PATTERNS, MAX_FAILED = 20, 255, 20, 100_000
 ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")

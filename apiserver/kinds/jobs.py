@@ -9,13 +9,14 @@ from typing import Any
 from apimachinery import field, meta, selectors
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import Since, column, spec_of, status_of
+from apimachinery.kinds.pod.defaults import default_template
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.common import Since, column, spec_of, status_of
+from apiserver.kinds import workloads
 from apiserver.kinds.jobspec import default_policies, validate_job_spec
 from apiserver.kinds.jobstatus import has, validate_status
-from apiserver.kinds.pod.defaults import default_template
 
 BACKOFF_LIMIT = 6
 IMMUTABLE = (

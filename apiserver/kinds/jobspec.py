@@ -7,9 +7,10 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.objects import Object
-from apiserver.kinds import common, jobpolicies
-from apiserver.kinds.pod.spec import validate_template
+from apiserver.kinds import jobpolicies
 
 RESTART_POLICIES = ("OnFailure", "Never")
 MODES = ("NonIndexed", "Indexed")

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.objects import Object
-from apiserver.kinds import common
-from apiserver.kinds.common import spec_of, status_of
 from apiserver.kinds.jobpolicies import count_indexes, overlap
 
 _COUNTS = ("active", "succeeded", "failed", "ready", "terminating")

@@ -7,11 +7,11 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.cel.expressions import MUTATION, Scope, compiles, policy_scope
-from apiserver.kinds import checks, common
-from apiserver.kinds.common import column, spec_of
 from apiserver.kinds.policies import (
     GROUP,
     binding_causes,

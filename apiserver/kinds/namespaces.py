@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import column, spec_of, status_of
 
 FINALIZER = "kubernetes"
 STANDARD_FINALIZERS = (FINALIZER, "orphan", "foregroundDeletion")

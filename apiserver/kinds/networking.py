@@ -8,10 +8,11 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import NONE, column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import checks, common, ipchecks
-from apiserver.kinds.common import NONE, column, spec_of
+from apiserver.kinds import ipchecks
 from apiserver.kinds.servicerules import balancer_addresses, status_warnings
 
 GROUP = "networking.k8s.io"

@@ -7,10 +7,11 @@ from typing import Any
 
 from apimachinery import field, selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import checks, common, ipchecks
-from apiserver.kinds.common import column, spec_of
+from apiserver.kinds import ipchecks
 
 DIRECTIONS = (("ingress", "from"), ("egress", "to"))
 PROTOCOLS = ("TCP", "UDP", "SCTP")

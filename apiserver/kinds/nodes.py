@@ -7,10 +7,11 @@ from collections.abc import Callable, Iterator, Mapping
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common, resourcenames
+from apimachinery.kinds.common import NONE, UNKNOWN, column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, ipchecks, resourcenames
-from apiserver.kinds.common import NONE, UNKNOWN, column, spec_of, status_of
+from apiserver.kinds import ipchecks
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 ROLE_PREFIX = "node-role.kubernetes.io/"

@@ -10,14 +10,15 @@ from typing import Any
 from apimachinery import field, meta, selectors
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.cel.expressions import ANNOTATION, Scope, compiled, compiles, match_conditions, policy_scope
 from apiserver.cel.parser import KEYWORDS
 from apiserver.cel.types import STRING
-from apiserver.kinds import checks, common, statusconditions
+from apiserver.kinds import statusconditions
 from apiserver.kinds.admissionrules import FAILURE_POLICIES, default_match, match_causes
-from apiserver.kinds.common import column, spec_of
 
 GROUP = "admissionregistration.k8s.io"
 REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")

@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterator
 
 from apimachinery import field, selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import column, number, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import checks, common, statusconditions
-from apiserver.kinds.common import column, number, spec_of
+from apiserver.kinds import statusconditions
 
 _COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 

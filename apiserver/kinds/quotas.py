@@ -7,12 +7,12 @@ from typing import Any
 
 from apimachinery import field, meta, quantity
 from apimachinery.errors import Cause
+from apimachinery.kinds import common, resourcenames
+from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.quantity import Quantity
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import CREATED_AT
-from apiserver.kinds import common, resourcenames
-from apiserver.kinds.common import column, spec_of, status_of
 
 _LIMIT_TYPES = ("Container", "PersistentVolumeClaim", "Pod")
 

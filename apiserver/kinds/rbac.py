@@ -7,11 +7,11 @@ from typing import Any
 
 from apimachinery import field, selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import CREATED_AT
-from apiserver.kinds import common
-from apiserver.kinds.common import column
 
 GROUP = "rbac.authorization.k8s.io"
 

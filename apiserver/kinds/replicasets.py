@@ -6,11 +6,12 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, number, spec_of, status_of
+from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scale, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.common import column, number, spec_of, status_of
-from apiserver.kinds.pod.spec import validate_template
+from apiserver.kinds import workloads
 
 
 def _default(replica_set: Object) -> None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from apimachinery.kinds import common
 from apimachinery.objects import Object
-from apiserver.kinds import common
 
 _NAMED = {"metricName": ("metric", "name"), "selector": ("metric", "selector")}
 _AVERAGE = {"targetAverageValue": ("target", "averageValue")}

@@ -7,7 +7,7 @@ from typing import Any
 
 from apimachinery import field, quantity
 from apimachinery.errors import Cause
-from apiserver.kinds import common, resourcenames
+from apimachinery.kinds import common, resourcenames
 
 Spec = Mapping[str, Any]
 

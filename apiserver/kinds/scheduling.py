@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, number
+from apimachinery.kinds.pod.placement import validate_tolerations
+from apimachinery.kinds.pod.resources import validate_overhead
+from apimachinery.kinds.pod.warnings import OLD_NODE_LABELS
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import column, number
-from apiserver.kinds.pod.placement import validate_tolerations
-from apiserver.kinds.pod.resources import validate_overhead
-from apiserver.kinds.pod.warnings import OLD_NODE_LABELS
 
 HIGHEST_USER_PRIORITY = 1_000_000_000
 SYSTEM_CLASSES = {"system-cluster-critical": 2_000_000_000, "system-node-critical": 2_000_001_000}

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from apimachinery.kinds import common
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
 
 KINDS = (
     Kind(

@@ -12,10 +12,11 @@ from typing import Any
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column, dig, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, ipchecks
-from apiserver.kinds.common import column, dig, spec_of
+from apiserver.kinds import ipchecks
 
 GROUP = "networking.k8s.io"
 ADDRESSES = "ipaddresses"

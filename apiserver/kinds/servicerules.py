@@ -12,10 +12,11 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.checks import PROTOCOLS, port_name
+from apimachinery.kinds.common import spec_of
 from apimachinery.objects import Object
-from apiserver.kinds import common, ipchecks, servicefamilies
-from apiserver.kinds.checks import PROTOCOLS, port_name
-from apiserver.kinds.common import spec_of
+from apiserver.kinds import ipchecks, servicefamilies
 from apiserver.kinds.servicefamilies import is_headless
 
 Spec = Mapping[str, Any]

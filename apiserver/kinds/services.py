@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from apimachinery.kinds import common
+from apimachinery.kinds.common import NONE, column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, servicerules
-from apiserver.kinds.common import NONE, column, spec_of
+from apiserver.kinds import servicerules
 from apiserver.kinds.servicerules import has_node_ports, is_balancer, is_external, needs_health_port
 
 STICKY_SECONDS = 10800

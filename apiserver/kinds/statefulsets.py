@@ -7,15 +7,16 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.claimrules import validate_claim_spec
+from apimachinery.kinds.common import column, spec_of, status_of
+from apimachinery.kinds.pod.defaults import default_claim_template, default_template
+from apimachinery.kinds.pod.spec import validate_template
+from apimachinery.kinds.pod.volumewarnings import claim_warnings
+from apimachinery.kinds.pod.warnings import template_warnings
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scale, Strategy
-from apiserver.kinds import common, workloads
-from apiserver.kinds.claimrules import validate_claim_spec
-from apiserver.kinds.common import column, spec_of, status_of
-from apiserver.kinds.pod.defaults import default_claim_template, default_template
-from apiserver.kinds.pod.spec import validate_template
-from apiserver.kinds.pod.volumewarnings import claim_warnings
-from apiserver.kinds.pod.warnings import template_warnings
+from apiserver.kinds import workloads
 
 _MUTABLE = (
     "minReadySeconds",

@@ -8,7 +8,7 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
+from apimachinery.kinds import checks, common
 
 STATUSES = ("False", "True", "Unknown")
 MAX_REASON, MAX_MESSAGE = 1024, 32768

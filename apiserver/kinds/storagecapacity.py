@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from apimachinery import selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import column
 
 
 def _validate_capacity(capacity: Object) -> Iterator[Cause]:

@@ -11,10 +11,10 @@ from typing import Any
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import checks, common
-from apiserver.kinds.common import column
 
 MAX_PARAMETERS, MAX_PARAMETERS_SIZE = 512, 256 * 1024
 RECLAIM_POLICIES = ("Delete", "Retain")

@@ -8,11 +8,12 @@ from typing import Any
 from apimachinery import field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import column, dig, spec_of, status_of
+from apimachinery.kinds.pod.volumes import driver_name
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import checks, common, volumespecs
-from apiserver.kinds.common import column, dig, spec_of, status_of
-from apiserver.kinds.pod.volumes import driver_name
+from apiserver.kinds import volumespecs
 
 MODES = ("Ephemeral", "Persistent")
 POLICIES = ("File", "None", "ReadWriteOnceWithFSType")

@@ -8,13 +8,14 @@ from typing import Any
 from apimachinery import field, quantity
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.claimrules import validate_claim_spec
+from apimachinery.kinds.common import column, spec_of, status_of
+from apimachinery.kinds.pod.defaults import default_sources
+from apimachinery.kinds.pod.volumewarnings import claim_warnings, source_warnings
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common, volumespecs
-from apiserver.kinds.claimrules import validate_claim_spec
-from apiserver.kinds.common import column, spec_of, status_of
-from apiserver.kinds.pod.defaults import default_sources
-from apiserver.kinds.pod.volumewarnings import claim_warnings, source_warnings
+from apiserver.kinds import volumespecs
 
 UNSET = "<unset>"
 _SHORT_MODES = {

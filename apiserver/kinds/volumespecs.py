@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 
 from apimachinery import field, quantity
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.claimrules import ACCESS_MODES, VOLUME_MODES
-from apiserver.kinds.pod.placement import validate_node_selector
-from apiserver.kinds.pod.volumes import driver_name, validate_source
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.claimrules import ACCESS_MODES, VOLUME_MODES
+from apimachinery.kinds.pod.placement import validate_node_selector
+from apimachinery.kinds.pod.volumes import driver_name, validate_source
 
 Spec = Mapping[str, object]
 

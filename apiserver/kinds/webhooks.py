@@ -8,10 +8,10 @@ from typing import Any
 
 from apimachinery import field, meta, selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.cel.expressions import CONDITION, match_conditions
-from apiserver.kinds import checks, common
 from apiserver.kinds.admissionrules import FAILURE_POLICIES, MATCH_POLICIES, SELECTORS, rule_causes
 from apiserver.kinds.hookclients import client_config
 

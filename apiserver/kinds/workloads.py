@@ -10,12 +10,12 @@ from typing import Any
 from apimachinery import field, meta, selectors
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import spec_of, status_of
+from apimachinery.kinds.pod.defaults import default_template
+from apimachinery.kinds.pod.spec import validate_template
+from apimachinery.kinds.pod.warnings import template_warnings
 from apimachinery.objects import Object
-from apiserver.kinds import common
-from apiserver.kinds.common import spec_of, status_of
-from apiserver.kinds.pod.defaults import default_template
-from apiserver.kinds.pod.spec import validate_template
-from apiserver.kinds.pod.warnings import template_warnings
 
 HISTORY = 10
 Rule = Callable[[Object], Iterable[Cause]]

@@ -9,9 +9,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 
 from apimachinery import errors, selectors, table
+from apimachinery.kinds.common import NAME, column
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
-from apiserver.kinds.common import NAME, column
 from apiserver.request import negotiate, options
 from apiserver.request.message import Answer, Request
 from apiserver.rest import render

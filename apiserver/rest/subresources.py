@@ -11,11 +11,11 @@ from typing import Any
 
 from apimachinery import errors, selectors
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.pod import resize
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scale, Scheme
 from apiserver.extensions.serving import CustomKind
-from apiserver.kinds import common
-from apiserver.kinds.pod import resize
 from apiserver.registry import metadata, patching
 from apiserver.registry.call import Call, ObjectType
 from apiserver.registry.registry import Registry

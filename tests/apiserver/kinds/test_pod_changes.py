@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from apimachinery.errors import Cause
+from apimachinery.kinds.pod import resize
 from apimachinery.objects import Object
-from apiserver.kinds.pod import resize
 from tests.apiserver.kinds.helpers import accepted, warned, wrong_update
 from tests.apiserver.kinds.podparts import POD, container, pod, volume
 

@@ -8,12 +8,12 @@ from typing import Any
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import spec_of, status_of
+from apimachinery.kinds.pod import annotations as marks
+from apimachinery.kinds.pod.amounts import qos_class
+from apimachinery.kinds.pod.context import Spec
 from apimachinery.objects import Object
-from apiserver.kinds import checks, common
-from apiserver.kinds.common import spec_of, status_of
-from apiserver.kinds.pod import annotations as marks
-from apiserver.kinds.pod.amounts import qos_class
-from apiserver.kinds.pod.context import Spec
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _GATED = {

@@ -7,11 +7,11 @@ from typing import Any
 
 from apimachinery import field, meta, quantity
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common, resourcenames
+from apimachinery.kinds.pod import amounts
+from apimachinery.kinds.pod.amounts import HUGE_PAGES
+from apimachinery.kinds.pod.context import Context, Spec
 from apimachinery.quantity import Quantity
-from apiserver.kinds import checks, common, resourcenames
-from apiserver.kinds.pod import amounts
-from apiserver.kinds.pod.amounts import HUGE_PAGES
-from apiserver.kinds.pod.context import Context, Spec
 
 NameRule = Callable[[str, str], Iterable[Cause]]
 

@@ -6,19 +6,19 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod import annotations as marks
-from apiserver.kinds.pod import placement, resources, security, windows
-from apiserver.kinds.pod.containers import (
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod import annotations as marks
+from apimachinery.kinds.pod import placement, resources, security, windows
+from apimachinery.kinds.pod.containers import (
     validate_containers,
     validate_ephemeral_containers,
     validate_image_spaces,
     validate_init_containers,
 )
-from apiserver.kinds.pod.context import Context, Spec, containers
-from apiserver.kinds.pod.environment import validate_file_keys
-from apiserver.kinds.pod.names import validate_dns, validate_host_names
-from apiserver.kinds.pod.volumes import validate_volumes
+from apimachinery.kinds.pod.context import Context, Spec, containers
+from apimachinery.kinds.pod.environment import validate_file_keys
+from apimachinery.kinds.pod.names import validate_dns, validate_host_names
+from apimachinery.kinds.pod.volumes import validate_volumes
 
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
 PREEMPTION = ("PreemptLowerPriority", "Never")

@@ -9,12 +9,12 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.common import spec_of
-from apiserver.kinds.pod import annotations as marks
-from apiserver.kinds.pod.context import Spec
-from apiserver.kinds.pod.placement import REQUIRED
-from apiserver.kinds.pod.spec import validate_pod
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.common import spec_of
+from apimachinery.kinds.pod import annotations as marks
+from apimachinery.kinds.pod.context import Spec
+from apimachinery.kinds.pod.placement import REQUIRED
+from apimachinery.kinds.pod.spec import validate_pod
 
 _UPDATE_RULE = (
     "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,"

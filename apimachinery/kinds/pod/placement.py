@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from apimachinery import field, meta, selectors
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Spec
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Spec
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

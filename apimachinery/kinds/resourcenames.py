@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta, quantity
 from apimachinery.errors import Cause
-from apiserver.kinds import common
+from apimachinery.kinds import common
 
 COMPUTE = frozenset({"cpu", "memory", "ephemeral-storage"})
 COUNTED = frozenset(

@@ -11,13 +11,13 @@ from typing import Any
 
 from apimachinery import field, quantity
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import spec_of, status_of
+from apimachinery.kinds.pod.amounts import COMPUTE, qos_class
+from apimachinery.kinds.pod.annotations import MIRROR
+from apimachinery.kinds.pod.context import Spec, is_sidecar
+from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.objects import Object
-from apiserver.kinds import common
-from apiserver.kinds.common import spec_of, status_of
-from apiserver.kinds.pod.amounts import COMPUTE, qos_class
-from apiserver.kinds.pod.annotations import MIRROR
-from apiserver.kinds.pod.context import Spec, is_sidecar
-from apiserver.kinds.pod.spec import validate_pod
 
 _PARTS = ("requests", "limits")
 

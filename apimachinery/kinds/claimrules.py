@@ -7,7 +7,7 @@ from typing import Any
 
 from apimachinery import field, meta, quantity, selectors
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
+from apimachinery.kinds import checks, common
 
 Spec = Mapping[str, Any]
 

@@ -8,9 +8,9 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Spec, containers
-from apiserver.kinds.pod.windows import validate_options
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Spec, containers
+from apimachinery.kinds.pod.windows import validate_options
 
 _PROFILES = ("Localhost", "RuntimeDefault", "Unconfined")
 _APPARMOR_LIMIT = 4095  # PATH_MAX without the terminating zero

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks
-from apiserver.kinds.pod.context import Spec
-from apiserver.kinds.pod.environment import VOLUME_FIELDS, field_reference, resource_reference
+from apimachinery.kinds import checks
+from apimachinery.kinds.pod.context import Spec
+from apimachinery.kinds.pod.environment import VOLUME_FIELDS, field_reference, resource_reference
 
 _MODE_TEXT = "must be a number between 0 and 0777 (octal), both inclusive"
 

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from apimachinery import quantity
+from apimachinery.kinds.common import spec_of
+from apimachinery.kinds.pod.context import Spec, is_sidecar
 from apimachinery.quantity import Quantity
-from apiserver.kinds.common import spec_of
-from apiserver.kinds.pod.context import Spec, is_sidecar
 
 Amounts = dict[str, Quantity]
 HUGE_PAGES = "hugepages-"

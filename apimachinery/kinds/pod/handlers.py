@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Context, Spec
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Context, Spec
 
 PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 _PROBE_HANDLERS = ("exec", "httpGet", "tcpSocket", "grpc")

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 
 from apimachinery import field, meta, quantity
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Spec
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Spec
 
 ENV_FIELDS = (
     "metadata.name",

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Spec, containers
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Spec, containers
 
 SYSTEMS = ("linux", "windows")
 _CREDENTIAL_KIB = 64

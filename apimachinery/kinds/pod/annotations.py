@@ -8,10 +8,10 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Spec, containers
+from apimachinery.kinds.pod.security import profile_of, validate_apparmor
 from apimachinery.objects import Object
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Spec, containers
-from apiserver.kinds.pod.security import profile_of, validate_apparmor
 
 MIRROR = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta, selectors
 from apimachinery.errors import Cause
-from apiserver.kinds import checks
-from apiserver.kinds.pod.context import Spec
-from apiserver.kinds.pod.volumefiles import validate_fields, validate_keys
+from apimachinery.kinds import checks
+from apimachinery.kinds.pod.context import Spec
+from apimachinery.kinds.pod.volumefiles import validate_fields, validate_keys
 
 _SHORTEST, _LONGEST = 600, 1 << 32
 _KEY_TYPES = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")

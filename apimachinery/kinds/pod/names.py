@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod.context import Spec
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod.context import Spec
 
 DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 _HOSTNAME_LIMIT = 64

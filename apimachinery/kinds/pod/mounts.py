@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.kinds import checks
-from apiserver.kinds.pod.context import Spec
+from apimachinery.kinds import checks
+from apimachinery.kinds.pod.context import Spec
 
 _PROPAGATIONS = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE = ("Disabled", "Enabled", "IfPossible")

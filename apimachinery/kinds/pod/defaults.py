@@ -6,11 +6,11 @@ import re
 from collections.abc import Callable, Iterator
 
 from apimachinery import quantity
+from apimachinery.kinds.pod import amounts
+from apimachinery.kinds.pod.amounts import HUGE_PAGES, supported_for_pods
+from apimachinery.kinds.pod.handlers import PROBES
+from apimachinery.kinds.pod.placement import PREFERRED
 from apimachinery.objects import Object
-from apiserver.kinds.pod import amounts
-from apiserver.kinds.pod.amounts import HUGE_PAGES, supported_for_pods
-from apiserver.kinds.pod.handlers import PROBES
-from apiserver.kinds.pod.placement import PREFERRED
 
 CONFIG_MODE = 0o644
 TOKEN_SECONDS = 3600

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from apimachinery.kinds import common
+from apimachinery.kinds.common import NONE, column, spec_of, status_of
 from apimachinery.objects import Object
-from apiserver.kinds import common
-from apiserver.kinds.common import NONE, column, spec_of, status_of
 
 
 class _Summary:

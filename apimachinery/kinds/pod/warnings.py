@@ -7,12 +7,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from apimachinery import field, meta, quantity
-from apiserver.kinds import checks, common
-from apiserver.kinds.pod import annotations as marks
-from apiserver.kinds.pod.context import Spec, containers
-from apiserver.kinds.pod.placement import PREFERRED, REQUIRED
-from apiserver.kinds.pod.security import profile_of
-from apiserver.kinds.pod.volumewarnings import volume_warnings
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.pod import annotations as marks
+from apimachinery.kinds.pod.context import Spec, containers
+from apimachinery.kinds.pod.placement import PREFERRED, REQUIRED
+from apimachinery.kinds.pod.security import profile_of
+from apimachinery.kinds.pod.volumewarnings import volume_warnings
 
 _ANNOTATIONS = {
     "scheduler.alpha.kubernetes.io/critical-pod": (

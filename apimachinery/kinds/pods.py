@@ -7,18 +7,18 @@ from collections.abc import Iterator, Mapping
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.kinds import common
+from apimachinery.kinds.common import spec_of, status_of
+from apimachinery.kinds.pod.annotations import copy_apparmor, validate_apparmor_pairs, validate_seccomp_pairs
+from apimachinery.kinds.pod.changes import validate_update
+from apimachinery.kinds.pod.columns import COLUMNS, row_conditions
+from apimachinery.kinds.pod.defaults import GRACE_SECONDS, default_pod
+from apimachinery.kinds.pod.placement import join_label_keys
+from apimachinery.kinds.pod.spec import validate_pod
+from apimachinery.kinds.pod.status import new_status, pair_addresses, validate_status
+from apimachinery.kinds.pod.warnings import pod_warnings
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import common
-from apiserver.kinds.common import spec_of, status_of
-from apiserver.kinds.pod.annotations import copy_apparmor, validate_apparmor_pairs, validate_seccomp_pairs
-from apiserver.kinds.pod.changes import validate_update
-from apiserver.kinds.pod.columns import COLUMNS, row_conditions
-from apiserver.kinds.pod.defaults import GRACE_SECONDS, default_pod
-from apiserver.kinds.pod.placement import join_label_keys
-from apiserver.kinds.pod.spec import validate_pod
-from apiserver.kinds.pod.status import new_status, pair_addresses, validate_status
-from apiserver.kinds.pod.warnings import pod_warnings
 
 
 def _prepare_create(pod: Object) -> None:

@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from apimachinery import field, meta, quantity
 from apimachinery.errors import Cause
-from apiserver.kinds import checks, common
-from apiserver.kinds.claimrules import validate_claim_template
-from apiserver.kinds.pod.context import Spec
-from apiserver.kinds.pod.projected import validate_projected
-from apiserver.kinds.pod.volumefiles import validate_fields, validate_keys, validate_mode
+from apimachinery.kinds import checks, common
+from apimachinery.kinds.claimrules import validate_claim_template
+from apimachinery.kinds.pod.context import Spec
+from apimachinery.kinds.pod.projected import validate_projected
+from apimachinery.kinds.pod.volumefiles import validate_fields, validate_keys, validate_mode
 
 Rule = Callable[[Spec, str], Iterable[Cause]]
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from apimachinery import field, quantity
-from apiserver.kinds import common
-from apiserver.kinds.pod.context import Spec
+from apimachinery.kinds import common
+from apimachinery.kinds.pod.context import Spec
 
 _OLD_SOURCES = {
     "photonPersistentDisk": "deprecated in v1.11, non-functional in v1.16+",
