@@ -26,7 +26,7 @@ labs robustness bench: export HARDWAY_OUTSIDE := none
 # A cluster starts many Python programs, which must not compile the same modules each time.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help up down status smoke labs chaos test test-all $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment
+.PHONY: help up down status smoke labs chaos test test-all test-guest $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -65,6 +65,12 @@ test-slow: $(TESTS)
 
 test-random: $(TESTS)
 	@$(PYTEST) $(TWO) -m hypothesis --hypothesis-profile=random
+
+# It takes about half an hour, so it is no part of `test-all`.
+GUEST ?= /var/tmp/hardway-guest
+test-guest: ## Follow the README on a stock Debian 13 in qemu, as a user with sudo
+	@tests/guest/guest.sh build $(GUEST)
+	@tests/guest/guest.sh run $(GUEST) tests/guest/checks.sh
 
 test-labs: $(TESTS)
 	@$(PYTEST) --part labs

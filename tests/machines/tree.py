@@ -8,10 +8,10 @@ import uuid
 from pathlib import Path
 
 from componentbase import linux
-from deploy.system import cgroups
+from deploy.system import cgroups, debs
 
 SYSTEMD = "/usr/lib/systemd/systemd"
-SSHD = "/usr/sbin/sshd"
+SSHD = "sshd"
 OWN = ("etc", "home", "opt", "root", "srv", "units", "var", "work")
 PLACES = ("dev", "etc", "proc", "run", "sys", "tmp", "usr", "home", "opt", "root", "srv", "var")
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty", "kmsg")
@@ -59,6 +59,9 @@ def make(base: Path, name: str, key: str) -> None:
     subprocess.run(
         ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(ssh / "machine_key")], check=True
     )
+    users = Path("/etc/passwd").read_text()
+    if "\nsshd:" not in users:  # only installing its package makes this user
+        (etc / "passwd").write_text(f"{users}sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n")
     (etc / "machine-id").write_text(uuid.uuid4().hex + "\n")
     (etc / "hostname").write_text(f"{name}\n")
     (etc / "hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {name}\n")
@@ -81,7 +84,7 @@ def enter(base: Path, groups: cgroups.Hierarchies) -> None:
     for link in ("bin", "lib", "lib32", "lib64", "libx32", "sbin"):
         if Path(f"/{link}").is_symlink():
             (root / link).symlink_to(Path(f"/{link}").readlink())
-    _bind_read_only("/usr", root / "usr")
+    _programs(root / "usr")
     linux.mount(
         "overlay", root / "etc", "overlay", data=f"lowerdir=/etc,upperdir={base}/etc,workdir={base}/work"
     )
@@ -102,6 +105,15 @@ def enter(base: Path, groups: cgroups.Hierarchies) -> None:
     linux.pivot_root(".", ".")
     linux.unmount(".", linux.MNT_DETACH)
     os.chdir("/")
+
+
+def _programs(usr: Path) -> None:
+    """Mount /usr. It also has the packages that Hardway has unpacked, as if they were installed."""
+    unpacked = [str(each) for place in debs.folders() for each in sorted(place.glob("tree-*/usr"))]
+    if unpacked:
+        linux.mount("overlay", usr, "overlay", linux.MS_RDONLY, f"lowerdir={':'.join([*unpacked, '/usr'])}")
+    else:
+        _bind_read_only("/usr", usr)
 
 
 def _bind_read_only(source: str | Path, target: Path) -> None:

@@ -1,0 +1,99 @@
+#!/bin/bash
+# Runs in the guest, as its user: `checks.sh [PART...]`. Each part is a function below.
+hardway=.venv/bin/hardway
+passed=0 failed=0
+
+check() {
+    local name=$1 began=$SECONDS said
+    shift
+    if said=$("$@" 2>&1); then
+        echo "ok      $name ($((SECONDS - began)) s)"
+        passed=$((passed + 1))
+    else
+        echo "FAILED  $name ($((SECONDS - began)) s)"
+        tail -n 60 <<< "$said" | sed 's/^/        /'
+        failed=$((failed + 1))
+        return 1
+    fi
+}
+
+# says PATTERN COMMAND...: the command succeeds, and its output has the pattern.
+says() {
+    local pattern=$1 said code
+    shift
+    said=$("$@" 2>&1)
+    code=$?
+    echo "$said"
+    [ $code = 0 ] && grep -qE -- "$pattern" <<< "$said"
+}
+
+fails() { ! "$@"; }
+nothing() { ! "$@" 2>&1 | grep .; }
+without_sudo() { setpriv --no-new-privs "$@"; }
+
+machine() {
+    ip -brief link
+    sudo nft list ruleset
+    cut -d' ' -f2 /proc/mounts | grep -v ^/run/credentials | sort
+    ls -d /sys/fs/cgroup/hardway* /run/hardway* 2> /dev/null
+    ss -Hltn | awk '{print $4}' | sort
+    pgrep -l 'hardway|containerd|haproxy|slirp'
+}
+
+packages() {
+    check "no package was replaced or removed" nothing comm -23 <(sort /var/lib/packages-before) <(dpkg-query --show | sort)
+    check "no service was enabled" diff /var/lib/services-before <(find /etc/systemd/system -type l | sort)
+    check "every package is present" says "every package is present" $hardway install-packages
+}
+
+# With the link of systemd-resolved, and before anything has loaded br_netfilter.
+rootless() {
+    local own="$hardway --state $HOME/rootless"
+    sudo mkdir -p /run/systemd/resolve
+    echo 'nameserver 127.0.0.53' | sudo tee /run/systemd/resolve/stub-resolv.conf > /dev/null
+    sudo ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
+    if check "up without root names the missing module" says "no br_netfilter" $own up --controllers 1 --workers 1; then
+        check "the router sees the name server" $own exec router -- grep -rs 127.0.0.53 /run/hardway/resolv /etc/resolv.conf
+        check "smoke without root" $own smoke
+    fi
+    check "sudo ends a cluster without root" says "ended [0-9]+ hosts" sudo $own down
+    check "clean" $own clean
+}
+
+readme() {
+    local before example
+    before=$(machine)
+    example=$(sed -n '/^<!-- run: kubectl -->$/,/^```$/p' README.md | sed '1,2d;$d')
+    check "sudo make up" sudo make up || return
+    check "the machine's bridges are not filtered" says '^0$' cat /proc/sys/net/bridge/bridge-nf-call-iptables
+    check "the README's example" timeout 400 bash -ex -c "$example"
+    check "status, as the user" says "leader.*KiB" without_sudo make status
+    check "logs, as the user" without_sudo $hardway logs worker-0 kubelet
+    check "doctor, as the user" without_sudo $hardway doctor
+    check "doctor, with sudo" says "ok +cgroups +version 2" sudo $hardway doctor
+    check "a command that needs root says so" says "needs root" fails without_sudo $hardway down
+    check "the context is the user's" sh -c "sudo $hardway kubeconfig --merge && kubectl --context hardway-lab get nodes"
+    sudo chmod 755 ~
+    check "a stranger reads no key" says "Permission denied" fails sudo -u stranger cat .state/lab/pki/admin.kubeconfig
+    check "make smoke" make smoke
+    check "make down" make down
+    check "the machine is as it was" diff <(echo "$before") <(machine)
+    check "clean" $hardway clean
+    check "no folder of root is left" nothing find ~ -type d -user root
+}
+
+# A dev container or a CI job. It borrows the guest's /usr, and has its state on a volume.
+container() {
+    check "Docker is installed" sudo apt-get install --yes --quiet --no-install-recommends docker.io docker-cli || return
+    sudo tar -C / -c etc bin sbin lib lib64 | sudo docker import - bare > /dev/null
+    check "pods in a privileged container have limits" sudo docker run --rm --privileged --network none \
+        -v /usr:/usr:ro -v "$PWD:$PWD" -v /state -w "$PWD" bare sh -exc "
+            mkdir -p /tmp /run /var/lib /var/log
+            $hardway --state /state/lab up --controllers 1 --workers 1
+            ls /sys/fs/cgroup/hardway/*/worker-0/kubepods/memory.max"
+}
+
+[ $# != 0 ] || set -- packages rootless readme container
+for part; do "$part"; done
+echo "$passed passed, $failed failed"
+[ $failed = 0 ]

@@ -1,0 +1,105 @@
+#!/bin/bash
+# A stock Debian 13 in qemu, without network and without KVM: kernel modules, cgroup v2, systemd, AppArmor,
+# and an ordinary user with sudo. It needs root, qemu-system-x86, mmdebstrap, debian-archive-keyring and e2fsprogs.
+#
+#   guest.sh build DIR         makes the disk. The user has this checkout in ~/hardway, after the downloads of
+#                              `sudo make up`. The system itself is made once for each DIR.
+#   guest.sh run DIR COMMAND   boots, runs COMMAND in ~/hardway in a login session, and exits with its code
+#                              (125: the guest gave none). The disk stays as it was.
+#
+# DIR/share is /mnt in the guest, and DIR/console.log has the boot. LIMIT is the longest run in seconds.
+# The guest's clock counts instructions, so timeouts hold however slow this machine is.
+set -euo pipefail
+CHECKOUT=$(realpath "$(dirname "$0")/../..")
+SYSTEM=linux-image-amd64,systemd-sysv,libpam-systemd,dbus,udev,kmod,apparmor,sudo,procps,iproute2
+SYSTEM+=,ca-certificates,make,python3,python3-venv
+
+system() {
+    local mirror root=$dir/root
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+    rm -rf --one-file-system "$root"
+    mmdebstrap --variant=minbase --include="$SYSTEM" --skip=cleanup/apt/lists --dpkgopt=force-unsafe-io \
+        --setup-hook='mkdir -p "$1/etc/initramfs-tools/conf.d"' \
+        --setup-hook='echo MODULES=list > "$1/etc/initramfs-tools/conf.d/small"' \
+        --setup-hook='printf "virtio_pci\nvirtio_blk\next4\ncrc32c\n" > "$1/etc/initramfs-tools/modules"' \
+        --dpkgopt=force-confold trixie "$root" ${mirror:+"$mirror"}
+    chroot "$root" useradd --create-home --shell /bin/bash --groups sudo user
+    echo 'user ALL=(ALL:ALL) NOPASSWD: ALL' > "$root/etc/sudoers.d/user"
+    echo guest > "$root/etc/hostname"
+    echo '127.0.0.1 localhost guest' > "$root/etc/hosts"
+    echo 'share /mnt 9p trans=virtio,msize=262144 0 0' > "$root/etc/fstab"
+    : > "$root/etc/resolv.conf"
+    cat > "$root/etc/systemd/system/script.service" <<'UNIT'
+[Unit]
+After=multi-user.target
+[Service]
+User=user
+PAMName=login
+WorkingDirectory=/home/user/hardway
+ExecStart=bash -lc 'bash /mnt/script 2>&1 | cat >> /mnt/output; echo $${PIPESTATUS[0]} > /mnt/code'
+ExecStopPost=+systemctl --no-block poweroff
+[Install]
+WantedBy=graphical.target
+UNIT
+    chroot "$root" systemctl --quiet enable script.service
+    chroot "$root" systemctl --quiet mask apt-daily{,-upgrade}.timer fstrim.timer e2scrub_all.timer
+    touch "$dir/system-done"
+}
+
+# In a mount namespace of its own. This machine lends its way to the package indexes meanwhile.
+disk() {
+    local tree=$dir/tree lent=(/etc/{resolv.conf,hosts,ssl/certs/ca-certificates.crt}) file
+    rm -rf --one-file-system "$dir"/{changes,work,disk}
+    mkdir -p "$dir"/{changes,work,tree}
+    mount -t overlay overlay -o "lowerdir=$dir/root,upperdir=$dir/changes,workdir=$dir/work" "$tree"
+    mkdir "$tree/home/user/hardway"
+    git -C "$CHECKOUT" ls-files -z --cached --others --exclude-standard |
+        tar -C "$CHECKOUT" --null --ignore-failed-read -T - -c | tar -C "$tree/home/user/hardway" -x
+    mount -t proc proc "$tree/proc"
+    mount --rbind /dev "$tree/dev"
+    for file in "${lent[@]}"; do mount --bind -o ro "$file" "$tree$file"; done
+    chroot "$tree" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 PIP_CERT=/etc/ssl/certs/ca-certificates.crt \
+        PIP_NO_CACHE_DIR=1 ${PIP_INDEX_URL:+PIP_INDEX_URL="$PIP_INDEX_URL"} \
+        bash /home/user/hardway/tests/guest/prepare.sh
+    umount --lazy "$tree"/{proc,dev} "${lent[@]/#/$tree}"
+    mke2fs -q -t ext4 -d "$tree" "$dir/disk" 16G
+}
+
+run() {
+    install -d -m 777 "$dir/share"
+    echo "$1" | install -m 644 /dev/stdin "$dir/share/script"
+    for file in output code; do install -m 666 /dev/null "$dir/share/$file"; done
+    timeout "${LIMIT:-5400}" qemu-system-x86_64 -nic none -cpu Westmere -smp 1 -m 4096 -accel tcg \
+        -icount shift=0,sleep=on -rtc clock=vm -display none -no-reboot -serial "file:$dir/console.log" \
+        -kernel "$dir"/root/boot/vmlinuz-* -initrd "$dir"/root/boot/initrd.img-* \
+        -append 'root=/dev/vda rw console=ttyS0 quiet panic=-1 mitigations=off' -device virtio-rng-pci \
+        -drive "file=$dir/disk,format=raw,if=virtio,cache=unsafe,snapshot=on" \
+        -virtfs "local,path=$dir/share,mount_tag=share,security_model=mapped-xattr" &
+    guest=$!
+    trap 'kill $guest 2> /dev/null || true' EXIT
+    tail -n +1 -f --pid=$guest "$dir/share/output"
+    code=$(cat "$dir/share/code")
+    exit "${code:-125}"
+}
+
+for program in qemu-system-x86_64 mmdebstrap mke2fs; do
+    command -v $program > /dev/null || { echo "$program is absent; the head of $0 names the packages" >&2; exit 1; }
+done
+dir=$(realpath -m "${2:-.}")
+case "${1:-} $#" in
+"build 2")
+    if [ ! -e "$dir/hardway-guest" ] && [ -n "$(ls -A "$dir" 2> /dev/null)" ]; then
+        echo "$dir has other content: name a new folder" >&2
+        exit 1
+    fi
+    mkdir -p "$dir"
+    touch "$dir/hardway-guest"
+    [ -e "$dir/system-done" ] || system
+    dir=$dir CHECKOUT=$CHECKOUT unshare --mount bash -euo pipefail -c "$(declare -f disk); disk"
+    ;;
+"run 3") run "$3" ;;
+*)
+    sed -n '2,11s/^# \?//p' "$0" >&2
+    exit 2
+    ;;
+esac

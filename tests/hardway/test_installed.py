@@ -1,0 +1,22 @@
+"""The package that pip builds from a git URL is the whole product, and needs no checkout."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300), pytest.mark.needs("git")]
+
+
+def test_it_has_the_labs_and_keeps_clusters_outside_its_environment(python: Path, tmp_path: Path) -> None:
+    def hardway(*arguments: str) -> str:
+        environment = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin", "HARDWAY_OUTSIDE": "none"}
+        command = [python.with_name("hardway"), *arguments]
+        return subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True).stdout
+
+    texts = [Path(line.split()[-1]) for line in hardway("lab", "list").splitlines()]
+    assert len(texts) > 20
+    assert all(each.is_file() and each.is_relative_to(python.parents[1]) for each in texts)
+    assert hardway("kubeconfig") == f"{tmp_path}/.local/state/hardway/lab/pki/admin.kubeconfig\n"
