@@ -14,7 +14,7 @@ _AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryL
 
 @dataclass(frozen=True, slots=True)
 class Discovered:
-    """One top-level resource in its group's preferred version."""
+    """One top-level resource in its preferred version."""
 
     gvr: GVR
     verbs: frozenset[str]
@@ -57,21 +57,22 @@ async def discover(client: RestClient) -> Surface:
 
 
 def _add_group(surface: Surface, group: dict[str, Any]) -> None:
-    """Add a group of an aggregated answer, in its preferred version, which comes first.
+    """Add a group of an aggregated answer: each resource in the first version that has it.
 
-    A stale group counts as failed: its server does not answer now, and the list may be out of date.
+    A stale version counts as failed: its server does not answer now, and the list may be out of date.
     """
-    if not group.get("versions"):
-        return
-    name, preferred = (group.get("metadata") or {}).get("name", ""), group["versions"][0]
-    version = preferred["version"]
-    if preferred.get("freshness") == "Stale":
-        surface.failures.append(f"/apis/{name}/{version}: stale GroupVersion discovery: {name}/{version}")
-        return
-    for entry in preferred.get("resources") or ():
-        kind = (entry.get("responseKind") or {}).get("kind", "")
-        gvr = GVR(name, version, entry["resource"], entry.get("scope") == "Namespaced", kind)
-        surface.resources.append(Discovered(gvr, frozenset(entry.get("verbs") or ())))
+    name = (group.get("metadata") or {}).get("name", "")
+    found: dict[str, Discovered] = {}
+    for listed in group.get("versions") or ():
+        version = listed["version"]
+        if listed.get("freshness") == "Stale":
+            surface.failures.append(f"/apis/{name}/{version}: stale GroupVersion discovery: {name}/{version}")
+            continue
+        for entry in listed.get("resources") or ():
+            kind = (entry.get("responseKind") or {}).get("kind", "")
+            gvr = GVR(name, version, entry["resource"], entry.get("scope") == "Namespaced", kind)
+            found.setdefault(gvr.resource, Discovered(gvr, frozenset(entry.get("verbs") or ())))
+    surface.resources += found.values()
 
 
 async def _add(client: RestClient, surface: Surface, group: str, version: str, path: str) -> None:

@@ -21,10 +21,17 @@ from kubeclient.workqueue import WorkQueue
 DISCOVERY_PERIOD = 30.0
 ABSENT_CACHE = 500  # UIDs of deleted owners that are remembered; a UID is never used again
 IGNORED = {(EVENTS.group, "events"), ("events.k8s.io", "events")}
+DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
+
+
+def _is_served(definition: Object) -> bool:
+    conditions = (definition.get("status") or {}).get("conditions") or []
+    established = any(each["type"] == "Established" and each["status"] == "True" for each in conditions)
+    return established and any(each["served"] for each in definition["spec"]["versions"])
 
 
 class GarbageCollector:
-    """The loop. One queue has objects to delete, the other owners whose dependents are kept (orphaned)."""
+    """The loop. Its queues have objects to delete, owners whose dependents are kept, and new definitions."""
 
     name: ClassVar[str] = "garbage-collector-controller"
     account: ClassVar[str] = "generic-garbage-collector"
@@ -37,9 +44,11 @@ class GarbageCollector:
         self.surface = Surface()
         self.to_delete: WorkQueue[str] = WorkQueue(ctx.clock, name="garbage_collector_attempt_to_delete")
         self.to_orphan: WorkQueue[str] = WorkQueue(ctx.clock, name="garbage_collector_attempt_to_orphan")
+        self.to_discover: WorkQueue[str] = WorkQueue(ctx.clock, name="garbage_collector_attempt_to_discover")
         self.recorder = ctx.recorder("garbage-collector-controller")
         self.log = logging.getLogger(f"controllers.{self.name}")
         self._watched: set[tuple[str, str]] = set()
+        self._defined: dict[str, tuple[str, str]] = {}  # group and kind, by the UID of their definition
         self._absent: OrderedDict[str, None] = OrderedDict()
 
     async def run(self) -> None:
@@ -47,6 +56,7 @@ class GarbageCollector:
         await self._all_synced()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow_discovery(), name=f"{self.name}-discovery")
+            group.create_task(self._worker(self.to_discover, self._discover), name="gc-definitions")
             for number in range(self.ctx.options.concurrent_gc_syncs):
                 group.create_task(
                     self._worker(self.to_delete, self.attempt_to_delete), name=f"gc-delete-{number}"
@@ -63,8 +73,9 @@ class GarbageCollector:
         surface = await discover(self.client)
         for failure in surface.failures:
             self.log.warning("discovery incomplete: %s", failure)
-        if not surface.failures or not self.surface.resources:
-            self.surface = surface
+        if surface.failures:  # the kinds of a group that has failed may still exist
+            surface.resources += [each for each in self.surface.resources if each not in surface.resources]
+        self.surface = surface
         for resource in surface.resources:
             at = (resource.gvr.group, resource.gvr.resource)
             if (
@@ -78,8 +89,12 @@ class GarbageCollector:
     def _watch(self, gvr: GVR) -> None:
         def put(obj: Object) -> None:
             self._enqueue(self.graph.put(gvr, obj))
+            if (gvr.group, gvr.resource) == DEFINITIONS and _is_served(obj):
+                self._defined[o.uid(obj)] = f"{obj['spec']['group']}/", obj["spec"]["names"]["kind"]
+                self.to_discover.add(o.uid(obj))
 
         def gone(obj: Object) -> None:
+            self._defined.pop(o.uid(obj), None)
             self._note_absent(o.uid(obj))
             self._enqueue(self.graph.remove(o.uid(obj)))
 
@@ -90,6 +105,13 @@ class GarbageCollector:
             self.to_delete.add(uid)
         for uid in work.orphan:
             self.to_orphan.add(uid)
+
+    async def _discover(self, uid: str) -> None:
+        """Learn the kind of a new definition now, and not with the next period."""
+        if (kind := self._defined.get(uid)) and self.surface.by_kind(*kind) is None:
+            await self.refresh()
+            if self.surface.by_kind(*kind) is None:
+                raise TryAgain(f"discovery does not list the kind {kind[1]} yet")
 
     async def _discover_until_it_answers(self) -> None:
         while True:
