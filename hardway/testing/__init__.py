@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Cluster as Cluster
+    from hardway.testing.exploring.search import explore as explore
     from hardway.testing.faults.control import Unmatched as Unmatched
     from hardway.testing.http import ApiError as ApiError
     from hardway.testing.namespace import Namespace as Namespace
@@ -39,6 +40,7 @@ _PLACES = {
     "start": "plane.access",
     "ApiError": "http",
     "LeftOver": "reports.leftovers",
+    "explore": "exploring.search",
     "Unmatched": "faults.control",
     "Client": "operators.client",
     "Operator": "operators.process",

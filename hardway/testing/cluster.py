@@ -32,6 +32,8 @@ class Cluster:
         self._access = access
         pki = Path(access.running.pki)
         self.level = access.running.level
+        self.keeper = access.running.keeper
+        """The id of the process whose children the daemons are."""
         self.url = access.running.server
         self.kubeconfig = pki / "admin.kubeconfig"
         self.ca_file = pki / "ca.pem"

@@ -1,24 +1,27 @@
-"""`hardway api` and `hardway envtest`: the test API without pytest."""
+"""`hardway api`, `envtest` and `explore`: the test API without pytest."""
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import signal
+import subprocess
 import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
 from types import FrameType
 
-from hardway.testing import envtest
+from hardway.testing import envtest, waiting
 from hardway.testing.http import ApiError
 from hardway.testing.plane.access import NotAvailable, start
-from hardway.testing.plane.daemons import LEVELS
+from hardway.testing.plane.files import LEVELS
 
 HELP = {
     "api": "run a Kubernetes API for tests, without a cluster and without root",
     "envtest": "print a folder for KUBEBUILDER_ASSETS, so that envtest suites run on Hardway",
+    "explore": "find an operator's bugs: run a scenario with a fault at each of its writes",
 }
 LOOK = 0.2  # seconds between two checks of the parent process
 ACCOUNT_SECONDS = 120.0  # until the controllers have made the first ServiceAccount
@@ -30,8 +33,10 @@ def _parser() -> argparse.ArgumentParser:
     api = commands.add_parser(
         "api",
         help=HELP["api"],
+        usage="%(prog)s [options] [-- COMMAND...]",
         description="Run a Kubernetes API on loopback and print its kubeconfig. It ends with Ctrl-C, "
-        "SIGTERM or the process that started this command, and leaves nothing behind.",
+        "SIGTERM or the process that started this command, and leaves nothing behind. "
+        "With a COMMAND, it runs that with KUBECONFIG and HARDWAY_FAULTS, and ends with it.",
     )
     api.add_argument("--level", choices=LEVELS, default=LEVELS[0], help="what runs (default: %(default)s)")
     api.add_argument("--port", type=int, default=0, help="port of 127.0.0.1 (default: any)")
@@ -42,8 +47,36 @@ def _parser() -> argparse.ArgumentParser:
         "--install", type=Path, action="append", default=[], help="a manifest or a folder to apply first"
     )
     api.set_defaults(run=_api)
-    commands.add_parser("envtest", help=HELP["envtest"]).set_defaults(run=_envtest)
+    commands.add_parser(
+        "envtest",
+        help=HELP["envtest"],
+        usage="%(prog)s [-- COMMAND...]",
+        description="Print a folder for KUBEBUILDER_ASSETS. With a COMMAND, run that with KUBEBUILDER_ASSETS "
+        "and HARDWAY_FAULTS, the URL at which it can set faults.",
+    ).set_defaults(run=_envtest)
+    _explore_options(
+        commands.add_parser(
+            "explore",
+            help=HELP["explore"],
+            usage="%(prog)s SCENARIO [options] -- COMMAND...",
+            description="Run an operator through a scenario, once for each fault at each of its writes. "
+            "The exit code is 0 if nothing is found, 1 for findings, and 2 if nothing can be said.",
+        )
+    )
     return parser
+
+
+def _explore_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add("scenario", type=Path, metavar="SCENARIO", help="a YAML file with steps")
+    add("--budget", type=int, default=100, help="try this many faults at most (default: %(default)s)")
+    add("--seed", type=int, default=0, help="chooses them, if there are more (default: %(default)s)")
+    add("--faults", default="kill,lose,conflict,stale", help="also: error (default: %(default)s)")
+    add("--only", default="", metavar="TRIAL", help="try just this one")
+    add("--stop", action="store_true", help="end at the first finding")
+    add("--junit", type=Path, metavar="FILE", help="write the results to this file too")
+    add("--roles", action="store_true", help="print the least roles that the operator has needed")
+    parser.set_defaults(run=_explore)
 
 
 def _stop(number: int, frame: FrameType | None) -> None:
@@ -52,7 +85,6 @@ def _stop(number: int, frame: FrameType | None) -> None:
 
 def _api(arguments: argparse.Namespace) -> int:
     parent = os.getppid()
-    signal.signal(signal.SIGTERM, _stop)
     ready: Path | None = arguments.ready_file
     cluster = start(arguments.level, arguments.port)
     try:
@@ -62,11 +94,17 @@ def _api(arguments: argparse.Namespace) -> int:
         kubeconfig = cluster.kubeconfig.read_text()
         if ready is not None:
             _write_private(ready, kubeconfig)
+        if arguments.command:
+            code = _run(arguments.command, {"KUBECONFIG": str(cluster.kubeconfig)})
+            waiting.check()
+            return code
         print(kubeconfig, flush=True)
         while os.getppid() == parent:
+            waiting.check()
             time.sleep(LOOK)
     except KeyboardInterrupt:
-        pass
+        if arguments.command:
+            raise
     finally:
         if ready is not None:
             ready.unlink(missing_ok=True)
@@ -84,17 +122,41 @@ def _write_private(path: Path, text: str) -> None:
 
 
 def _envtest(arguments: argparse.Namespace) -> int:
+    if arguments.command:
+        return _run(arguments.command, {"KUBEBUILDER_ASSETS": str(envtest.prepare())})
     print(envtest.prepare())
     return 0
 
 
+def _run(command: list[str], settings: dict[str, str]) -> int:
+    """Run a test suite beside a fault proxy. Raises ApiError if it has passed, but a fault never matched."""
+    from hardway.testing.faults.control import Proxy
+
+    with contextlib.closing(Proxy()) as proxy:
+        code = subprocess.call(command, env={**os.environ, **settings, "HARDWAY_FAULTS": proxy.url})
+        if code == 0:
+            proxy.call("GET", f"{proxy.url}/unmatched")
+    return code if code >= 0 else 128 - code
+
+
+def _explore(arguments: argparse.Namespace) -> int:
+    from hardway.testing.exploring import command
+
+    return command.run(arguments)
+
+
 def main(argv: Sequence[str]) -> int:
-    """Run one of the two commands. Errors that a user can fix are printed in one line."""
-    arguments = _parser().parse_args(argv)
+    """Run one of the commands. Errors that a user can fix are printed without a traceback."""
+    parser, split = _parser(), [*argv, "--"].index("--")
+    if argv[0] == "explore" and not argv[split + 1 :] and not {"-h", "--help"} & set(argv):
+        parser.error("explore needs the operator after --: hardway explore scenario.yaml -- ./operator")
+    arguments = parser.parse_args(argv[:split])
+    arguments.command = list(argv[split + 1 :])
+    signal.signal(signal.SIGTERM, _stop)
     try:
         return int(arguments.run(arguments))
     except KeyboardInterrupt:
         return 130
-    except (NotAvailable, ApiError, OSError, ValueError) as error:
+    except (NotAvailable, ApiError, waiting.Died, OSError, ValueError) as error:
         print(f"hardway: {error}", file=sys.stderr)
         return 1

@@ -24,7 +24,7 @@ def read(source: Any) -> Iterator[Object]:
     """
     if isinstance(source, Mapping):
         yield from source["items"] if source.get("kind") == "List" else [dict(source)]
-    elif isinstance(source, Path) or (isinstance(source, str) and _names_a_path(source)):
+    elif isinstance(source, Path) or (isinstance(source, str) and names_a_path(source)):
         yield from _read_path(Path(source))
     elif isinstance(source, str):
         yield from _parse(source.encode(), "the manifest")
@@ -39,7 +39,7 @@ def read(source: Any) -> Iterator[Object]:
         raise ValueError(f"a manifest is an object, YAML text or a path, not {type(source).__name__}")
 
 
-def _names_a_path(text: str) -> bool:
+def names_a_path(text: str) -> bool:
     """True for a text that cannot be a manifest, and looks like the name of a file or a folder."""
     if "\n" in text or ": " in text or text.lstrip().startswith("{") or not 0 < len(text) < 256:
         return False

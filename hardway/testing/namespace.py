@@ -44,6 +44,7 @@ class Namespace:
         self.kubeconfig = kubeconfig
         self._write_kubeconfig(json.dumps(self.config(), indent=2))
         self.clients: builtins.list[Client] = []
+        self.webhooks: builtins.list[Webhook] = []
         self._ends = contextlib.ExitStack()
         self._applier = manifests.Applier(self.api, name)
         self.trace = Trace(Place(cluster.folder).audit, name)
@@ -169,14 +170,14 @@ class Namespace:
         env: Mapping[str, Any] | None = None,
         cwd: str | Path | None = None,
     ) -> Operator:
-        """A program as such a client. `{namespace}` in `command` and `env` stands for this namespace."""
+        """A program as such a client. docs/testing.md lists the `{names}` in `command` and `env`."""
         self.clients.append(made := Operator(self, command, account=account, rbac=rbac, env=env, cwd=cwd))
         self._ends.callback(made.close)
         return made
 
     def webhook(self, source: Any, port: int = 0) -> Webhook:
         """Install the webhook configurations of manifests for this test. Raises ApiError, ValueError."""
-        made = Webhook(self, port)
+        self.webhooks.append(made := Webhook(self, port))
         self._ends.callback(made.close)
         made.install(source)
         return made
@@ -240,6 +241,7 @@ class Namespace:
     def stop(self) -> None:
         """End the operators and clients of this namespace, and remove their webhooks and rights."""
         self.clients.clear()
+        self.webhooks.clear()
         self._ends.close()
 
     def check_watches(self) -> None:

@@ -37,6 +37,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--hardway-roles", action="store_true", help="print the least roles that the operators have needed"
     )
+    group.addoption("--hardway-only", default="", metavar="TRIAL", help="let hardway_explore try just this")
     parser.addini("hardway_level", LEVEL_HELP, default="api")
     parser.addini("hardway_install", "manifests that are applied before the first test", type="paths")
 
@@ -194,3 +195,28 @@ def hardway_kopf(hardway: Namespace, request: pytest.FixtureRequest) -> Iterator
 
     with clients.kopf(hardway, getattr(request.module, "__name__", "")) as run:
         yield run
+
+
+@pytest.fixture
+def hardway_explore(request: pytest.FixtureRequest) -> Any:
+    """`hardway_explore(command, scenario)` fails the test if exploring the operator finds a bug."""
+    import dataclasses
+    import shlex
+
+    from hardway.testing import manifests
+    from hardway.testing.exploring import reports, scenario, search
+
+    def repeat(trial: object) -> str:
+        test = f"{os.path.relpath(request.path)}::{str(request.node.nodeid).partition('::')[2]}"
+        return shlex.join(["pytest", test, *([f"--hardway-only={trial}"] if trial else [])])
+
+    def run(command: Any, source: Any, **options: Any) -> search.Exploration:
+        given = scenario.read(source)
+        install = (*manifests.read(request.config.getini("hardway_install")), *given.install)
+        options["only"] = request.config.getoption("--hardway-only") or options.get("only", "")
+        found = search.explore(command, dataclasses.replace(given, install=install), **options)
+        if found.code:
+            pytest.fail(reports.text(found, repeat), pytrace=False)
+        return found
+
+    return run

@@ -89,11 +89,11 @@ class Relay:
         while asked := await self._client.request():
             body = await self._client.body()
             request, version = bodies.request_of(asked.method.decode(), asked.target, body)
-            self._session.waiting += 1
+            self._session.writing += request.verb in WRITES
             try:
                 answer = await self._ask(request, self._upstream.head(asked, body), body)
             finally:
-                self._session.waiting -= 1
+                self._session.writing -= request.verb in WRITES
                 self._session.record(request)
             if answer is None:
                 continue
@@ -127,6 +127,7 @@ class Relay:
             request.message = bodies.field(bodies.decode(content), "message")
         elif request.verb == "create" and not request.name:
             request.name = bodies.field(bodies.decode(content), "metadata", "name")
+            request.generated = bool(request.name)
         return api, answer, content
 
     async def _pass(

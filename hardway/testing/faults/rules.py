@@ -29,6 +29,8 @@ class Request:
     name: str = ""
     conditional: bool = False
     """True if it names a resourceVersion, so that it can meet a conflict."""
+    generated: bool = False
+    """True if the API has chosen the name."""
     dry_run: bool = False
     time: float = 0.0
     status: int = 0

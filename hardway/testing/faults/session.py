@@ -51,8 +51,8 @@ class Session:
         self.faults: list[Armed] = []
         self.watches: set[Watch] = set()
         self.connections = 0
-        self.waiting = 0
-        """The requests without an answer yet."""
+        self.writing = 0
+        """The writes without an answer yet."""
         self.epoch = 0
         """Connections end when this changes."""
         self.crashed = self.closed = False
@@ -107,7 +107,7 @@ class Session:
     def busy(self) -> bool:
         """True while the client waits for something that will come."""
         away = self._away is not None and self._away.lasts
-        return bool(self.waiting or self.crashed or away or any(watch.held for watch in self.watches))
+        return bool(self.writing or self.crashed or away or any(watch.held for watch in self.watches))
 
     def admits(self) -> bool:
         """False while the API restarts."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -46,7 +47,7 @@ class Operator(Client):
         self.title = f"the operator `{shlex.join(words)}`"
         self.starts = 0
         self.log_file = self.kubeconfig.with_suffix(".log")
-        self._words = [word.replace("{namespace}", namespace.name) for word in words]
+        self._words = [*map(self._filled, words)]
         self._environment, self._cwd = self._settings(env or {}), cwd
         self._process: subprocess.Popen[bytes] | None = None
         self._lock = threading.RLock()
@@ -54,18 +55,30 @@ class Operator(Client):
         self._crashes.start()
         waiting.guards.append(self.check)
 
+    def _filled(self, text: str) -> str:
+        known: dict[str, object] = {"namespace": self.namespace.name, "kubeconfig": self.kubeconfig}
+        for webhook in self.namespace.webhooks:
+            known |= {"webhook_port": webhook.port, "webhook_certs": webhook.cert_dir}
+        return re.sub(r"\{(\w+)\}", lambda found: str(known.get(found[1], found[0])), text)
+
     def _settings(self, given: Mapping[str, Any]) -> dict[str, str]:
         name = self.namespace.name
         inherited = {key: value for key, value in os.environ.items() if key not in IN_CLUSTER}
         direct = f"127.0.0.1,{inherited.get('NO_PROXY') or inherited.get('no_proxy', '')}".rstrip(",")
         ours = {"KUBECONFIG": str(self.kubeconfig), "POD_NAMESPACE": name, "WATCH_NAMESPACE": name}
         ours |= {"NO_PROXY": direct, "no_proxy": direct, "PYTHONUNBUFFERED": "1"}
-        return inherited | ours | {key: str(each).replace("{namespace}", name) for key, each in given.items()}
+        return inherited | ours | {key: self._filled(str(each)) for key, each in given.items()}
 
     @property
     def log(self) -> str:
         """All that it has printed, over all starts."""
         return self.log_file.read_text(errors="replace") if self.starts else ""
+
+    @property
+    def processes(self) -> list[int]:
+        """The id of its process, while it has one."""
+        process = self._process
+        return [process.pid] if process else []
 
     def start(self) -> Self:
         with self._lock, self.log_file.open("ab") as log:

@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
@@ -64,9 +65,12 @@ class Access:
                 self._keeper.wait(END_SECONDS)
 
 
-def start(level: str = "api", port: int = 0) -> Cluster:
-    """Start an API for this process only. It ends with `close` or with the process. Raises NotAvailable."""
-    access = attach(new_folder(), level, port)
+def start(level: str = "api", port: int = 0, without: Sequence[str] = ()) -> Cluster:
+    """Start an API for this process only. It ends with `close` or with the process.
+
+    `without` names controllers that shall not run. Raises NotAvailable.
+    """
+    access = attach(new_folder(), level, port, without)
     from hardway.testing.cluster import Cluster
 
     return Cluster(access)
@@ -82,7 +86,7 @@ def shared_folder(run: str) -> Path:
     return Path(tempfile.gettempdir()) / f"{PREFIX}{os.getuid()}-{run}"
 
 
-def attach(folder: Path, level: str = "api", port: int = 0) -> Access:
+def attach(folder: Path, level: str = "api", port: int = 0, without: Sequence[str] = ()) -> Access:
     """Use the control plane in this directory, and start it if necessary. Raises NotAvailable."""
     try:
         while True:
@@ -97,16 +101,16 @@ def attach(folder: Path, level: str = "api", port: int = 0) -> Access:
                 stack.enter_context(start)
                 if (users := lock(place.users, fcntl.LOCK_SH)) is None:
                     continue
-                return _join(place, users, level, port)
+                return _join(place, users, [level, str(port), *without])
     except OSError as error:
         raise NotAvailable(f"the control plane needs a folder below {folder.parent}: {error}") from error
 
 
-def _join(place: Place, users: IO[str], level: str, port: int) -> Access:
+def _join(place: Place, users: IO[str], settings: list[str]) -> Access:
     keeper = None
     if place.running() is None:
         try:
-            keeper = _start(place, level, port)
+            keeper = _start(place, settings)
         except BaseException:
             users.close()
             shutil.rmtree(place.folder, ignore_errors=True)
@@ -116,12 +120,11 @@ def _join(place: Place, users: IO[str], level: str, port: int) -> Access:
     return Access(running, users, keeper)
 
 
-def _start(place: Place, level: str, port: int) -> subprocess.Popen[str]:
+def _start(place: Place, settings: list[str]) -> subprocess.Popen[str]:
     """Start a keeper and wait until it reports. It outlives this process for a moment, to clean up."""
-    arguments = [str(place.folder), level, *([str(port)] if port else [])]
     with place.log.open("ab") as log:
         keeper = subprocess.Popen(
-            rooms.command("hardway.testing.plane.keeper", *arguments),
+            rooms.command("hardway.testing.plane.keeper", str(place.folder), *settings),
             env=rooms.environment(),
             cwd="/",
             stdin=subprocess.DEVNULL,

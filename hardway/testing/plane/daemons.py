@@ -6,19 +6,16 @@ import contextlib
 import json
 import socket
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from hardway.testing.plane import daemon
-from hardway.testing.plane.files import AHEAD, API, STORE, Place
+from hardway.testing.plane.files import AHEAD, API, NODES, STORE, Place
 from hardway.testing.plane.ports import reserve
 from hardway.testing.waiting import death
 
-LEVELS = ("api", "controllers", "nodes")
-"""The daemons that run: store and API server; also all controllers; also scheduler and simulated nodes."""
-NODES = 3
 START_SECONDS = 120.0
 LOOK_AGAIN = 0.02
 AUDIT = {
@@ -56,6 +53,8 @@ class Plane:
     folder: Path
     level: str = "api"
     port: int = 0
+    without: Sequence[str] = ()
+    """The controllers that do not run."""
     daemons: dict[str, daemon.Daemon] = field(default_factory=dict)
     _reserved: list[socket.socket] = field(default_factory=list)
 
@@ -224,10 +223,10 @@ class Plane:
         }
 
     def _controllers_flags(self) -> dict[str, str]:
-        pki = self.pki
+        pki, left_out = self.pki, [f"-{name}" for name in self.without]
         return {
             "kubeconfig": str(pki / "admin.kubeconfig"),
-            "controllers": "namespace" if self.level == "api" else "*",
+            "controllers": "namespace" if self.level == "api" else ",".join(["*", *left_out]),
             "leader-elect": "false",
             "secure-port": "0",
             "allocate-node-cidrs": "true",

@@ -18,6 +18,10 @@ READY = "ready"
 API = ("apiserver", "etcdlite")
 """The daemons that make the API. They start before all others, and their timers keep the machine's time."""
 
+LEVELS = ("api", "controllers", "nodes")
+"""The daemons that run: store and API server; also all controllers; also scheduler and simulated nodes."""
+NODES = 3
+
 EXISTING = "existing"
 """The level of a cluster that nobody started for the tests."""
 

@@ -1,4 +1,4 @@
-"""The keeper of a test's control plane: `python -m hardway.testing.plane.keeper FOLDER LEVEL [PORT]`.
+"""The keeper of a test API: `python -m hardway.testing.plane.keeper FOLDER LEVEL PORT [WITHOUT...]`.
 
 It starts the daemons. It ends them when no process uses them any more, even if the last one was killed.
 """
@@ -50,7 +50,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, _stop)
     signal.signal(MOVED, signal.SIG_IGN)  # daemons inherit this until they have a handler
     held: tuple[IO[str], ...] = ()
-    plane = Plane(place.folder, level, int(sys.argv[3]) if sys.argv[3:] else 0)
+    plane = Plane(place.folder, level, int(sys.argv[3]), sys.argv[4:])
     try:
         plane.start()
         signal.signal(signal.SIGCHLD, lambda *_: plane.tell_deaths())

@@ -6,9 +6,11 @@ import contextlib
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from apimachinery.objects import Object
 from hardway.testing.http import MERGE, Api, ApiError
+from hardway.testing.reports.trace import path_of
 from hardway.testing.waiting import eventually
 
 DISCOVERY = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList"
@@ -49,8 +51,12 @@ class Found:
 
 def objects(api: Api, namespace: str) -> Iterator[Found]:
     """The objects of a namespace, without those that every namespace has."""
-    for base, resource, kind in _resources(api):
-        path = f"{base}/namespaces/{namespace}/{resource}"
+    for group, version, resource, kind, namespaced in resources(api):
+        if not namespaced or kind in NOT_SHOWN:
+            continue
+        path = path_of(
+            {"apiGroup": group, "apiVersion": version, "namespace": namespace, "resource": resource}
+        )
         table = api.request("GET", f"{path}?includeObject=Object", accept=TABLE)
         columns = table.get("columnDefinitions") or []
         for row in table.get("rows") or []:
@@ -60,19 +66,26 @@ def objects(api: Api, namespace: str) -> Iterator[Found]:
                 yield Found(f"{path}/{name}", kind, row["object"], state)
 
 
-def _resources(api: Api) -> Iterator[tuple[str, str, str]]:
-    """The base path, name and kind of each namespaced resource, in its preferred version."""
+class Resource(NamedTuple):
+    group: str
+    version: str
+    name: str
+    kind: str
+    namespaced: bool
+
+
+def resources(api: Api) -> Iterator[Resource]:
+    """The resources that can be listed, each in its preferred version."""
     for root in ("/api", "/apis"):
         for group in api.request("GET", root, accept=DISCOVERY)["items"]:
             seen = set()
             for version in group["versions"]:
-                parts = (root, group["metadata"].get("name"), version["version"])
+                place = (group["metadata"].get("name", ""), version["version"])
                 for each in version.get("resources") or []:
-                    kind = each["responseKind"]["kind"]
-                    listed = each["scope"] == "Namespaced" and "list" in each["verbs"]
-                    if listed and kind not in NOT_SHOWN and each["resource"] not in seen:
+                    if "list" in each["verbs"] and each["resource"] not in seen:
                         seen.add(each["resource"])
-                        yield "/".join(part for part in parts if part), each["resource"], kind
+                        kind = each["responseKind"]["kind"]
+                        yield Resource(*place, each["resource"], kind, each["scope"] == "Namespaced")
 
 
 def _cells(columns: list[Object], cells: list[object]) -> str:

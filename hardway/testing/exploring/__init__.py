@@ -1,0 +1,1 @@
+"""Explores an operator: one run without faults, then one for each fault at each of its writes."""

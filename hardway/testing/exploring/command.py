@@ -1,0 +1,51 @@
+"""`hardway explore`."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import shlex
+import sys
+
+from hardway.testing.exploring import reports
+from hardway.testing.exploring.plan import Trial
+from hardway.testing.exploring.search import explore
+from hardway.testing.http import ApiError
+from hardway.testing.plane.access import NotAvailable
+from hardway.testing.waiting import Died
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Returns 0 if nothing is found, 1 for findings, and 2 if nothing can be said."""
+
+    def repeat(trial: Trial | None) -> str:
+        which = f"--only={trial}" if trial else "--budget=0"
+        return shlex.join(["hardway", "explore", str(arguments.scenario), which, "--", *arguments.command])
+
+    def write_junit(content: bytes) -> None:
+        if arguments.junit:
+            arguments.junit.parent.mkdir(parents=True, exist_ok=True)
+            arguments.junit.write_bytes(content)
+
+    try:
+        write_junit(reports.junit(str(arguments.scenario), "the exploration has not ended", repeat))
+        found = explore(
+            arguments.command,
+            arguments.scenario,
+            budget=arguments.budget,
+            seed=arguments.seed,
+            faults=[each.strip() for each in arguments.faults.split(",")],
+            only=arguments.only,
+            stop=arguments.stop,
+            tell=lambda outcome: print(reports.line(outcome), flush=True),
+        )
+    except (NotAvailable, ApiError, Died, OSError, ValueError) as error:
+        print(f"hardway: {error}", file=sys.stderr)
+        with contextlib.suppress(OSError):
+            write_junit(reports.junit(str(arguments.scenario), str(error), repeat))
+        return 2
+    write_junit(reports.junit(str(arguments.scenario), found, repeat))
+    print(f"\n{reports.text(found, repeat)}")
+    if arguments.roles:
+        print(f"\nThe least roles for these runs:\n{found.least_role()}", end="")
+    return found.code

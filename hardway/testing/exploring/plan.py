@@ -1,0 +1,121 @@
+"""Chooses the trials from the requests of runs without faults. Pure."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from hardway.testing.faults.rules import WRITES, Fault, Request
+
+KINDS = {
+    "kill": "the operator is killed just after",
+    "lose": "the answer is lost for",
+    "conflict": "a conflict is the answer to",
+    "stale": "the watch is held back at",
+    "error": "the error 500 is the answer to",
+}
+USUAL = ("kill", "lose", "conflict", "stale")
+PASSING = ("events", "leases")
+"""Resources that are written all the time, and are no part of a result."""
+QUESTIONS = ("accessreviews", "rulesreviews", "tokenreviews", "subjectreviews")
+
+
+def is_kept(resource: str) -> bool:
+    """False for a resource whose objects do not stay, or are not stored at all."""
+    return resource not in PASSING and not resource.endswith(QUESTIONS)
+
+
+@dataclass(frozen=True, slots=True)
+class AtWrite:
+    """One fault, at the `nth` request with a verb and a resource in a step. Step 0 is the start."""
+
+    kind: str
+    step: int
+    verb: str
+    target: str
+    nth: int
+
+    def __str__(self) -> str:
+        return f"{self.kind}:{self.step}:{self.verb}:{self.target}:{self.nth}"
+
+    @property
+    def title(self) -> str:
+        when = f"in step {self.step}" if self.step else "at the start"
+        return f"{KINDS[self.kind]} {self.verb} {self.nth} of {self.target} {when}"
+
+    def faults(self, hold: float) -> list[Fault]:
+        """The faults for the beginning of the step. A watch is held back for `hold` seconds."""
+        do = {"kill": "crash", "lose": "lose", "stale": "hold"}.get(self.kind, "answer")
+        status = {"conflict": 409, "error": 500}.get(self.kind)
+        seconds = hold if do == "hold" else None
+        return [Fault(do, self.verb, self.target, skip=self.nth - 1, status=status, seconds=seconds)]
+
+
+@dataclass(frozen=True, slots=True)
+class Given:
+    """The faults that the scenario names for a step."""
+
+    step: int
+    named: tuple[Fault, ...]
+
+    def __str__(self) -> str:
+        return f"given:{self.step}"
+
+    @property
+    def title(self) -> str:
+        return f"step {self.step} has its faults ({'; '.join(map(str, self.named))})"
+
+    def faults(self, hold: float) -> list[Fault]:
+        return [
+            replace(each, seconds=hold) if each.do == "hold" and each.seconds is None else each
+            for each in self.named
+        ]
+
+
+Trial = AtWrite | Given
+
+
+def named(text: str, given: Sequence[Given], steps: int) -> Trial:
+    """The trial with this name, in a scenario with so many steps. Raises ValueError."""
+    match text.strip().split(":"):
+        case [kind, step, verb, target, nth] if kind in KINDS and verb in WRITES and target:
+            if step.isdecimal() and int(step) <= steps and nth.isdecimal() and int(nth):
+                return AtWrite(kind, int(step), verb, target, int(nth))
+    for each in given:
+        if str(each) == text.strip():
+            return each
+    raise ValueError(f"{text!r} is no trial of this scenario; a name is like lose:1:create:configmaps:1")
+
+
+def trials(steps: Sequence[Sequence[Request]], kinds: Collection[str]) -> list[AtWrite]:
+    """The trials for the requests of each step of one run, in their order."""
+    watched = {each.target for requests in steps for each in requests if each.verb == "watch"}
+    found = (trial for step, requests in enumerate(steps) for trial in _of_step(step, requests, watched))
+    return [trial for trial in found if trial.kind in kinds]
+
+
+def _of_step(step: int, requests: Sequence[Request], watched: set[str]) -> Iterator[AtWrite]:
+    """Faults after a request count those that succeed. Faults before it count all."""
+    sent: Counter[tuple[str, str]] = Counter()
+    passed: Counter[tuple[str, str]] = Counter()
+    for request in requests:
+        sent[key := (request.verb, request.target)] += 1
+        passed[key] += request.status < 400
+        if not (request.wrote and is_kept(request.resource)):
+            continue
+        yield AtWrite("kill", step, *key, passed[key])
+        yield AtWrite("lose", step, *key, passed[key])
+        if request.conditional:
+            yield AtWrite("conflict", step, *key, sent[key])
+        if request.target.partition("/")[0] in watched:
+            yield AtWrite("stale", step, *key, sent[key])
+        yield AtWrite("error", step, *key, sent[key])
+
+
+def choose(possible: Sequence[AtWrite], budget: int, seed: int) -> list[AtWrite]:
+    """At most `budget` trials, in their order. A larger budget with the same seed includes them."""
+    drawn = sorted(possible, key=lambda trial: random.Random(f"{seed} {trial}").random())
+    chosen = set(drawn[:budget])
+    return [trial for trial in possible if trial in chosen]

@@ -1,0 +1,109 @@
+"""The result of an exploration, as text and as JUnit XML. Pure."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+from xml.etree import ElementTree
+
+if TYPE_CHECKING:
+    from hardway.testing.exploring.plan import Trial
+    from hardway.testing.exploring.run import Outcome
+    from hardway.testing.exploring.search import Exploration
+
+FIRST_LINES, LAST_LINES = 40, 10
+NOT_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+Repeat = Callable[["Trial | None"], str]
+"""Gives the command line that repeats a trial, or the run without faults."""
+
+
+def name(outcome: Outcome) -> str:
+    return str(outcome.trial or "no fault")
+
+
+def line(outcome: Outcome) -> str:
+    """One run in one line."""
+    word = "ok" if outcome.reached or outcome.trial is None else "not reached"
+    word = outcome.findings[0].kind if outcome.findings else word
+    return f"{word:16} {name(outcome)} ({outcome.seconds:.1f} s)"
+
+
+def failure(outcome: Outcome, repeat: Repeat) -> str:
+    """A run with findings: what is wrong, how it came about, and how to see it again."""
+    parts = [
+        f"When {outcome.trial.title}:" if outcome.trial else "Without a fault:",
+        *(f"  {finding}" for finding in outcome.findings),
+        *_story(outcome),
+        f"Repeat it:\n  {repeat(outcome.trial)}",
+    ]
+    return "\n".join(parts)
+
+
+def _story(outcome: Outcome) -> list[str]:
+    lines = []
+    for text, group in itertools.groupby(outcome.timeline, key=lambda entry: entry[1]):
+        first, *rest = group
+        lines.append(f"  {first[0]:6.2f}  {text}" + (f" ({len(rest) + 1} times)" if rest else ""))
+    if len(lines) > FIRST_LINES + LAST_LINES:
+        middle = lines[FIRST_LINES:-LAST_LINES]
+        faults = [each for each in middle if "  <- " in each]
+        lines[FIRST_LINES:-LAST_LINES] = [
+            f"  ({len(middle)} more{', among them:' if faults else ''})",
+            *faults,
+        ]
+    rules = (
+        ["Missing rules:", *(f"  {each}" for each in outcome.missing_rules)] if outcome.missing_rules else []
+    )
+    log = ["The end of the operator's log:", outcome.log] if outcome.log else []
+    return ["Time line, in seconds:", *lines, *rules, *log]
+
+
+def text(found: Exploration, repeat: Repeat) -> str:
+    """All findings and a summary."""
+    if found.problem:
+        return "\n".join([f"Nothing can be said: {found.problem}", *_story(found.first)])
+    unreached = sum(not each.reached for each in found.trials)
+    summary = (
+        f"Tried {len(found.trials)} of {found.possible} faults. Runs with findings: {len(found.failed)}."
+    )
+    summary += f" Faults that were not reached: {unreached}." if unreached else ""
+    return "\n\n".join([*(failure(each, repeat) for each in found.failed), summary])
+
+
+def junit(suite_name: str, found: Exploration | str, repeat: Repeat) -> bytes:
+    """A test case for each run. `found` is a text if the exploration could not be made."""
+    root = ElementTree.Element("testsuites")
+    suite = ElementTree.SubElement(root, "testsuite", name=_clean(suite_name))
+
+    def case(title: str, seconds: float, result: str = "", message: str = "", details: str = "") -> None:
+        made = ElementTree.SubElement(suite, "testcase", classname=_clean(suite_name), name=_clean(title))
+        made.set("time", f"{seconds:.3f}")
+        if result:
+            ElementTree.SubElement(made, result, message=_clean(message)).text = _clean(details)
+
+    if isinstance(found, str) or found.problem:
+        said = found if isinstance(found, str) else text(found, repeat)
+        case("no fault", 0.0, "error", said.partition("\n")[0], said)
+    else:
+        for each in (found.first, *found.trials):
+            if each.findings:
+                case(name(each), each.seconds, "failure", str(each.findings[0]), failure(each, repeat))
+            else:
+                skipped = "skipped" if each.trial and not each.reached else ""
+                case(name(each), each.seconds, skipped, "the fault was not reached")
+    for count, tag in {
+        "tests": "testcase",
+        "failures": "failure",
+        "errors": "error",
+        "skipped": "skipped",
+    }.items():
+        suite.set(count, str(len(suite.findall(f".//{tag}"))))
+    ElementTree.indent(root)
+    return bytes(ElementTree.tostring(root, encoding="utf-8", xml_declaration=True))
+
+
+def _clean(said: str) -> str:
+    """A text without the characters that XML cannot hold, such as those of colours."""
+    return NOT_XML.sub("?", said)
