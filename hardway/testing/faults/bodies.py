@@ -89,5 +89,5 @@ class Frames:
         """The event that tells a client to list again."""
         status = errors.gone("too old resource version").status
         if self._is_protobuf:
-            return protobuf.frame("ERROR", status)
+            return protobuf.frame("ERROR", protobuf.write(status))
         return orjson.dumps({"type": "ERROR", "object": status}) + b"\n"
