@@ -1,4 +1,4 @@
-"""Files that pages of the documentation name exist."""
+"""Files and commands that pages of the documentation name exist."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import re
 from pathlib import Path
 
 import pytest
+
+from tests import pages
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [
@@ -32,3 +34,8 @@ def test_files_that_a_page_names_exist(page: Path) -> None:
         if not any((place / name).exists() for place in (ROOT, page.parent))
     ]
     assert missing == []
+
+
+@pytest.mark.parametrize("page", [*PAGES, *sorted(ROOT.glob("docs/labs/*.md"))], ids=lambda page: page.name)
+def test_the_command_line_takes_each_call_that_a_page_shows(page: Path) -> None:
+    assert pages.refused(pages.hardway_calls(page.read_text())) == []

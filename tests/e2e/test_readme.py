@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import stat
 import subprocess
 import sys
@@ -11,12 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from tests import pages
 from tests.e2e.lab import OUTSIDE, Lab
 from tests.ports import free_port
 
 ROOT = Path(__file__).parents[2]
 PAGES = "".join((ROOT / name).read_text() for name in ("README.md", "docs/clients.md"))
-BLOCKS = dict(re.findall(r"<!-- run: (\w+) -->\n```sh\n(.*?)```", PAGES, re.S))
+BLOCKS = dict(pages.RUN.findall(PAGES))
 
 
 def test_there_are_blocks() -> None:

@@ -20,14 +20,14 @@ from deploy.images import oci, standard
 from deploy.plan import sizes
 from deploy.system import debs
 from deploy.topology import TOPOLOGIES
-from tests import elsewhere
+from tests import elsewhere, pages
 from tests.e2e import applications
 from tests.e2e.lab import eventually
 from tests.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [pytest.mark.world, pytest.mark.needs("slirp4netns", "tun")]
 PAGE = Path(__file__).parents[2] / "docs" / "applications.md"
-BLOCKS = dict(re.findall(r"<!-- run: (\w+) -->\n```sh\n(.*?)```", PAGE.read_text(), re.S))
+BLOCKS = dict(pages.RUN.findall(PAGE.read_text()))
 PATIENCE = 600
 
 

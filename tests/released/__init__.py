@@ -1,0 +1,1 @@
+"""What released versions documented and stored works with today's code."""

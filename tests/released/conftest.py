@@ -1,0 +1,38 @@
+"""Each released commit from git, with the packages of its own lock file."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.lab import run
+from tests.needs import RELEASES, ROOT
+from tests.released.version import Version
+
+
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    if isinstance(collector, pytest.Package):
+        collector.add_marker(pytest.mark.released)
+        collector.add_marker(pytest.mark.timeout(1200))
+        collector.add_marker(pytest.mark.needs("git-history"))
+
+
+@pytest.fixture(scope="session", params=RELEASES)
+def release(request: pytest.FixtureRequest) -> Iterator[Version]:
+    with tempfile.TemporaryDirectory(prefix="hardway-released-") as name:
+        tree = Path(name)
+        archive = subprocess.check_output(["git", "-C", str(ROOT), "archive", request.param])
+        subprocess.run(["tar", "-x", "-C", name], input=archive, check=True)
+        python = str(tree / ".venv/bin/python")
+        run([sys.executable, "-m", "venv", "--without-pip", str(tree / ".venv")])
+        install = ["install", "--quiet", "--no-deps", "--no-compile", "-r", str(tree / "requirements.lock")]
+        run([sys.executable, "-m", "pip", "--python", python, *install], timeout=900)
+        (packages,) = tree.glob(".venv/lib/python*/site-packages")
+        (packages / "release.pth").write_text(name)
+        run([python, str(tree / "hatch_build.py")], timeout=300)
+        yield Version(tree, python)

@@ -1,0 +1,105 @@
+"""Commands, flags, make targets, Python names and files of a release are still accepted."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from deploy import topology
+from deploy.chaos import schema
+from tests import pages
+from tests.released.version import TODAY, Version
+
+DAEMONS = (
+    *("apiserver", "cloudcontroller", "clusterdns", "controllers", "etcdlite", "kubelet", "kubeproxy"),
+    *("metricsserver", "scheduler"),
+)
+COMMANDS = """
+import argparse
+from deploy import cli
+
+def show(parser, path):
+    for action in parser._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            for name, inner in action.choices.items():
+                show(inner, f"{path} {name}")
+        for option in action.option_strings:
+            print(path, option)
+
+show(cli.parser(), "hardway")
+"""
+NAMES = """
+import importlib.util, inspect, sys
+
+if importlib.util.find_spec("hardway"):
+    import hardway.testing as testing
+
+    for name in sys.argv[1:]:
+        found = getattr(testing, name)
+        members = inspect.getmembers(found) if inspect.isclass(found) else [("", found)]
+        for member, value in [(member, value) for member, value in members if not member.startswith("_")]:
+            print(name, member)
+            for parameter in inspect.signature(value).parameters if inspect.isfunction(value) else ():
+                print(name, member, parameter)
+"""
+PUBLIC = ("ApiError", "Cluster", "LeftOver", "Namespace", "NotAvailable", "eventually", "start")
+
+
+def lost(release: Version, pattern: str, *arguments: str) -> set[str]:
+    """The matches in a program's output that only the release has."""
+    then, now = (set(re.findall(pattern, each.output(*arguments))) for each in (release, TODAY))
+    assert now
+    return then - now
+
+
+def test_commands_keep_their_options(release: Version) -> None:
+    assert lost(release, ".+", "-c", COMMANDS) == set()
+
+
+@pytest.mark.parametrize("daemon", DAEMONS)
+def test_daemons_keep_their_flags(release: Version, daemon: str) -> None:
+    assert lost(release, r"(?m)(?:^  |, )(--[a-z][\w-]+)(?=[ ,=\n])", "-m", daemon, "--help") == set()
+
+
+def test_documented_python_names_stay(release: Version) -> None:
+    documented = set(re.findall(r"\w+", release.page("docs/testing.md"))) | {""}
+    gone = lost(release, ".+", "-c", NAMES, *PUBLIC)
+    assert [line for line in gone if line.split(" ")[1] in documented] == []
+
+
+def test_documented_make_targets_stay(release: Version) -> None:
+    targets = re.findall(r"(?m)^([a-z0-9-]+):.*## ", release.page("Makefile"))
+    assert "up" in targets
+    subprocess.run(
+        ["make", "--touch", "--dry-run", *targets], cwd=TODAY.tree, check=True, capture_output=True
+    )
+
+
+def test_the_command_line_takes_each_call_of_its_pages(release: Version) -> None:
+    texts = [page.read_text() for page in (release.tree / "README.md", *release.tree.glob("docs/**/*.md"))]
+    calls = [call for text in texts for call in pages.hardway_calls(text)]
+    assert len(calls) > 50
+    assert pages.refused(calls) == []
+
+
+def test_its_topology_and_scenarios_are_read(release: Version) -> None:
+    assert len(topology.load(release.tree / "deploy/topologies/lab.yaml").hosts) == 7
+    names = [schema.load(path).name for path in release.tree.glob("deploy/chaos/scenarios/*.yaml")]
+    assert names and set(names) <= {scenario.name for scenario in schema.shipped()}
+
+
+def test_its_units_keep_their_names(release: Version) -> None:
+    then, now = ({path.name for path in v.tree.glob("deploy/systemd/*.service")} for v in (release, TODAY))
+    assert then and then <= now
+
+
+@pytest.mark.parametrize("release", ["aa5f57c"], indirect=True)
+def test_the_operator_test_of_its_manual_passes(release: Version, tmp_path: Path) -> None:
+    files = re.findall(r"<!-- file: (\S+) -->\n```\w+\n(.*?)```", release.page("docs/testing.md"), re.S)
+    for name, text in files:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert "1 passed" in TODAY.output("-m", "pytest", str(tmp_path))

@@ -1,0 +1,30 @@
+"""One version of Hardway: its files, and the interpreter that runs it."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.e2e.lab import run
+from tests.needs import ROOT
+
+
+@dataclass(frozen=True)
+class Version:
+    tree: Path
+    interpreter: str
+
+    def python(self, *arguments: str) -> list[str]:
+        """A command line that imports this version, whatever the current folder is."""
+        return [self.interpreter, "-P", *arguments]
+
+    def output(self, *arguments: str) -> str:
+        return run(self.python(*arguments), warnings=False)
+
+    def page(self, name: str) -> str:
+        """The text of a file, or nothing if this version lacks it."""
+        return (self.tree / name).read_text() if (self.tree / name).exists() else ""
+
+
+TODAY = Version(ROOT, sys.executable)
