@@ -121,6 +121,15 @@ def threads(count: int, name: str) -> ThreadPoolExecutor:
     return pool
 
 
+async def finish(pool: ThreadPoolExecutor, then: Callable[[], None]) -> None:
+    """End a pool, and call `then` once its last job has ended, even if this wait is cancelled."""
+    try:
+        await asyncio.to_thread(pool.shutdown)
+    finally:
+        pool.shutdown()  # waits only after a cancellation
+        then()
+
+
 def spawn(
     group: asyncio.TaskGroup | None, work: Coroutine[Any, Any, None], name: str
 ) -> asyncio.Task[None] | None:

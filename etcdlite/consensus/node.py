@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from componentbase.tasks import spawn, threads
+from componentbase.tasks import finish, spawn, threads
 from etcdlite.consensus import joining
 from etcdlite.consensus.comparing import peer_hashes
 from etcdlite.consensus.config import ConsensusConfig
@@ -126,12 +126,11 @@ class Consensus:
             self._ticker.stop()
             self._deferral.stop()
             self._fail_waiters(self._stopped or Stopped("the member is shutting down"))
-            try:
-                await asyncio.to_thread(worker.shutdown)  # the current write must end before the log closes
-            finally:
-                worker.shutdown()  # waits only after a second cancellation
-                if self._engine is not None:
-                    self._engine.close()
+            await finish(worker, self._close)
+
+    def _close(self) -> None:
+        if self._engine is not None:
+            self._engine.close()
 
     async def _open(self) -> None:
         config = self.config

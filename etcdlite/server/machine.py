@@ -22,7 +22,7 @@ from typing import Final
 
 from google.protobuf.message import DecodeError
 
-from componentbase.tasks import threads
+from componentbase.tasks import finish, threads
 from etcdlite.auth import apply as auth_apply
 from etcdlite.auth import guard
 from etcdlite.auth.store import AuthStore
@@ -343,10 +343,12 @@ class Machine:
                 tasks.create_task(self._flush_forever(), name="flush")
                 tasks.create_task(self._compact_forever(), name="compact")
         finally:
-            self._executor.shutdown(wait=True)
-            with contextlib.suppress(DatabaseFull):  # the log still has the entries
-                self._flush_now()
-            self.backend.close()
+            await finish(self._executor, self._close)
+
+    def _close(self) -> None:
+        with contextlib.suppress(DatabaseFull):  # the log still has the entries
+            self._flush_now()
+        self.backend.close()
 
     async def _flush_forever(self) -> None:
         while True:
