@@ -173,6 +173,7 @@ def test_watch_streams_and_a_shutdown_ends_it_cleanly(tmp_path: Path) -> None:
         assert started.processes[1].wait(15) == 0
 
 
+@pytest.mark.slow
 def test_writes_fail_in_time_without_the_store_and_go_on_after(tmp_path: Path) -> None:
     with running(tmp_path / "dev", quiet=True) as started:
         etcd = started.processes[0]

@@ -65,6 +65,7 @@ def test_every_controller_has_its_story() -> None:
 
 @pytest.mark.timeout(3600 if LONG else 120)
 @pytest.mark.parametrize("name", list(STORIES))
+@pytest.mark.slow
 def test_whatever_goes_wrong_the_end_is_the_same(name: str, tmp_path: Path) -> None:
     async def scenario() -> None:
         calm = await tell(STORIES[name], tmp_path)

@@ -37,6 +37,7 @@ print("looked at", len(ours))
 @pytest.mark.parametrize(
     ("roles", "least"), [(("worker",), 250), (("controller",), 500), (("worker", "controller"), 500)]
 )
+@pytest.mark.slow
 def test_nothing_is_imported_after_the_fork(roles: tuple[str, ...], least: int) -> None:
     """Each group of hosts may be forked without the daemons of the other."""
     done = subprocess.run(

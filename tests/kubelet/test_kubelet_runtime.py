@@ -315,6 +315,7 @@ def test_streams_reach_a_real_container(daemon: containerd.Containerd, tmp_path:
 
 
 @pytest.mark.needs("root")
+@pytest.mark.slow
 def test_streams_reach_an_embedded_container(tmp_path: Path) -> None:
     ground = embedded.Ground(tmp_path / "embedded")
     ground.prepare()

@@ -204,6 +204,7 @@ def _hopeless(wanted: Object, each: Object, world: reference.World) -> bool:
     return too_small or any(part in reason for reason in reasons for part in _FINAL)
 
 
+@pytest.mark.slow
 def test_candidates_and_victims_agree_with_the_reference() -> None:
     planned = 0
     for seed in range(400):

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.apiserver.clients.conftest import Kubectl
 
 WIDGET = "apiVersion: clients.example.com/v1\nkind: Widget\nmetadata: {name: %s}\nspec: {size: %d}\n"
 
 
+@pytest.mark.slow
 def test_apply_get_explain_patch_scale_delete(kubectl: Kubectl, widgets: str) -> None:
     assert "created" in kubectl("apply", "-f", "-", stdin=WIDGET % ("a", 3))
     assert "unchanged" in kubectl("apply", "-f", "-", stdin=WIDGET % ("a", 3))

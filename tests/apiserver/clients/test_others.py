@@ -119,6 +119,7 @@ def deleted(name, logger, **_):
 """
 
 
+@pytest.mark.slow
 def test_a_kopf_operator(server: Running, widgets: str, kubectl: Kubectl, tmp_path: Path) -> None:
     script = tmp_path / "widget_operator.py"
     script.write_text(OPERATOR)

@@ -70,6 +70,7 @@ def test_a_damaged_snapshot_file_is_refused() -> None:
                 store.verify(meta.index, meta.term)
 
 
+@pytest.mark.slow
 def test_a_damaged_snapshot_leaves_the_old_state(tmp_path: Path) -> None:
     make(tmp_path / "source")
     source = open_machine(tmp_path / "source")
@@ -89,6 +90,7 @@ def test_a_damaged_snapshot_leaves_the_old_state(tmp_path: Path) -> None:
     target.backend.close()
 
 
+@pytest.mark.slow
 def test_a_damaged_database_is_refused_or_the_truth(tmp_path: Path) -> None:
     argv = [sys.executable, "-m", "tests.etcdlite.fuzz.database", str(tmp_path), "1", "300"]
     done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=110, check=False)

@@ -131,6 +131,7 @@ def test_a_certificate_speaks_for_its_common_name(tmp_path: Path, kind: str) -> 
         assert secured("--user=root:secret", "put", "/pub/x", "2") == "OK\n"
 
 
+@pytest.mark.slow
 def test_leases_run_out_and_alarms_are_raised_while_authentication_is_on(tmp_path: Path) -> None:
     with running("etcdlite", tmp_path, extra=["--quota-backend-bytes=400000"]) as one:
         ctl = Walker(one.client_url, tmp_path)

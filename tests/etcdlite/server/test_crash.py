@@ -205,6 +205,7 @@ def test_damaged_database_is_refused(tmp_path: Path) -> None:
             member.wait_ready()
 
 
+@pytest.mark.slow
 def test_lease_outlives_its_leader(tmp_path: Path) -> None:
     """A renewed lease survives the death of the leader, and expires if nobody renews it."""
     with running_cluster(tmp_path) as members:

@@ -143,6 +143,7 @@ def test_a_watch_is_a_line_for_each_answer(client: Client) -> None:
     assert delete["type"] == "DELETE" and delete["prev_kv"]["value"] == b64("1")
 
 
+@pytest.mark.slow
 def test_a_watcher_that_does_not_read_holds_nobody_up_and_misses_nothing(tmp_path: Path) -> None:
     with running("etcdlite", tmp_path) as one, Client(one.client_url).http:
         client, count = Client(one.client_url), 400

@@ -289,6 +289,7 @@ def compare(ours: Walker, real: Walker) -> None:
 
 
 @pytest.mark.parametrize("walk", WALKS, ids=lambda walk: walk.__name__.removeprefix("walk_"))
+@pytest.mark.slow
 def test_walk(walk: Callable[[Walker], None], tmp_path: Path) -> None:
     walkers: list[Walker] = []
     for kind in members.KINDS:
@@ -395,6 +396,7 @@ def walk_transfer(ctl: Walker, kind: str, now: list[MemberProcess]) -> None:
 
 
 @pytest.mark.parametrize("walk", [walk_membership, walk_transfer])
+@pytest.mark.slow
 def test_walk_of_three(walk: Callable[[Walker, str, list[MemberProcess]], None], tmp_path: Path) -> None:
     walkers: list[Walker] = []
     for kind in members.KINDS:
