@@ -14,7 +14,7 @@ from deploy.access.api import APIError, Unreachable
 from deploy.access.control import HostDown, Refused
 from deploy.bringup import rights
 from deploy.bringup.crashloop import CannotStart
-from deploy.bringup.up import UpError
+from deploy.bringup.start import UpError
 from deploy.commands import parsing, table
 from deploy.commands.command import Command
 from deploy.commands.context import Context

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import gc
-import os
 import sys
-from typing import NoReturn
 
 from hardway import rooms
 from hardway.testing import commands
@@ -22,15 +19,4 @@ def main() -> int:
 
     gc.freeze()
     gc.enable()
-    code = command(sys.argv[1:], commands.HELP)
-    if "apiserver.app" in sys.modules:
-        _end_at_once(code)
-    return code
-
-
-def _end_at_once(code: int) -> NoReturn:
-    """Exit without Python's clean-up. After `up`, it would free all imported daemons object by object."""
-    for stream in (sys.stdout, sys.stderr):
-        with contextlib.suppress(OSError):  # the reader of a pipe may be gone
-            stream.flush()
-    os._exit(code)
+    return command(sys.argv[1:], commands.HELP)

@@ -12,11 +12,6 @@ import yaml
 DIRECTORY = Path(__file__).parent
 
 
-def names() -> list[str]:
-    """The names of the add-ons, in the order in which they are applied."""
-    return sorted(path.stem for path in DIRECTORY.glob("*.yaml"))
-
-
 def render(name: str, values: Mapping[str, str]) -> str:
     """The manifest of one add-on. Raises KeyError for a `${NAME}` without a value."""
     return string.Template((DIRECTORY / f"{name}.yaml").read_text()).substitute(values)

@@ -11,12 +11,9 @@ from apimachinery.userfiles import manifests, nodes
 from controllers.addons import folder as files
 from controllers.addons.folder import BadManifest, described, identity
 from controllers.addons.plan import MODE_LABEL, RECONCILE
-from deploy import addons
 from deploy.addons.folders import REMOVED, Folders
 from deploy.addons.presence import Presence
-
-OPTIONAL = ("30-local-path", "30-metrics-server")  # a cluster also comes up without these
-
+from deploy.addons.table import ADDONS
 
 # -- list ----------------------------------------------------------------------------------------------------
 
@@ -57,7 +54,7 @@ def add(folders: Folders, file: str, mode: str | None) -> str:
     if folders.is_removed(name) and not Path(file).exists():
         folders.remove(f"{name}.yaml")
         return f"{name}: the next `hardway up` brings it back"
-    if name in addons.names():
+    if name in ADDONS:
         raise ValueError(f"{name} is the name of one of the lab's own add-ons, which `hardway up` writes")
     content = labelled(file, mode)
     try:
@@ -110,8 +107,8 @@ def refuse_taken(folders: Folders, name: str, objects: Sequence[Object]) -> None
 def remove(folders: Folders, name: str) -> str:
     """Remove an add-on from every controller. Returns a sentence for the user. Raises ValueError."""
     found = [file for file in folders.where() if addon_name(file) == name]
-    if name in addons.names():
-        if name not in OPTIONAL:
+    if name in ADDONS:
+        if not ADDONS[name].removable:
             raise ValueError(f"{name} cannot be removed: the cluster needs it")
         folders.write(f"{name}.yaml", REMOVED)
         return f"{name}: its objects go within seconds; `hardway addons add {name}` takes this back"

@@ -5,21 +5,18 @@ from __future__ import annotations
 import abc
 import contextlib
 import subprocess
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from deploy import ROOT
 from deploy.access.control import HostDown
+from deploy.bringup.plan import Plan
 from deploy.images import nodes, standard
 from deploy.images.standard import Archive
 from deploy.plan.state import IMAGES
 from deploy.system.background import Background
 from deploy.topology import Host
-
-if TYPE_CHECKING:
-    from deploy.bringup.up import Raise
-
-START_TIMEOUT = 30  # seconds for the start of containerd
 
 
 @dataclass(frozen=True)
@@ -44,28 +41,26 @@ class Images:
             raise standard.ImageError(error)
 
 
-def start_building(directory: Path, root: Path, *, all_daemons: bool) -> Images:
-    """Start building the archives that are absent, from the sources below `root`.
-
-    Cluster DNS has its own process, because it takes longer. For static pods, its image has all daemons.
-    """
+@contextlib.contextmanager
+def building(plan: Plan) -> Iterator[Images]:
+    """Build the archives that are absent while the block runs. Each has a process of its own."""
+    directory, archive, all_daemons = plan.state.images, plan.daemons_image, plan.topology.has_static_pods
     name = "image of all daemons" if all_daemons else "image of cluster DNS"
     build = standard.build_daemons if all_daemons else standard.build_dns
-    # The name is computed once: the sources may change while the cluster comes up.
-    archive = (standard.daemons if all_daemons else standard.dns)(directory, root)
-    basic = Background("building basic images", lambda: standard.build_basic(directory))
-    dns = Background(f"building the {name}", lambda: build(archive, root))
-    return Images(
-        Building("basic images", basic.start(), standard.basic(directory)),
-        Building(name, dns.start(), archive),
-    )
+    basic = Background("building basic images", lambda: standard.build_basic(directory)).start()
+    dns = Background(f"building the {name}", lambda: build(archive, ROOT)).start()
+    try:
+        yield Images(Building("basic images", basic, standard.basic(directory)), Building(name, dns, archive))
+    finally:
+        basic.abandon()
+        dns.abandon()
 
 
 @dataclass
 class ImageGoal(abc.ABC):
     """Brings images to one worker. It is the probe of a goal, called until it returns None."""
 
-    run: Raise
+    plan: Plan
     host: Host
     building: Building
     done: bool = False
@@ -81,10 +76,6 @@ class ImageGoal(abc.ABC):
         return ()
 
     @abc.abstractmethod
-    def begin(self) -> None:
-        """Start at once on a new host, which has no images, if the archive is there. Safe to repeat."""
-
-    @abc.abstractmethod
     def _advance(self) -> str | None:
         """Do the next possible part; return what is still lacking, or None."""
 
@@ -92,9 +83,6 @@ class ImageGoal(abc.ABC):
 @dataclass
 class ImageArchive(ImageGoal):
     """An archive for the embedded runtime, which reads archives itself, so nothing is imported."""
-
-    def begin(self) -> None:
-        """There is nothing to start."""
 
     def _advance(self) -> str | None:
         return self.building.work.lacking()
@@ -108,12 +96,7 @@ class ImageImport(ImageGoal):
 
     @property
     def logs(self) -> tuple[Path, ...]:
-        return (self.run.state.log(self.host.name, "containerd"),)
-
-    def begin(self) -> None:
-        if self._process is None and self.building.work.lacking() is None:
-            with contextlib.suppress(HostDown):
-                self._process = self._import(starting=True)
+        return (self.plan.state.log(self.host.name, "containerd"),)
 
     def _advance(self) -> str | None:
         if (lacking := self.building.work.lacking()) is not None:
@@ -151,10 +134,9 @@ class ImageImport(ImageGoal):
             return "containerd does not answer"
         return set(output.split()) if process.returncode == 0 else f"containerd: {output.strip()[-200:]}"
 
-    def _import(self, *, starting: bool = False) -> subprocess.Popen[str]:
+    def _import(self) -> subprocess.Popen[str]:
         path = f"{IMAGES}/{self.building.archive.path.name}"
-        return self._ctr("images", "import", path, starting=starting)
+        return self._ctr("images", "import", path)
 
-    def _ctr(self, *arguments: str, starting: bool = False) -> subprocess.Popen[str]:
-        patience = START_TIMEOUT if starting else 2
-        return nodes.ctr(self.run.control(self.host), *arguments, patience=patience, starting=starting)
+    def _ctr(self, *arguments: str) -> subprocess.Popen[str]:
+        return nodes.ctr(self.plan.control(self.host), *arguments)

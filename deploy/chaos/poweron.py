@@ -11,7 +11,8 @@ from pathlib import Path
 
 from deploy import topology
 from deploy.access.goals import Reporter
-from deploy.bringup.up import Raise
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start
 from deploy.plan.state import Busy, State
 
 LOCK_TIMEOUT = 60.0
@@ -21,17 +22,16 @@ def main(argv: list[str]) -> int:
     """Start the named hosts that are down."""
     loaded = topology.load(Path(argv[0]))
     state = State(loaded.name, Path(argv[1]))
-    raising = Raise(loaded, state, Reporter())
+    plan, report = Plan(loaded, state), Reporter()
     deadline = time.monotonic() + LOCK_TIMEOUT
     while True:
         try:
             with state.lock():
                 wanted = [loaded.host(name) for name in argv[2:]]
-                down = [host for host in wanted if not raising.control(host).is_up()]
+                down = [host for host in wanted if not plan.control(host).is_up()]
                 if down:
-                    inventory = raising.certificates()
-                    raising.warm(unit for host in down for unit in raising.units(host))
-                    raising.raise_hosts(down, inventory)
+                    plan.make_certificates(report)
+                    Start(plan, report).run(down)
                 return 0
         except Busy:
             if time.monotonic() > deadline:

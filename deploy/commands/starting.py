@@ -17,7 +17,9 @@ from deploy.access.readiness import not_isolated
 from deploy.bringup import clusters, trouble, updates
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.finding import render
-from deploy.bringup.up import DEFAULT_TIMEOUT, Raise, UpError, default_timeout
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import UpError
+from deploy.bringup.up import DEFAULT_TIMEOUT, BringUp, default_timeout
 from deploy.commands.context import Context
 from deploy.images import kept
 from deploy.images.nodes import Catch
@@ -51,7 +53,7 @@ def up(context: Context) -> int:
         report.step(note)
     timeout = context.arguments.timeout or default_timeout(context.topology)
     with context.lock(), _with_advice(context):
-        missed = Raise(context.topology, context.state, report, timeout=timeout).run()
+        missed = BringUp(Plan(context.topology, context.state), report, timeout).run()
     if context.topology.runtime == "embedded":
         for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
             print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")

@@ -326,7 +326,7 @@ class Supervisor:
             self.ending = True
             return {}
         if action == "release":
-            return self._command_release(request.get("later") or (), float(request.get("pause", 0)))
+            return self._command_release()
         if action == "reload":
             return self._command_reload()
         name = str(request.get("unit"))
@@ -352,11 +352,10 @@ class Supervisor:
             return {"error": f"unknown command {action!r}"}
         return {"unit": name, **self.lives[name].to_json(self.clock())}
 
-    def _command_release(self, later: Sequence[str], pause: float) -> dict[str, Any]:
-        """Let held units start in `pause` seconds, except those for `later`."""
-        for name, life in self.lives.items():
-            if name not in later:
-                life.release(self.clock() + pause)
+    def _command_release(self) -> dict[str, Any]:
+        """Let held units start."""
+        for life in self.lives.values():
+            life.release(self.clock())
         return {}
 
     def _command_reload(self) -> dict[str, Any]:

@@ -14,7 +14,6 @@ from deploy.access.control import HostDown
 from deploy.access.place import Place
 from deploy.images import kept
 from deploy.images.kept import Kept
-from deploy.plan.units import CONTAINERD_SOCKET
 
 LIST_TIMEOUT = 10.0
 
@@ -24,16 +23,12 @@ def ctr(
     *arguments: str,
     stdin: int = subprocess.DEVNULL,
     patience: int = 2,
-    starting: bool = False,
 ) -> subprocess.Popen[str]:
     """Start `ctr` on a host, as `Place.start` does. Raises HostDown.
 
-    It waits up to `patience` seconds until containerd listens. If containerd is `starting`, its socket is
-    awaited first: after a failed attempt, `ctr` would sleep for a second.
+    It waits up to `patience` seconds until containerd listens.
     """
     command = ["ctr", "--connect-timeout", f"{patience}s", "-n", "k8s.io", *arguments]
-    if starting:
-        command = after_socket(CONTAINERD_SOCKET.removeprefix("unix://"), command)
     return control.start(command, stdin)
 
 

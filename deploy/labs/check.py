@@ -1,6 +1,6 @@
 """`hardway lab check NN`: checks the reader's work. Each finding is a sentence that names the problem.
 
-The expected files and units are those of the bring-up's own plan (`Raise.files`, `Raise.units`). The expected
+The expected files and units are those of the bring-up's own plan (`Plan.files`, `Plan.units`). The expected
 results are its goals, except for goals that would do the work themselves. For these, this module only looks
 at the result.
 """
@@ -13,15 +13,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from deploy import ROOT, systemd
+from deploy import systemd
 from deploy.access.api import Api, APIError, Unreachable, collection_path
 from deploy.access.control import HostDown
 from deploy.access.goals import pursue
+from deploy.addons import table
 from deploy.bringup import doctor
+from deploy.bringup.goals import Goals
 from deploy.bringup.imagegoals import Building, ImageImport, Images
+from deploy.bringup.plan import Plan
 from deploy.images import standard
 from deploy.labs import commandlines
-from deploy.labs.prepare import Prepare
+from deploy.labs.prepare import states
 from deploy.plan import configs
 from deploy.plan.steps import WORKERS, Step
 from deploy.plan.units import Unit
@@ -61,18 +64,19 @@ def lacks(wanted: object, found: object, path: str = "") -> str | None:
 
 
 @dataclass
-class Check(Prepare):
-    """Checks the work of one step."""
+class Check:
+    """Checks the work of the only step of a plan."""
 
-    def findings(self, step: Step) -> Iterator[str]:
+    plan: Plan
+
+    def findings(self) -> Iterator[str]:
         """All problems with a step's files and units, causes before their effects."""
-        self.steps = (step,)
-        inventory = Inventory(self.state.root / "pki", self.topology.cluster_names())
+        [step], inventory = self.plan.steps, self.plan.inventory
         if step.makes is not None:
             yield from self._pki(step.makes, inventory)
-        for host in self.topology.hosts:
+        for host in self.plan.topology.hosts:
             try:
-                root = self.root(host)
+                root = self.plan.root(host)
                 yield from self._files(host, root, inventory)
                 yield from self._units(host, root)
             except HostDown as error:
@@ -94,7 +98,7 @@ class Check(Prepare):
 
     def _files(self, host: Host, root: Path, inventory: Inventory) -> Iterator[str]:
         try:
-            files = self.files(host, inventory, doctor.machine())
+            files = self.plan.files(host, doctor.machine())
         except FileNotFoundError as error:
             yield f"{error.filename} is absent"
             return
@@ -119,10 +123,10 @@ class Check(Prepare):
         return None
 
     def _units(self, host: Host, root: Path) -> Iterator[str]:
-        units = self.units(host)
-        states = self.states(host) if units else {}
+        units = self.plan.units(host)
+        found = states(self.plan, host) if units else {}
         for unit in units:
-            yield from self._unit(host, root, unit, states.get(unit.name))
+            yield from self._unit(host, root, unit, found.get(unit.name))
 
     def _unit(self, host: Host, root: Path, unit: Unit, state: Mapping[str, Any] | None) -> Iterator[str]:
         file = root / systemd.DIRECTORY.lstrip("/") / f"{unit.name}.service"
@@ -147,28 +151,25 @@ class Check(Prepare):
 
     # -- results ------------------------------------------------------------------------------------------
 
-    def results(self, step: Step) -> Iterator[str]:
-        """The results of a step that are missing. Waits up to PATIENCE seconds for them."""
-        inventory = Inventory(self.state.root / "pki", self.topology.cluster_names())
-        directory = self.state.images
-        dns = standard.dns(directory, ROOT)
-        self.dns_image = dns.references[0]
+    def results(self) -> Iterator[str]:
+        """The results of the step that are missing. Waits up to PATIENCE seconds for them."""
+        [step], inventory, directory = self.plan.steps, self.plan.inventory, self.plan.state.images
         images = Images(
             Building("basic images", Background("", lambda: None), standard.basic(directory)),
-            Building("image of cluster DNS", Background("", lambda: None), dns),
+            Building("image of cluster DNS", Background("", lambda: None), self.plan.daemons_image),
         )
-        if step.addons or step is WORKERS:
+        if table.of_steps([step]) or step is WORKERS:
             api = Api.from_kubeconfig(inventory.admin_kubeconfig)
             yield from self._addons(api, step)
             if step is WORKERS:
                 yield from self._pod_networks(api)
                 yield from self._images(images.basic)
-        goals = [goal for goal in self.goals_of(step, inventory, images) if not goal.acts]
+        goals = [goal for goal in Goals(self.plan, images).of_step(step) if not goal.acts]
         for missed in pursue(goals, timeout=PATIENCE, on_reached=lambda goal: None):
             yield f"{missed.goal.name}: not so, {missed.lacking}"
 
     def _addons(self, api: Api, step: Step) -> Iterator[str]:
-        for obj in (obj for name in step.addons for obj in self.addon(name)):
+        for obj in (obj for addon in table.of_steps([step]) for obj in self.plan.addon(addon.name)):
             kind, metadata = obj["kind"], obj["metadata"]
             path = f"{collection_path(kind, metadata.get('namespace'))}/{metadata['name']}"
             try:
@@ -181,23 +182,23 @@ class Check(Prepare):
                 yield f"{kind} {metadata['name']}: {why}"
 
     def _pod_networks(self, api: Api) -> Iterator[str]:
-        for host in self.topology.by_role("worker"):
+        for host in self.plan.topology.by_role("worker"):
             try:
                 cidr = api.get(f"/api/v1/nodes/{host.name}").get("spec", {}).get("podCIDR")
             except (Unreachable, APIError) as error:
                 yield f"node {host.name} cannot be read: {error}"
                 continue
-            file = self.root(host) / configs.CNI_CONF.lstrip("/")
+            file = self.plan.root(host) / configs.CNI_CONF.lstrip("/")
             if not cidr:
                 yield f"node {host.name} has no podCIDR"
             elif not file.exists():
                 yield f"{host.name}: {configs.CNI_CONF} is absent"
-            elif file.read_text() != (text := configs.cni_conflist(cidr, self.topology.network.pod_mtu)):
+            elif file.read_text() != (text := configs.cni_conflist(cidr, self.plan.topology.network.pod_mtu)):
                 yield f"{host.name}: {configs.CNI_CONF} {text_difference(text.encode(), file.read_bytes())}"
 
     def _images(self, building: Building) -> Iterator[str]:
-        for host in self.topology.by_role("worker"):
-            present = ImageImport(self, host, building).present()
+        for host in self.plan.topology.by_role("worker"):
+            present = ImageImport(self.plan, host, building).present()
             if isinstance(present, str):
                 yield f"{host.name}: {present}"
             elif missing := [name for name in building.archive.references if name not in present]:

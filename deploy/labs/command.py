@@ -7,8 +7,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from deploy.access.goals import Reporter
-from deploy.bringup import doctor
-from deploy.bringup.up import UpError
+from deploy.bringup import doctor, imagegoals
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import UpError
 from deploy.labs import executor, text
 from deploy.labs.check import Check
 from deploy.labs.prepare import Prepare
@@ -61,8 +62,7 @@ def prepare(topology: Topology, state: State, lab: Lab) -> int:
     """Do the work of the labs before this one; return the exit code."""
     report = Reporter()
     with state.lock():
-        run = Prepare(topology, state, report, timeout=PREPARE_TIMEOUT, steps=steps.before(lab.number))
-        missed = run.run()
+        missed = Prepare(Plan(topology, state, steps.before(lab.number)), report, PREPARE_TIMEOUT).run()
     if missed:
         report.missed(missed)
         return 1
@@ -73,14 +73,10 @@ def prepare(topology: Topology, state: State, lab: Lab) -> int:
 def raise_hosts(topology: Topology, state: State) -> int:
     """Start bare hosts; return the exit code."""
     with state.lock():
-        run = Prepare(topology, state, Reporter(), timeout=PREPARE_TIMEOUT, steps=())
         state.make()
-        images = run.build_images()
-        try:
-            run.raise_bare(images)
-        finally:
-            images.basic.work.abandon()
-            images.dns.work.abandon()
+        plan = Plan(topology, state, steps=())
+        with imagegoals.building(plan) as images:
+            Prepare(plan, Reporter(), PREPARE_TIMEOUT).start_bare(images)
     return 0
 
 
@@ -93,12 +89,12 @@ def sentences(topology: Topology, state: State, lab: Lab, topology_file: Path) -
         yield from (f"{one.name}: {one.detail}" for one in findings if not one.ok and one.fatal)
     step = steps.at(lab.number)
     if step is not None:
-        check = Check(topology, state, Reporter())
-        wrong = list(check.findings(step))
+        check = Check(Plan(topology, state, (step,)))
+        wrong = list(check.findings())
         yield from wrong
         if wrong:
             return
-        yield from check.results(step)
+        yield from check.results()
     terminal = executor.Terminal(topology_file, topology, state)
     try:
         for command in (command for command in lab.commands if command.check):

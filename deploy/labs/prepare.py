@@ -1,67 +1,92 @@
 """`hardway lab NN`: starts bare hosts and does the work of the labs before NN on them.
 
-It is the bring-up's own `Raise`, with three differences that match a reader's work: hosts start without
+It has the bring-up's own plan and goals. Three differences match a reader's work: hosts start without
 daemons, files are written on running hosts, and daemons are services that the host's `systemctl` starts.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from deploy import systemd
 from deploy.access.control import Refused
-from deploy.access.goals import Goal, Missed, pursue
-from deploy.bringup import doctor
+from deploy.access.goals import Goal, Missed, Reporter, pursue
+from deploy.bringup import doctor, imagegoals
+from deploy.bringup.goals import Goals, now
 from deploy.bringup.imagegoals import Images
-from deploy.bringup.up import Raise, UpError
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start, UpError
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.labs import commandlines
 from deploy.plan import configs
-from deploy.plan.steps import CLUSTER_DNS, HOSTS, WORKERS
+from deploy.plan.steps import HOSTS
 from deploy.plan.units import Unit
 from deploy.systemd import systemctl
 from deploy.topology import Host
-from pki.layout import Inventory
 
 # Files that every new machine has. The reader makes the others.
 GIVEN = ("/etc/hostname", "/etc/resolv.conf")
 
 
-@dataclass
-class Prepare(Raise):
-    """One run of `hardway lab`. `steps` are those before the lab."""
+class BareStart(Start):
+    """Starts hosts without units, and with the files of GIVEN only."""
 
-    def plan(self, host: Host, inventory: Inventory, machine: configs.Machine) -> HostPlan:
-        """A host without units, and with the files of GIVEN only."""
-        full = super().plan(host, inventory, machine)
-        rendered = configs.files_for(self.topology, host, machine)
+    def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
+        rendered = configs.files_for(self.plan.topology, host, machine)
         given = {path: (rendered[path].encode(), 0o644) for path in GIVEN}
-        return replace(full, units=(), files=given)
+        return replace(super().host_plan(host, machine), units=(), files=given)
 
-    def raise_bare(self, images: Images) -> list[str]:
-        """Start hosts that are down and wait for image archives. Returns the hosts' names. Raises UpError."""
-        down = [host for host in self.topology.hosts if not self.control(host).is_up()]
-        self.preflight(down)
+
+def states(plan: Plan, host: Host) -> Mapping[str, Mapping[str, Any]]:
+    """The state of each unit that the host's supervisor knows. Raises HostDown."""
+    units: Mapping[str, Mapping[str, Any]] = plan.control(host).call("status")["units"]
+    return units
+
+
+@dataclass
+class Prepare:
+    """One run of `hardway lab`. The steps of its plan are those before the lab."""
+
+    plan: Plan
+    report: Reporter
+    timeout: float
+
+    def run(self) -> Sequence[Missed]:
+        """Do the steps and return the goals that were missed. Raises UpError, and errors of the parts."""
+        self.plan.state.make()
+        if not self.plan.steps:
+            return ()
+        if self.plan.steps != (HOSTS,):
+            self.plan.make_certificates(self.report)  # before the hosts: their plan includes the certificates
+        with imagegoals.building(self.plan) as images:
+            self.start_bare(images)
+            goals = Goals(self.plan, images, since=now())
+            self._install()
+            return self._pursue(goals.all())
+
+    def start_bare(self, images: Images) -> None:
+        """Start hosts that are down, and wait for the archives of images. Raises UpError."""
+        start = BareStart(self.plan, self.report)
+        down = [host for host in self.plan.topology.hosts if not self.plan.control(host).is_up()]
+        start.preflight(down)
         if down:
-            self.raise_hosts(down, Inventory(self.state.root / "pki", self.topology.cluster_names()))
-        building = [Goal(one.name, one.work.lacking) for one in (images.basic, images.dns)]
-        missed = pursue(building, timeout=self.timeout, on_reached=lambda goal: self.report.step(goal.name))
-        if missed:
+            start.fork(down)
+        if missed := self._pursue([Goal(one.name, one.work.lacking) for one in (images.basic, images.dns)]):
             raise UpError(f"{missed[0].goal.name}: {missed[0].lacking}")
-        return [host.name for host in down]
 
-    def install(self, inventory: Inventory) -> None:
+    def _pursue(self, goals: Sequence[Goal]) -> Sequence[Missed]:
+        return pursue(goals, timeout=self.timeout, on_reached=lambda goal: self.report.step(goal.name))
+
+    def _install(self) -> None:
         """Write the steps' files on the hosts, and start their daemons as services."""
         machine = doctor.machine()
-        for host in self.topology.hosts:
-            root = self.root(host)
-            hosts.write_files(root, self.files(host, inventory, machine))
-        for host in self.topology.hosts:
-            units = self.units(host)
+        for host in self.plan.topology.hosts:
+            hosts.write_files(self.plan.root(host), self.plan.files(host, machine))
+        for host in self.plan.topology.hosts:
+            units = self.plan.units(host)
             for unit in units:
                 self._install_service(host, unit)
             if units:
@@ -69,17 +94,17 @@ class Prepare(Raise):
 
     def _install_service(self, host: Host, unit: Unit) -> None:
         file = f"{systemd.DIRECTORY}/{unit.name}.service"
-        root = self.root(host)
+        root = self.plan.root(host)
         service = (systemd.HERE / f"{unit.name}.service").read_bytes()
         hosts.write_files(root, {file: (service, 0o644)})
         link = root / systemd.WANTS.lstrip("/") / f"{unit.name}.service"
         link.parent.mkdir(exist_ok=True)
         if not link.is_symlink():
             link.symlink_to(file)
-        control = self.control(host)
+        control = self.plan.control(host)
         try:
             control.call("reload")
-            state = self.states(host).get(unit.name)
+            state = states(self.plan, host).get(unit.name)
             if state and state["state"] == "running":
                 running = commandlines.running(root, int(state["pid"]))
                 if commandlines.difference(commandlines.wanted(unit), running):
@@ -87,29 +112,3 @@ class Prepare(Raise):
             control.call("start", unit=unit.name)
         except Refused as error:
             raise UpError(str(error)) from error
-
-    def states(self, host: Host) -> Mapping[str, Mapping[str, Any]]:
-        """The state of each unit that the host's supervisor knows. Raises HostDown."""
-        units: Mapping[str, Mapping[str, Any]] = self.control(host).call("status")["units"]
-        return units
-
-    def run(self) -> Sequence[Missed]:
-        """Do the steps and return the goals that were missed. Raises UpError, and errors of the parts."""
-        self.state.make()
-        if not self.steps:
-            return ()
-        if self.steps == (HOSTS,):
-            inventory = Inventory(self.state.root / "pki", self.topology.cluster_names())
-        else:
-            inventory = self.certificates()  # before the hosts: their plan includes the certificates
-        images = self.build_images()
-        try:
-            self.raise_bare(images)
-            if WORKERS in self.steps or CLUSTER_DNS in self.steps:
-                self.raised_at = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-            self.install(inventory)
-            goals = list(self.goals(inventory, images))
-            return pursue(goals, timeout=self.timeout, on_reached=lambda goal: self.report.step(goal.name))
-        finally:
-            for building in (images.basic, images.dns):
-                building.work.abandon()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from deploy import ROOT
 from deploy.access.goals import Reporter
-from deploy.bringup import up as lab
+from deploy.bringup.plan import Plan
 from deploy.images import standard
 from deploy.images.standard import Archive
 from deploy.machines import addonfolders, environment, joined, plan
@@ -28,17 +28,15 @@ class Packing:
     report: Reporter
 
     @cached_property
-    def lab(self) -> lab.Raise:
-        """The bring-up of a lab, whose plan the machines share."""
-        planned = lab.Raise(self.topology, self.state, self.report)
-        planned.dns_image = standard.dns(self.state.images, ROOT).references[0]
-        return planned
+    def lab(self) -> Plan:
+        """The plan of a lab, which the machines share."""
+        return Plan(self.topology, self.state)
 
     @cached_property
     def inventory(self) -> Inventory:
         """The certificates."""
         self.state.make()
-        return self.lab.certificates()
+        return self.lab.make_certificates(self.report)
 
     @cached_property
     def python(self) -> Path:
@@ -51,7 +49,7 @@ class Packing:
     def images(self) -> dict[Path, tuple[str, ...]]:
         """The archives of images, and the images in them."""
         basic: Archive = standard.basic(self.state.images)
-        dns: Archive = standard.dns(self.state.images, ROOT)
+        dns: Archive = self.lab.daemons_image
         standard.build_basic(self.state.images)
         standard.build_dns(dns, ROOT)
         self.report.step("images packed")

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy import addons, systemd
+from deploy.addons import table
 from deploy.machines import install
 from deploy.plan import configs
 from deploy.plan.units import ADDONS, CLOUD_CONFIG, ETC, PKI, Unit, overlay, units_for
@@ -27,7 +28,6 @@ LEFT_OUT = frozenset({"/etc/hostname", "/etc/hosts", "/etc/resolv.conf", CLOUD_C
 # Credentials that no daemon of a machine uses. The administrator's key stays with the administrator.
 UNUSED = frozenset({f"{ETC}/{user}.kubeconfig" for user in ("admin", "cloud-controller-manager")})
 LAB_UNITS = frozenset({"cloudcontroller"})
-LAB_ADDONS = frozenset({"12-cloud-controller-manager"})
 # Flags that leave the nodes' addresses and routes to a cloud-controller-manager.
 LAB_FLAGS = frozenset({"cloud-provider"})
 # Flags that only machines have: new workers join with bootstrap tokens.
@@ -187,7 +187,7 @@ def files(topology: Topology, host: Host, values: Mapping[str, str]) -> dict[str
         texts[f"{systemd.DIRECTORY}/{unit.name}.service"] = service(unit)
     texts["/etc/logrotate.d/hardway"] = LOG_ROTATION % " ".join(unit.log for unit in planned)
     if host.role == "controller":
-        for name in addons.names():
-            if name not in LAB_ADDONS:
+        for name, addon in table.ADDONS.items():
+            if not addon.lab_only:
                 texts[f"{ADDONS}/{name}.yaml"] = addons.render(name, values)
     return {path: (text.encode(), configs.mode(path)) for path, text in texts.items()}

@@ -20,16 +20,15 @@ class StepError(ValueError):
 
 @dataclass(frozen=True, kw_only=True)
 class Step:
-    """The work of one lab: files on hosts (patterns of paths), units, add-ons, a part of the PKI.
+    """The work of one lab: files on hosts (patterns of paths), units, a part of the PKI.
 
-    `lab` is the number of the lab that does the same by hand.
+    `lab` is the number of the lab that does the same by hand. `deploy.addons.table` has its add-ons.
     """
 
     lab: int
     name: str
     files: tuple[str, ...] = ()
     units: tuple[str, ...] = ()
-    addons: tuple[str, ...] = ()
     makes: Part | None = None
 
 
@@ -62,7 +61,6 @@ CONTROL_PLANE = Step(
         "/etc/haproxy/haproxy.cfg",
     ),
     units=("apiserver", "controllers", "scheduler", "cloudcontroller", "haproxy"),
-    addons=("10-apiserver-to-kubelet", "12-cloud-controller-manager", "15-network-policy"),
 )
 WORKERS = Step(
     lab=8,
@@ -79,7 +77,6 @@ CLUSTER_DNS = Step(
     lab=11,
     name="cluster DNS",
     units=("metricsserver", "addonmanager"),
-    addons=("20-cluster-dns", "30-local-path", "30-metrics-server", "40-webui"),
 )
 STEPS: tuple[Step, ...] = (
     HOSTS,

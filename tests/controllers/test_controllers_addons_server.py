@@ -12,6 +12,7 @@ from apimachinery import errors, yamldoc
 from apimachinery.objects import Object
 from controllers.addons.plan import MODE_LABEL, RECONCILE
 from deploy import addons
+from deploy.addons.table import ADDONS
 from kubeclient import resources as r
 from kubeclient.rest import RestClient
 from tests.apiserver import devserver
@@ -37,7 +38,7 @@ def started(server: devserver.Running, folder: Path, log: Path) -> Manager:
 def fill(folder: Path) -> list[Object]:
     """Write the lab's add-ons into the folder, and return their objects."""
     objects = []
-    for name in addons.names():
+    for name in ADDONS:
         for obj in addons.load(name, VALUES):
             obj["metadata"]["labels"] = {**obj["metadata"].get("labels", {}), MODE_LABEL: RECONCILE}
             objects.append(obj)

@@ -12,14 +12,14 @@ from pathlib import Path
 from deploy import topology
 from deploy.access.goals import Reporter
 from deploy.bringup import down
-from deploy.bringup.up import Raise
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start
 from deploy.hosts import start as hosts
 from deploy.outside import router
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.steps import HOSTS
 from deploy.system import rootless
-from pki.layout import Inventory
 
 
 def main(argv: list[str]) -> int:
@@ -32,15 +32,14 @@ def main(argv: list[str]) -> int:
         down.end(state, loaded)
         return 0
     state.make()
-    run = Raise(loaded, state, Reporter(), steps=(HOSTS,))
-    inventory = Inventory(state.root / "pki", loaded.cluster_names())
+    plan = Plan(loaded, state, (HOSTS,))
     router.end_if_changed(state, loaded)
     wanted = [loaded.host(name) for name in argv[3:]]
     if argv[2] == "pods":
         for host in wanted:
-            hosts.write_files(run.root(host), {configs.CNI_CONF: (b"written\n", 0o600)})
+            hosts.write_files(plan.root(host), {configs.CNI_CONF: (b"written\n", 0o600)})
         return 0
-    run.raise_hosts([host for host in wanted if not run.control(host).is_up()], inventory)
+    Start(plan, Reporter()).fork([host for host in wanted if not plan.control(host).is_up()])
     return 0
 
 

@@ -10,6 +10,7 @@ import pytest
 from clusterdns.app import ReadyPage
 from deploy import addons
 from deploy.access.api import collection_path
+from deploy.addons.table import ADDONS
 from deploy.images import python, standard
 
 VALUES = {
@@ -22,7 +23,7 @@ VALUES = {
 
 
 def everything() -> list[dict[str, Any]]:
-    return [obj for name in addons.names() for obj in addons.load(name, VALUES)]
+    return [obj for name in ADDONS for obj in addons.load(name, VALUES)]
 
 
 def found(kind: str, name: str) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from controllers.addons.plan import FIELD_MANAGER, MODE_LABEL
 from deploy import addons
 from deploy.access.api import Api, collection_path
 from deploy.addons import applying
+from deploy.addons.table import ADDONS
 from tests.apiserver import devserver
 from tests.deploy.test_addons import VALUES
 from tests.needs import require
@@ -50,7 +51,7 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
 
 
 def everything() -> list[Object]:
-    return [obj for name in addons.names() for obj in addons.load(name, VALUES)]
+    return [obj for name in ADDONS for obj in addons.load(name, VALUES)]
 
 
 def live(api: Api, obj: Object) -> Object:

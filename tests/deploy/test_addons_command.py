@@ -107,8 +107,8 @@ def test_there_must_be_a_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[s
     assert "there is no cluster yet" in capsys.readouterr().err
 
 
-def test_an_add_on_of_the_lab_is_removed_for_good(cluster: Cluster) -> None:
-    name = "30-metrics-server"
+@pytest.mark.parametrize("name", ["30-local-path", "30-metrics-server", "40-webui"])
+def test_an_add_on_of_the_lab_is_removed_for_good(cluster: Cluster, name: str) -> None:
     cluster.folders.write(f"{name}.yaml", PLAIN.encode())
     assert not cluster.folders.is_removed(name)
     assert cluster.run("remove", name) == 0

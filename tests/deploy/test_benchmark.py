@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deploy.access.goals import Reporter
-from deploy.bringup.up import ROOT, Raise
+from deploy import ROOT
+from deploy.bringup.plan import Plan
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.plan import configs
@@ -26,19 +26,19 @@ MACHINE = Machine(restrict_oom=False)
 
 
 @pytest.fixture(scope="module")
-def made(tmp_path_factory: pytest.TempPathFactory) -> Raise:
+def made(tmp_path_factory: pytest.TempPathFactory) -> Plan:
     """The directories of the hosts, as they are when the hosts start."""
-    run = Raise(LAB, State("lab", tmp_path_factory.mktemp("state")), Reporter())
-    inventory = layout.generate(run.state.root, LAB.cluster_names())
+    run = Plan(LAB, State("lab", tmp_path_factory.mktemp("state")))
+    layout.generate(run.state.root, LAB.cluster_names())
     old = os.umask(0o022)
     for host in LAB.hosts:
-        hosts.prepare(run.state, HostPlan(host=host, units=(), files=run.files(host, inventory, MACHINE)))
+        hosts.prepare(run.state, HostPlan(host=host, units=(), files=run.files(host, MACHINE)))
     os.umask(old)
     return run
 
 
 @pytest.mark.parametrize("host", LAB.hosts, ids=lambda host: host.name)
-def test_flags_and_configuration(made: Raise, host: Host) -> None:
+def test_flags_and_configuration(made: Plan, host: Host) -> None:
     etc = made.state.host(host.name) / "etc"
     flags = {unit.name: unit.flags for unit in made.units(host)}
     assert list(benchmark.flag_flaws(host, flags)) == []
@@ -50,7 +50,7 @@ def test_flags_and_configuration(made: Raise, host: Host) -> None:
 
 @pytest.mark.needs("root")
 @pytest.mark.parametrize("host", LAB.hosts, ids=lambda host: host.name)
-def test_owners_and_modes(made: Raise, host: Host, tmp_path: Path) -> None:
+def test_owners_and_modes(made: Plan, host: Host, tmp_path: Path) -> None:
     base = made.state.host(host.name)
     (tmp_path / "etc").symlink_to(base / "etc")
     (tmp_path / "var").mkdir()
@@ -63,7 +63,7 @@ def test_owners_and_modes(made: Raise, host: Host, tmp_path: Path) -> None:
     assert list(benchmark.file_flaws(host, tmp_path)) == []
 
 
-def test_a_store_that_was_open_is_closed_at_the_next_start(made: Raise) -> None:
+def test_a_store_that_was_open_is_closed_at_the_next_start(made: Plan) -> None:
     store = made.state.host("controller-0") / "var-lib/etcd"
     store.mkdir(exist_ok=True)
     store.chmod(0o755)

@@ -16,10 +16,12 @@ from pathlib import Path
 from deploy.access.goals import Reporter
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
-from deploy.bringup.up import Raise
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start
 
-run = Raise(load(TOPOLOGIES / "lab.yaml"), State("x", Path("/x")), Reporter())
-run.warm([unit for host in run.topology.hosts if host.role in sys.argv for unit in run.units(host)])
+plan = Plan(load(TOPOLOGIES / "lab.yaml"), State("x", Path("/x")))
+units = [unit for host in plan.topology.hosts if host.role in sys.argv for unit in plan.units(host)]
+Start(plan, Reporter()).import_daemons(units)
 loaded = {name: module.__file__ for name, module in sys.modules.items() if getattr(module, "__file__", None)}
 ours = {name for name, file in loaded.items() if file.startswith(os.getcwd() + "/") and ".venv" not in file}
 tops = {name.partition(".")[0] for name in ours}

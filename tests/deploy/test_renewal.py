@@ -10,9 +10,8 @@ from typing import cast
 import pytest
 
 from deploy.access.control import Control
-from deploy.access.goals import Reporter
 from deploy.bringup import doctor, renewal
-from deploy.bringup.up import Raise
+from deploy.bringup.plan import Plan
 from deploy.hosts import start as hosts
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
@@ -58,13 +57,13 @@ def test_daemons_get_certificates_that_replace_expiring_ones(
     tmp_path: Path, name: str, restarted: list[str]
 ) -> None:
     run, root, host = (
-        Raise(LAB, State("lab", tmp_path / "state"), Reporter()),
+        Plan(LAB, State("lab", tmp_path / "state")),
         tmp_path / "root",
         LAB.host(name),
     )
     nearly_a_year_ago = utc_now() - datetime.timedelta(days=362)
     inventory = layout.generate(run.state.root, LAB.cluster_names(), now=nearly_a_year_ago)
-    hosts.write_files(root, run.files(host, inventory, doctor.machine()))
+    hosts.write_files(root, run.files(host, doctor.machine()))
     supervisor = Supervisor()
 
     def renew() -> list[str]:

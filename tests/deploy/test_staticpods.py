@@ -16,7 +16,9 @@ import yaml
 from deploy.access.control import Control
 from deploy.access.goals import Goal, Reporter
 from deploy.bringup import renewal
-from deploy.bringup.up import Raise, UpError
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import UpError
+from deploy.bringup.up import BringUp
 from deploy.hosts import start as hosts
 from deploy.hosts import staticpods
 from deploy.plan import configs
@@ -138,10 +140,10 @@ def test_a_new_certificate_replaces_the_pod(tmp_path: Path) -> None:
 
 
 def test_renewed_certificates_reach_units_and_static_pods(tmp_path: Path) -> None:
-    run, root = Raise(PODS, State("lab", tmp_path / "state"), Reporter()), tmp_path / "root"
+    run, root = Plan(PODS, State("lab", tmp_path / "state")), tmp_path / "root"
     old = utc_now() - datetime.timedelta(days=362)
     inventory = layout.generate(run.state.root, PODS.cluster_names(), now=old)
-    hosts.write_files(root, run.files(HOST, inventory, MACHINE) | run.manifests(HOST))
+    hosts.write_files(root, run.files(HOST, MACHINE) | run.manifests(HOST))
     static, supervisor = static_units(PODS, HOST), Supervisor()
 
     def renew() -> list[str]:
@@ -170,8 +172,7 @@ def test_daemons_are_found_by_their_network_and_command() -> None:
 def test_a_cluster_that_is_up_must_go_down_first(
     tmp_path: Path, asked: Topology, has: tuple[str, ...]
 ) -> None:
-    run: Raise = Up(asked, State("lab", tmp_path), Reporter())
-    vars(run)["has"] = has
+    run = BringUp(Up(asked, State("lab", tmp_path), has=has), Reporter())
     with pytest.raises(UpError, match=r"controlPlane: the cluster is up with .*`hardway down` first"):
         run.refuse_bare([HOST])
 
@@ -184,9 +185,9 @@ def test_goals_that_need_the_api_wait_for_it(tmp_path: Path) -> None:
         return "not yet" if asked.count(name) < 3 else None
 
     goals = [Goal(name, partial(probe, name), early=name == "image") for name in ("api", "image")]
-    assert not Raise(PODS, State("lab", tmp_path), Reporter()).pursue(goals)
+    assert not BringUp(Plan(PODS, State("lab", tmp_path)), Reporter()).pursue(goals)
     assert asked == ["image"] * 3 + ["api"] * 3
-    missed = Raise(PODS, State("lab", tmp_path), Reporter(), timeout=0).pursue(
+    missed = BringUp(Plan(PODS, State("lab", tmp_path)), Reporter(), timeout=0).pursue(
         [replace(goals[1], probe=lambda: "absent"), goals[0]]
     )
     assert [one.lacking for one in missed] == ["absent"]

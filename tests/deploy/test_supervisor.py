@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from deploy.bringup import held
+from deploy.bringup import apiclients
 from deploy.hosts import supervisor
 from deploy.hosts.restarts import FIRST_DELAY, HOLD, Phase
 from deploy.hosts.supervisor import Supervisor, rotate, say
@@ -58,7 +58,7 @@ def test_a_held_unit_starts_when_told_or_after_a_while(monkeypatch: pytest.Monke
         host.boot()
         assert [life.pid for life in host.lives.values()] == [11, None, None]
         status = host.command({"command": "status"})["units"]
-        assert [name for name, unit in status.items() if held.is_held(unit)] == ["one", "other"]
+        assert [name for name, unit in status.items() if apiclients.is_held(unit)] == ["one", "other"]
         host.command({"command": "start", "unit": "other"})
         host.tick()
         assert [life.pid for life in host.lives.values()] == [11, None, 12]
@@ -67,7 +67,7 @@ def test_a_held_unit_starts_when_told_or_after_a_while(monkeypatch: pytest.Monke
         assert [life.pid for life in host.lives.values()] == [11, 13, 12]
 
 
-def test_held_units_start_in_two_groups(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_held_units_start_together(monkeypatch: pytest.MonkeyPatch) -> None:
     now, pids = 100.0, iter((11, 12))
     monkeypatch.setattr(Unit, "log", os.devnull)
     monkeypatch.setattr(os, "fork", lambda: next(pids))
@@ -75,13 +75,11 @@ def test_held_units_start_in_two_groups(monkeypatch: pytest.MonkeyPatch) -> None
     with socket.socket() as listener:
         host = Supervisor("host", units, listener, clock=lambda: now)
         host.boot()
-        host.command({"command": "release", "later": ["last"]})
-        host.command({"command": "release", "pause": 0.5, "later": ["first"]})
         host.tick()
-        assert [life.pid for life in host.lives.values()] == [None, 11]
-        now += 0.5
+        assert [life.pid for life in host.lives.values()] == [None, None]
+        host.command({"command": "release"})
         host.tick()
-        assert [life.pid for life in host.lives.values()] == [12, 11]
+        assert [life.pid for life in host.lives.values()] == [11, 12]
 
 
 def test_a_log_that_cannot_be_copied_stays_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,8 +1,8 @@
-"""`up` on hosts that are up already: those of the labs are refused, those of an earlier version are not."""
+"""`up`: hosts that are up already, the order of hosts, and the order of goals."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -11,8 +11,14 @@ from unittest.mock import Mock
 import pytest
 
 from deploy.access.goals import Reporter, pursue
-from deploy.bringup import held
-from deploy.bringup.up import DNS_APPLIED, Raise, UpError
+from deploy.addons import table
+from deploy.addons.folders import REMOVED, Folders
+from deploy.bringup import apiclients
+from deploy.bringup.goals import DNS_SERVICE, HANDED_OVER, Goals, applied
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start, UpError
+from deploy.bringup.up import BringUp
+from deploy.images import stock
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Host, load
 from deploy.topologyfields import UNITS
@@ -22,13 +28,14 @@ CONTROLLER = LAB.by_role("controller")[0]
 EARLIER = UNITS["controller"][:-1]
 
 
-class Up(Raise):
-    """Runs on a controller that is up with the units `has`."""
+@dataclass(frozen=True)
+class Up(Plan):
+    """A plan whose hosts are up with the units `has`."""
 
     has: tuple[str, ...] = ()
 
     def control(self, host: Host) -> Any:
-        return SimpleNamespace(call=lambda action: {"units": {name: {} for name in self.has}})
+        return SimpleNamespace(call=lambda action: {"units": {name: {} for name in self.has}}, pid=lambda: 1)
 
     def root(self, host: Host) -> Path:
         return self.state.root
@@ -55,8 +62,7 @@ def test_a_host_that_lacks_a_unit(
     folder.mkdir(parents=True)
     for name in services:
         (folder / f"{name}.service").write_text("")
-    run = Up(LAB, State("lab", tmp_path), Reporter())
-    run.has = has
+    run = BringUp(Up(LAB, State("lab", tmp_path), has=has), Reporter())
     if refused:
         with pytest.raises(UpError, match="controller-0 was raised for the labs and has no"):
             run.refuse_bare([CONTROLLER])
@@ -65,54 +71,76 @@ def test_a_host_that_lacks_a_unit(
     assert ("started by an earlier version and has no addonmanager" in capsys.readouterr().out) == warned
 
 
-def test_daemons_start_when_they_can_succeed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Raise, "control", Mock())
-    run = Raise(LAB, State("lab", tmp_path), Reporter(), holds=True)
-    goals = [replace(goal, probe=lambda: None) for goal in run.goals(run.certificates(), Mock())]
+def test_controllers_start_before_workers_and_new_workers_get_the_stock(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    done: list[object] = []
+    plan = Plan(replace(LAB, runtime="containerd"), State("lab", tmp_path))
+    (plan.state.host("worker-1") / "var-lib/containerd").mkdir(parents=True)
+    monkeypatch.setattr(Start, "import_daemons", lambda self, units: done.append("imported"))
+    monkeypatch.setattr(Start, "fork", lambda self, group: done.append({host.role for host in group}))
+    monkeypatch.setattr(stock, "give", lambda image, target: done.append(target.parts[-3]))
+    Start(plan, Reporter()).run(LAB.hosts)
+    assert done == ["imported", {"controller", "balancer"}, "worker-0", "worker-2", "imported", {"worker"}]
+
+
+@pytest.fixture
+def goals(tmp_path: Path) -> Goals:
+    plan = Up(LAB, State("lab", tmp_path))
+    plan.make_certificates(Reporter())
+    return Goals(plan, Mock(), holds=True)
+
+
+def test_daemons_start_when_they_can_succeed(goals: Goals) -> None:
     order: list[str] = []
     assert not pursue(
-        reversed(goals),
+        [replace(goal, probe=lambda: None) for goal in reversed(goals.all())],
         timeout=1,
         on_reached=lambda goal: order.append(goal.name),
         clock=lambda: 0.0,
         sleep=Mock(),
     )
     for earlier, later in (
-        ("controller-2: apiserver ready", held.BALANCER.name),
-        (run.api_answers, held.CORE.name),
-        ("add-on 12-cloud-controller-manager applied", held.WITH_ROLES.name),
-        ("add-on 15-network-policy applied", held.WITH_ROLES.name),
-        ("Service of cluster DNS applied", DNS_APPLIED),
-        ("Service of cluster DNS applied", "add-on 30-metrics-server applied"),
-        ("worker-2: node Ready", DNS_APPLIED),
+        (goals.api_answers, apiclients.STARTED),
+        ("add-on 12-cloud-controller-manager applied", apiclients.STARTED),
+        ("add-on 15-network-policy applied", apiclients.STARTED),
+        (DNS_SERVICE, applied(table.DNS)),
+        (DNS_SERVICE, "add-on 30-metrics-server applied"),
+        ("worker-2: node Ready", applied(table.DNS)),
     ):
         assert order.index(earlier) < order.index(later)
-    assert order[-1] == held.STANDBY.name
 
 
-@pytest.mark.parametrize(
-    ("stage", "started"),
-    [
-        (held.CORE, {"controllers", "scheduler", "kubelet"}),
-        (
-            held.WITH_ROLES,
-            {"controllers", "scheduler", "kubelet", "cloudcontroller", "metricsserver", "kubeproxy"},
-        ),
-    ],
-)
-def test_the_units_that_run_after_a_stage(stage: held.Stage, started: set[str]) -> None:
-    run = Raise(LAB, State("lab", Path("/nowhere")), Reporter())
-    units = held.hold([*run.units(CONTROLLER), *run.units(LAB.by_role("worker")[0])])
-    assert {unit.name for unit in units if not unit.held} == {"etcdlite", "apiserver", "containerd"}
-    assert {unit.name for unit in units if unit.held} - set(stage.later) == started
+def test_only_the_servers_start_at_once(tmp_path: Path) -> None:
+    plan = Plan(LAB, State("lab", tmp_path))
+    units = apiclients.hold(unit for host in LAB.hosts for unit in plan.units(host))
+    assert {unit.name for unit in units if not unit.held} == {
+        "etcdlite",
+        "apiserver",
+        "haproxy",
+        "containerd",
+    }
 
 
-def test_only_one_node_is_asked_for_its_cidr_at_first(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_the_manager_gets_all_add_ons_at_once_except_removed_ones(
+    goals: Goals, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Raise, "control", Mock())
-    run = Raise(LAB, State("lab", tmp_path), Reporter(), holds=True)
-    goals = run.goals(run.certificates(), Mock())
-    first, *others = [goal for goal in goals if goal.name.endswith("pods' network configured")]
+    """It would delete the objects of an add-on that is applied and not yet in its folder."""
+    monkeypatch.setattr("deploy.addons.applying.settle", lambda api, objects: None)
+    monkeypatch.setattr("deploy.bringup.goals.ImageImport", lambda *_: Mock(done=True, logs=()))
+    folders = Folders(LAB, goals.plan.state)
+    folders.write("40-webui.yaml", REMOVED)
+    probes = {goal.name: goal.probe for goal in goals.all()}
+    for addon in list(table.ADDONS.values())[:-1]:
+        assert probes[HANDED_OVER]() == f"waits for: {applied(addon)}"
+        assert list(folders.where()) == ["40-webui.yaml"]
+        assert probes[applied(addon)]() is None
+    assert probes[HANDED_OVER]() is None
+    assert list(folders.where()) == [f"{name}.yaml" for name in table.ADDONS]
+    assert folders.is_removed("40-webui")
+
+
+def test_only_one_node_is_asked_for_its_cidr_at_first(goals: Goals) -> None:
+    first, *others = [goal for goal in goals.all() if goal.name.endswith("pods' network configured")]
     assert not first.prefers
     assert [goal.prefers for goal in others] == [(first.name,)] * 2

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from deploy import addons
-from deploy.access.goals import Reporter
-from deploy.bringup.up import Raise
+from deploy.addons.table import ADDONS
+from deploy.bringup.plan import Plan
 from deploy.labs import text
 from deploy.plan import configs, steps
 from deploy.plan.configs import CNI_CONF, Machine
@@ -31,7 +31,8 @@ def test_every_file_and_unit_belongs_to_one_step(host: Host, tmp_path: Path) -> 
 
 
 def test_every_add_on_and_part_of_the_pki_belongs_to_one_step() -> None:
-    assert sorted(name for step in STEPS for name in step.addons) == addons.names()
+    assert list(ADDONS) == sorted(path.stem for path in addons.DIRECTORY.glob("*.yaml"))
+    assert all(addon.step in STEPS for addon in ADDONS.values())
     assert [step.makes for step in STEPS if step.makes is not None] == list(Part)
 
 
@@ -53,16 +54,16 @@ def test_steps_come_in_the_order_of_their_labs() -> None:
 
 def test_a_part_of_the_steps_plans_a_part_of_the_files(tmp_path: Path) -> None:
     state = State("lab", tmp_path)
-    inventory = generate(tmp_path, LAB.cluster_names())
+    generate(tmp_path, LAB.cluster_names())
     host = LAB.host("controller-0")
 
     def planned(upto: int) -> set[str]:
-        run = Raise(LAB, state, Reporter(), steps=steps.before(upto))
-        return {*run.files(host, inventory, MACHINE), *(unit.name for unit in run.units(host))}
+        run = Plan(LAB, state, steps=steps.before(upto))
+        return {*run.files(host, MACHINE), *(unit.name for unit in run.units(host))}
 
     everything = planned(99)
     units = UNITS[host.role]
-    assert everything == {*Raise(LAB, state, Reporter()).files(host, inventory, MACHINE), *units}
+    assert everything == {*Plan(LAB, state).files(host, MACHINE), *units}
     assert planned(2) == set()
     assert planned(3) == {"/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/etc/hardway/host.env"}
     assert "etcdlite" not in planned(6) and "etcdlite" in planned(7)

@@ -1,7 +1,4 @@
-"""Imports daemons, so that all processes forked from here share their memory.
-
-`python -m deploy.bringup.warm` imports those of a lab, so that Python compiles them. `make` runs it.
-"""
+"""Imports daemons, so that all processes forked from here share their memory."""
 
 from __future__ import annotations
 
@@ -40,8 +37,6 @@ SINGLE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_N
 def import_daemons(packages: Iterable[str]) -> list[str]:
     """Import daemons with all that they need later. Returns a message for each that cannot be imported."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
-    # httpx loads its own command line with `rich` and `click`, unless that import fails.
-    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]
     troubles = []
     gc.disable()  # imports make many objects and little garbage
     for package in packages:
@@ -63,14 +58,3 @@ def _prepare_libraries() -> None:
     if (table := sys.modules.get("apimachinery.schema.table")) is not None:
         with contextlib.suppress(FileNotFoundError):  # the daemon that needs it says so
             table.load()
-
-
-if __name__ == "__main__":
-    from deploy import topology
-    from deploy.plan import units
-
-    importlib.import_module("deploy.cli")
-    lab = topology.load(topology.TOPOLOGIES / "lab.yaml")
-    import_daemons(
-        units.packages_of(unit for host in lab.hosts for unit in units.units_for(lab, host, cgroup_root=""))
-    )

@@ -1,0 +1,246 @@
+"""The goals between hosts that run and a cluster that can be used, step by step.
+
+Some goals only look. Others also do what an operator of the hard way does by hand (`Goal.acts`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property, partial
+
+from deploy import addons
+from deploy.access import probes
+from deploy.access.api import Api, APIError, Unreachable, tls_context
+from deploy.access.control import HostDown
+from deploy.access.goals import Goal
+from deploy.access.readiness import deployment_lacking, node_lacking, refused
+from deploy.addons import applying, table
+from deploy.addons.folders import Folders
+from deploy.addons.table import AddOn
+from deploy.bringup import apiclients
+from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images
+from deploy.bringup.plan import Plan
+from deploy.hosts import start as hosts
+from deploy.hosts import staticpods
+from deploy.images import kept, nodes
+from deploy.plan import configs
+from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, STORE, WORKERS, Step
+from deploy.system import kernel
+from deploy.topology import API_PORT, Host
+from pki import kubeconfig
+
+MERGE = "application/merge-patch+json"
+DNS_SERVICE = "Service of cluster DNS applied"  # before other Services, which could take its address
+DNS_READY = "cluster DNS ready"
+HANDED_OVER = "add-ons given to their manager"
+
+
+def applied(addon: AddOn) -> str:
+    """The name of the goal that applies an add-on."""
+    return f"add-on {addon.name} applied"
+
+
+def now() -> str:
+    """The time as the API writes it."""
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
+@dataclass
+class Goals:
+    """The goals of one bring-up.
+
+    A node counts as Ready if its kubelet has reported after `since`. With `holds`, the hosts hold their
+    clients of the API.
+    """
+
+    plan: Plan
+    images: Images
+    since: str = ""
+    holds: bool = False
+    _imports: dict[tuple[str, str], ImageGoal] = field(default_factory=dict)
+    _applied: set[str] = field(default_factory=set)
+
+    @cached_property
+    def api(self) -> Api:
+        return Api.from_kubeconfig(self.plan.inventory.admin_kubeconfig)
+
+    @property
+    def api_answers(self) -> str:
+        """The name of the goal on which most others depend."""
+        return f"API answers on {self.plan.topology.outside_server}"
+
+    @cached_property
+    def _addons(self) -> list[AddOn]:
+        folders = Folders(self.plan.topology, self.plan.state)
+        return [addon for addon in table.of_steps(self.plan.steps) if not folders.is_removed(addon.name)]
+
+    def all(self) -> list[Goal]:
+        """The goals of the plan's steps, in their order."""
+        goals = [goal for step in self.plan.steps for goal in self.of_step(step)]
+        if self._addons:
+            goals.append(Goal(HANDED_OVER, self._hand_over, acts=True, after=applied(self._addons[-1])))
+        if self.holds:  # a client that lacks its role would wait for seconds
+            roles = tuple(applied(addon) for addon in self._addons if not addon.has_pods)
+            start = partial(apiclients.start, [self.plan.control(host) for host in self.plan.topology.hosts])
+            goals.append(Goal(apiclients.STARTED, start, acts=True, after=self.api_answers, prefers=roles))
+        return goals
+
+    def of_step(self, step: Step) -> Iterator[Goal]:
+        """The goals of one step."""
+        if step is STORE:
+            yield from self._store()
+        elif step is CONTROL_PLANE:
+            yield from self._control_plane()
+        elif step is WORKERS:
+            for host in self.plan.topology.nodes:
+                yield from self._node(host)
+        elif step is CLUSTER_DNS:
+            yield from self._dns()
+        yield from (self._addon_goal(addon) for addon in self._addons if addon.step is step)
+
+    def _network_of(self, host: Host) -> str:
+        return f"/proc/{self.plan.control(host).pid()}/ns/net"
+
+    def _image(self, host: Host, building: Building) -> ImageGoal:
+        """The probe that brings images to a node. Several goals can wait for the same one.
+
+        containerd imports them; the embedded runtime reads the archives itself.
+        """
+        kind = ImageArchive if self.plan.topology.runtime == "embedded" else ImageImport
+        return self._imports.setdefault((host.name, building.name), kind(self.plan, host, building))
+
+    def _image_goal(self, host: Host, building: Building) -> Goal:
+        probe = self._image(host, building)
+        return Goal(f"{host.name}: {building.name} imported", probe, probe.logs, acts=True, early=True)
+
+    # -- the control plane --------------------------------------------------------------------------------
+
+    def _store(self) -> Iterator[Goal]:
+        for host in self.plan.topology.by_role("controller"):
+            healthy = partial(probes.etcd_lacking, self._network_of(host))
+            logs = (self.plan.log(host, "etcdlite"),)
+            yield Goal(f"{host.name}: etcd member healthy", healthy, logs, early=True)
+
+    def _control_plane(self) -> Iterator[Goal]:
+        topology, state = self.plan.topology, self.plan.state
+        context = tls_context(kubeconfig.load(self.plan.inventory.admin_kubeconfig))
+        servers = []
+        for host in topology.by_role("controller"):
+            ready = partial(probes.lacking, state.router_netns, host.address, API_PORT, "/readyz", context)
+            logs, after = (self.plan.log(host, "apiserver"),), f"{host.name}: etcd member healthy"
+            servers.append(f"{host.name}: apiserver ready")
+            yield Goal(servers[-1], ready, logs, early=True, after=after)
+        haproxy = (state.log(topology.by_role("balancer")[0].name, "haproxy"),)
+        answers = partial(refused, partial(self.api.get, "/readyz"))
+        yield Goal(self.api_answers, answers, haproxy, prefers=tuple(servers))
+
+    # -- nodes --------------------------------------------------------------------------------------------
+
+    def _node(self, host: Host) -> Iterator[Goal]:
+        topology, state = self.plan.topology, self.plan.state
+        kubelet, basic = state.log(host.name, "kubelet"), self._image(host, self.images.basic)
+        yield self._image_goal(host, self.images.basic)
+        if topology.runtime != "embedded" and any(state.images.glob(kept.PATTERN)):
+            loaded = nodes.Catch(self.plan.control(host), state.images, lambda: basic.done)
+            yield Goal(f"{host.name}: loaded images imported", loaded, basic.logs, acts=True)
+        after = self.api_answers
+        if host.pod_cidr is None:
+            name = f"{host.name}: pods' network configured"
+            # All nodes get their CIDRs at about the same time. Until then, one probe is load enough.
+            first = f"{topology.nodes[0].name}: pods' network configured"
+            prefers = () if name == first else (first,)
+            configured = partial(self._configure_pods, host)
+            yield Goal(name, configured, (kubelet,), acts=True, after=after, prefers=prefers)
+            after = name
+        ready = partial(node_lacking, self.api, host.name, self.since)
+        yield Goal(f"{host.name}: node Ready", ready, (kubelet, *basic.logs), after=after)
+        if host.role == "controller":
+            yield from self._static_pods(host)
+
+    def _configure_pods(self, host: Host) -> str | None:
+        """Write the node's CNI configuration once the controller-manager has assigned its pod CIDR."""
+        try:
+            cidr = self.api.get(f"/api/v1/nodes/{host.name}").get("spec", {}).get("podCIDR")
+            if not cidr:
+                return "the node has no podCIDR yet"
+            routed = not kernel.filters_bridges()
+            text = configs.cni_conflist(cidr, self.plan.topology.network.pod_mtu, routed=routed).encode()
+            hosts.write_files(
+                self.plan.root(host), {configs.CNI_CONF: (text, configs.mode(configs.CNI_CONF))}
+            )
+        except (Unreachable, APIError, HostDown, OSError) as error:
+            return str(error)
+        return None
+
+    def _static_pods(self, host: Host) -> Iterator[Goal]:
+        needed = [self._image(host, building) for building in (self.images.basic, self.images.dns)]
+        written = partial(self._write_manifests, host, needed)
+        yield Goal(f"{host.name}: manifests of the control plane written", written, acts=True, early=True)
+        labels = {"metadata": {"labels": staticpods.NODE_LABELS}}
+        label = partial(self.api.request, "PATCH", f"/api/v1/nodes/{host.name}", labels, MERGE)
+        yield Goal(f"{host.name}: labelled as control plane", partial(refused, label), acts=True)
+
+    def _write_manifests(self, host: Host, needed: Sequence[ImageGoal]) -> str | None:
+        """Write the host's missing manifests once it has their images.
+
+        A pod that starts without its image waits ten seconds before the next try.
+        """
+        if not all(one.done for one in needed):
+            return "its images are not imported yet"
+        try:
+            staticpods.write_missing(self.plan.root(host), self.plan.manifests(host))
+        except (HostDown, OSError) as error:
+            return str(error)
+        return None
+
+    # -- cluster DNS and the other add-ons ----------------------------------------------------------------
+
+    def _dns(self) -> Iterator[Goal]:
+        topology, network = self.plan.topology, self.plan.topology.network
+        for host in topology.nodes:
+            yield self._image_goal(host, self.images.dns)
+        service = partial(applying.settle_services, self.api, self.plan.addon(table.DNS.name))
+        yield Goal(DNS_SERVICE, partial(refused, service), acts=True, after=self.api_answers)
+        controllers = topology.by_role("controller")
+        logs = tuple(
+            self.plan.log(host, unit) for host in controllers for unit in ("controllers", "scheduler")
+        )
+        ready = partial(deployment_lacking, self.api, "kube-system", "clusterdns")
+        yield Goal(DNS_READY, ready, logs, after=applied(table.DNS))
+        for host in topology.nodes:
+            # Ask through this host's kube-proxy: the Deployment's status may be older than a crash.
+            name = f"kubernetes.default.svc.{network.cluster_domain}"
+            answers = partial(probes.dns_lacking, self._network_of(host), network.cluster_dns, name)
+            kubeproxy = (self.plan.state.log(host.name, "kubeproxy"),)
+            yield Goal(f"{host.name}: cluster DNS answers", answers, kubeproxy, after=DNS_READY)
+
+    def _addon_goal(self, addon: AddOn) -> Goal:
+        nodes = self.plan.topology.nodes if addon.has_pods else ()
+        apply = partial(self._apply, addon, [self._image(host, self.images.dns) for host in nodes])
+        # Otherwise all its pods would go to the node that is ready first.
+        usable = tuple(f"{host.name}: node Ready" for host in nodes if len(nodes) > 1)
+        after = DNS_SERVICE if addon.step is CLUSTER_DNS else self.api_answers
+        return Goal(applied(addon), apply, acts=True, after=after, prefers=usable)
+
+    def _apply(self, addon: AddOn, needed: Sequence[ImageGoal]) -> str | None:
+        """Apply one add-on once the nodes have its image."""
+        if not all(one.done for one in needed):
+            return "its image is not imported yet"
+        if lacking := refused(lambda: applying.settle(self.api, self.plan.addon(addon.name))):
+            return lacking
+        self._applied.add(addon.name)
+        return None
+
+    def _hand_over(self) -> str | None:
+        """Write all add-ons into the folders of the add-on managers.
+
+        Not one by one: a manager removes what is not in its folder, and does nothing without a folder.
+        """
+        if lacking := [addon for addon in self._addons if addon.name not in self._applied]:
+            return f"waits for: {applied(lacking[0])}"
+        folders, values = Folders(self.plan.topology, self.plan.state), self.plan.addon_values()
+        for addon in self._addons:
+            folders.write(f"{addon.name}.yaml", addons.render(addon.name, values).encode())
+        return None

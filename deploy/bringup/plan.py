@@ -1,0 +1,123 @@
+"""What a cluster must have after some steps: certificates, files, units, static pods and add-ons.
+
+`up` makes it so, `hardway lab check` compares a reader's work with it, and machines get a part of it.
+"""
+
+from __future__ import annotations
+
+import base64
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from deploy import ROOT, addons
+from deploy.access.control import Control
+from deploy.access.goals import Reporter
+from deploy.bringup import doctor, updates
+from deploy.hosts import staticpods
+from deploy.images import standard
+from deploy.outside import plan as beside
+from deploy.plan import configs, steps
+from deploy.plan.state import State
+from deploy.plan.steps import STEPS, Step
+from deploy.plan.units import METRICS_PORT, Unit, unit_names, units_for
+from deploy.topology import Host, Topology
+from pki import layout
+from pki.layout import Inventory
+
+Files = dict[str, tuple[bytes, int]]
+"""Files of a host: path -> (content, mode)."""
+
+
+@dataclass(frozen=True)
+class Plan:
+    """One cluster, with all steps of `deploy.plan.steps` or some of them."""
+
+    topology: Topology
+    state: State
+    steps: Sequence[Step] = STEPS
+
+    def control(self, host: Host) -> Control:
+        """The control connection to a host."""
+        return Control(host.name, self.state.socket(host.name))
+
+    def root(self, host: Host) -> Path:
+        """The file tree of a running host, as this process sees it. Raises HostDown."""
+        return updates.root(self.state, host)
+
+    def log(self, host: Host, unit: str) -> Path:
+        """The log that says why a daemon does not work: its own, or the kubelet's for a static pod."""
+        return self.state.log(host.name, unit if unit in unit_names(self.topology, host) else "kubelet")
+
+    @cached_property
+    def inventory(self) -> Inventory:
+        """The places of keys, certificates and kubeconfigs."""
+        return Inventory(self.state.root / "pki", self.topology.cluster_names())
+
+    def make_certificates(self, report: Reporter) -> Inventory:
+        """Make or renew the PKI. The result says which files have changed."""
+        parts = [step.makes for step in self.steps if step.makes is not None]
+        inventory = layout.generate(self.state.root, self.topology.cluster_names(), parts=parts)
+        count = len(layout.leaves(inventory.names)) + len(layout.AUTHORITIES)
+        report.step(f"certificates: {count}, {len(inventory.changed)} files made or renewed")
+        return inventory
+
+    def files(self, host: Host, machine: configs.Machine) -> Files:
+        """The files of a host. Its certificates must have been made."""
+        rendered = configs.files_for(
+            self.topology, host, machine, cgroup_root=self.state.host_cgroup(host.name)
+        )
+        files = {
+            path: (text.encode(), configs.mode(path))
+            for path, text in rendered.items()
+            if steps.of_file(path) in self.steps
+        }
+        for path, source in self.inventory.host_files(host.name).items():
+            if steps.of_file(path) in self.steps:
+                files[path] = (source.read_bytes(), source.stat().st_mode & 0o777)
+        return files
+
+    def units(self, host: Host) -> tuple[Unit, ...]:
+        """The units of a host."""
+        units = units_for(self.topology, host, cgroup_root=self.state.host_cgroup(host.name))
+        proxies = beside.proxy_environment(self.topology, os.environ)
+        pulls = {"kubelet"} if self.topology.runtime == "embedded" else set()
+        return tuple(
+            replace(unit, environment={**proxies, **unit.environment})
+            if unit.program is not None or unit.name in pulls
+            else unit
+            for unit in units
+            if steps.of_unit(unit.name) in self.steps
+        )
+
+    @cached_property
+    def daemons_image(self) -> standard.Archive:
+        """The image of cluster DNS; for static pods, of all daemons.
+
+        Its name is computed once: the sources may change while the cluster comes up.
+        """
+        archive = standard.daemons if self.topology.has_static_pods else standard.dns
+        return archive(self.state.images, ROOT)
+
+    def manifests(self, host: Host) -> Files:
+        """The manifests of the host's static pods. Empty if it has none."""
+        image = self.daemons_image.references[0] if self.topology.has_static_pods else ""
+        return staticpods.manifests(self.topology, host, image, doctor.machine())
+
+    def addon(self, name: str) -> list[dict[str, Any]]:
+        """The objects of an add-on, with the values of this cluster."""
+        return addons.load(name, self.addon_values())
+
+    def addon_values(self) -> dict[str, str]:
+        """The values of this cluster for the manifests of add-ons."""
+        authority = self.inventory.path("ca.pem").read_bytes()  # of the metrics-servers, too
+        return {
+            "CLUSTER_DNS": self.topology.network.cluster_dns,
+            "CLUSTER_DOMAIN": self.topology.network.cluster_domain,
+            "DNS_IMAGE": self.daemons_image.references[0],
+            "METRICS_PORT": str(METRICS_PORT),
+            "CLUSTER_CA": base64.b64encode(authority).decode(),
+        }

@@ -1,0 +1,150 @@
+"""Starts the hosts of a plan that are down.
+
+Forking forces the order. A host's daemons are imported, then it is forked, and only after the last host may
+this process open connections.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+
+from deploy.access import runtimes
+from deploy.access.goals import Reporter
+from deploy.bringup import apiclients, doctor, podnetwork, preload
+from deploy.bringup.finding import render
+from deploy.bringup.plan import Plan
+from deploy.hosts import network, staticpods
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
+from deploy.images import stock
+from deploy.outside import claim, router
+from deploy.outside import plan as beside
+from deploy.plan import configs
+from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit, packages_of
+from deploy.system import cgroups
+from deploy.topology import Host
+
+CONTAINERD = "var-lib/containerd"  # its images, below a host's state
+
+
+class UpError(Exception):
+    """The cluster cannot be brought up; the message says what is missing."""
+
+
+@dataclass
+class Start:
+    """One start of hosts. With `holds`, their clients of the API wait until they are told to start."""
+
+    plan: Plan
+    report: Reporter
+    holds: bool = False
+
+    def preflight(self, down: Sequence[Host]) -> None:
+        """Check the machine first. Raises UpError, which names everything that is missing."""
+        cluster_up = not any(host.role == "balancer" for host in down)
+        findings = doctor.before_start(self.plan.topology, self.plan.state.root, cluster_up=cluster_up)
+        fatal = [finding for finding in findings if not finding.ok and finding.fatal]
+        if fatal:
+            raise UpError("this machine cannot carry the lab yet:\n" + render(fatal))
+        for finding in findings:
+            if not finding.ok:
+                self.report.step(f"warning: {finding.name}: {finding.detail} -> {finding.remedy}")
+
+    def run(self, down: Sequence[Host]) -> None:
+        """Start controllers and balancer, then workers. The router starts with the first of them.
+
+        The store finds its leader while the daemons of the workers are imported.
+        Raises HostError, NetworkError, UpError.
+        """
+        workers = [host for host in down if host.role == "worker"]
+        self._group([host for host in down if host not in workers])
+        for host in workers:
+            images = self.plan.state.host(host.name) / CONTAINERD
+            if self.plan.topology.runtime != "embedded" and not images.exists():
+                stock.give(self.plan.daemons_image, images)
+        self._group(workers)
+
+    def _group(self, group: Sequence[Host]) -> None:
+        has_router = router.control(self.plan.state).is_up()
+        gateway = () if has_router else beside.units(self.plan.topology, os.environ, "")
+        if group or gateway:
+            self.import_daemons([*(unit for host in group for unit in self.plan.units(host)), *gateway])
+            self.fork(group)
+
+    def import_daemons(self, units: Iterable[Unit]) -> None:
+        """Import every daemon once, so that all processes forked from here share the memory."""
+        started = time.monotonic()
+        names = packages_of(units)
+        for trouble in preload.import_daemons(names):
+            self.report.step(f"warning: {trouble}")
+        threads = doctor.thread_count()
+        if threads != 1:
+            raise UpError(
+                f"importing the daemons started {threads - 1} threads: forking now would not be safe"
+            )
+        self.report.step(f"imported {len(names)} daemons in {time.monotonic() - started:.2f} s")
+
+    def fork(self, down: Sequence[Host]) -> None:
+        """Fork these hosts, and create the network that they share."""
+        topology, state = self.plan.topology, self.plan.state
+        state.run.mkdir(parents=True, exist_ok=True)
+        state.run.chmod(0o700)
+        if network.open_router(state.router_netns, topology.network):
+            self.report.step("lab network: bridge and router")
+        runtimes.remember(state, topology)
+        for host in down:
+            podnetwork.drop_outdated(state.host(host.name), topology.network)
+        machine = doctor.machine()
+        plans = [self.host_plan(host, machine) for host in down]
+        for host in down:
+            if host.role == "controller":
+                staticpods.prepare(state.host(host.name), self.plan.manifests(host))
+        if not router.control(state).is_up():
+            router.lead_out(state, topology)
+            plans.append(router.planned(state, topology, os.environ))
+        names: list[str] = []
+        try:
+            hosts.raise_hosts(state, topology, plans, cgroups.find(), on_up=names.append)
+        finally:
+            for plan in plans:
+                for sock in plan.sockets.values():
+                    sock.close()
+        self.report.step(f"hosts up: {', '.join(names)}")
+
+    def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
+        """Everything that `host` needs to start."""
+        units = self.plan.units(host)
+        sockets: dict[str, socket.socket] = {}
+        if host.role == "balancer":
+            outside = self._listen_outside()
+            sockets[OUTSIDE_FD_VARIABLE] = outside
+            if addresses := self.plan.topology.network.load_balancers:
+                with contextlib.suppress(OSError):  # `preflight` has warned
+                    sockets[claim.VARIABLE] = claim.claim(addresses)
+            descriptor = outside.fileno()
+            number = {OUTSIDE_FD_VARIABLE: str(descriptor)}
+            units = tuple(
+                replace(unit, environment={**unit.environment, **number}, inherits=(descriptor,))
+                for unit in units
+            )
+        if self.holds:
+            units = apiclients.hold(units)
+        return HostPlan(host=host, units=units, files=self.plan.files(host, machine), sockets=sockets)
+
+    def _listen_outside(self) -> socket.socket:
+        """The cluster's only listening socket in the machine's own network."""
+        sock = socket.socket()
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            sock.bind(self.plan.topology.outside)
+        except OSError as error:
+            sock.close()
+            address, port = self.plan.topology.outside
+            raise UpError(f"cannot listen on {address}:{port}: {error}") from error
+        sock.listen(1024)
+        return sock
