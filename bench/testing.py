@@ -8,7 +8,10 @@ CPU seconds can be compared on a busy machine too.
 from __future__ import annotations
 
 import contextlib
+import itertools
+import os
 import shutil
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -16,10 +19,11 @@ import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 from bench.load import Row, heading, percentile, show
 from bench.processes import cpu_seconds, descendants, pss
-from hardway.testing import Cluster, start
+from hardway.testing import Cluster, explore, start
 from hardway.testing.plane.files import Place
 from tests.ports import free_port
 
@@ -32,6 +36,11 @@ began = time.perf_counter()
 import hardway.testing.plugin
 print(time.perf_counter() - began)
 """
+FIRST_TEST = """\
+def test_first(hardway):
+    hardway.apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
+"""
+OPERATORS = Path(__file__).resolve().parents[1] / "tests" / "hardway" / "operators"
 INTERPRETER = "import sys; print(flush=True); sys.stdin.read()"
 
 
@@ -140,6 +149,27 @@ def plugin() -> float:
     )
 
 
+def first_test() -> float:
+    """The seconds of a whole `pytest` with one test that writes an object."""
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "test_first.py").write_text(FIRST_TEST)
+        only_ours = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        command = [sys.executable, "-m", "pytest", "-p", "hardway.testing.plugin"]
+        began = time.perf_counter()
+        subprocess.run(command, cwd=folder, env=only_ours, check=True, capture_output=True)
+        return time.perf_counter() - began
+
+
+def explored_fault() -> float:
+    """The median seconds from one trial's result to the next: a correct operator, two steps, `quiet` 1 s."""
+    ends: list[float] = []
+    command = [sys.executable, str(OPERATORS / "leak.py"), "--fixed"]
+    found = explore(command, OPERATORS / "scenario.yaml", tell=lambda _: ends.append(time.perf_counter()))
+    if found.code:
+        raise RuntimeError(f"exploring a correct operator has failed: {found.problem or found.findings}")
+    return statistics.median(later - earlier for earlier, later in itertools.pairwise(ends[1:]))
+
+
 def main() -> None:
     heading("A Kubernetes API for tests")
     show(Row("import of the pytest plugin", 1000 * plugin(), "ms", 10, more=False))
@@ -149,6 +179,8 @@ def main() -> None:
         Row("a namespace made, median", percentile(made, 0.5), "ms", 20, more=False),
         Row("an empty namespace deleted, median", percentile(gone, 0.5), "ms"),
     )
+    show(Row("pytest with a first test", min(first_test() for _ in range(ROUNDS)), "s"))
+    show(Row("an explored fault, median", explored_fault(), "s"))
     if shutil.which("etcd"):
         show(*_best(etcd).rows("real etcd"))
     else:
