@@ -5,28 +5,33 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.hardway.conftest import ROOT
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = pytest.mark.timeout(900)
 
-BLOCK = re.compile(r"<!-- (file: (?P<file>\S+)|run) -->\n```\w+\n(?P<text>.*?)```", re.DOTALL)
+BLOCK = re.compile(r"<!-- (?P<kind>file|run|fail): (?P<detail>.+?) -->\n```\w+\n(?P<text>.*?)```", re.DOTALL)
+"""A file with its name, or a command that passes or fails with a text in its output."""
 
 
-def test_the_page_leads_to_a_tested_operator(python: Path, tmp_path: Path) -> None:
+def test_the_page_leads_from_a_test_to_a_bug_and_its_correction(python: Path, tmp_path: Path) -> None:
     blocks = list(BLOCK.finditer((ROOT / "docs" / "testing.md").read_text()))
-    assert len(blocks) == 5
+    assert len(blocks) == 10
     # Its `pytest` is the one of the environment, which has the package installed.
     (tmp_path / "pytest").write_text(f'#!/bin/sh\nexec {python} -m pytest -p no:cacheprovider "$@"\n')
     (tmp_path / "pytest").chmod(0o755)
-    environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    environment = {
+        **os.environ,
+        "PATH": f"{tmp_path}:{python.parent}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+    }
     for block in blocks:
-        if block["file"]:
-            (tmp_path / block["file"]).parent.mkdir(exist_ok=True)
-            (tmp_path / block["file"]).write_text(block["text"])
+        if block["kind"] == "file":
+            (tmp_path / block["detail"]).parent.mkdir(exist_ok=True)
+            (tmp_path / block["detail"]).write_text(block["text"])
             continue
         ran = subprocess.run(
             ["sh", "-ec", block["text"]],
@@ -35,7 +40,7 @@ def test_the_page_leads_to_a_tested_operator(python: Path, tmp_path: Path) -> No
             capture_output=True,
             text=True,
             check=False,
-            timeout=280,
+            timeout=600,
         )
-        assert ran.returncode == 0, ran.stdout + ran.stderr
-        assert "1 passed" in ran.stdout
+        assert ran.returncode == (block["kind"] == "fail"), ran.stdout + ran.stderr
+        assert block["detail"] in ran.stdout
