@@ -36,6 +36,13 @@ def _has_recent_kubectl() -> bool:
     return int(json.loads(said.stdout)["clientVersion"]["minor"].rstrip("+")) >= 25
 
 
+def _has_client_go() -> bool:
+    """Go, and client-go 1.31 or newer as Debian packages it, in GOPATH or in Debian's place."""
+    typed = "src/k8s.io/client-go/gentype"
+    places = os.environ.get("GOPATH", "/usr/share/gocode").split(os.pathsep)
+    return bool(shutil.which("go")) and any(Path(each, typed).is_dir() for each in places)
+
+
 def _has_cgroups() -> bool:
     from kubelet.embedded import isolation
 
@@ -51,6 +58,7 @@ def _has_seccomp_profile() -> bool:
 TRAITS: Mapping[str, Callable[[], bool]] = {
     "apt": lambda: shutil.which("apt-get") is not None,
     "cgroup-limits": _has_cgroups,
+    "client-go": _has_client_go,
     "freezer-v1": Path("/sys/fs/cgroup/freezer/cgroup.procs").exists,
     "git-history": _has_history,
     "glibc": lambda: hasattr(ctypes.CDLL(None), "malloc_trim"),

@@ -23,7 +23,9 @@ def read(source: Any) -> Iterator[Object]:
     OSError.
     """
     if isinstance(source, Mapping):
-        yield from source["items"] if source.get("kind") == "List" else [dict(source)]
+        if not source.get("kind") or (source["kind"] == "List" and "items" not in source):
+            raise ValueError(f"this is no Kubernetes object: {str(source)[:60]!r}")
+        yield from read(source["items"] or []) if source["kind"] == "List" else [dict(source)]
     elif isinstance(source, Path) or (isinstance(source, str) and names_a_path(source)):
         yield from _read_path(Path(source))
     elif isinstance(source, str):

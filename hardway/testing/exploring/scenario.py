@@ -85,11 +85,11 @@ def _scenario(given: Any, base: Path) -> Scenario:
     if not found.get("steps"):
         raise ValueError("it has no steps")
     scenario = Scenario(**found)
-    if not scenario.quiet <= scenario.patience <= scenario.timeout:
-        raise ValueError("quiet must not be longer than patience, and patience not longer than timeout")
     if scenario.without and scenario.level == "api":
         raise ValueError("without: no controllers run at level api")
-    return scenario
+    patience = max(scenario.patience, scenario.quiet)
+    timeout = scenario.timeout if "timeout" in found else max(scenario.timeout, 3 * patience)
+    return dataclasses.replace(scenario, patience=patience, timeout=timeout)
 
 
 def _fields(given: Any, known: tuple[str, ...]) -> dict[str, Any]:

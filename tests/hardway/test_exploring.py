@@ -1,0 +1,147 @@
+"""Exploring finds the classic bugs of operators, and nothing in correct ones or in our own controllers."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from hardway.testing import Namespace, eventually, explore
+from hardway.testing.exploring import reports
+from tests.needs import is_met, require
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+OPERATORS = Path(__file__).with_name("operators")
+SCENARIO = OPERATORS / "scenario.yaml"
+LONG = is_met("HARDWAY_LONG=1")
+BUGS = {
+    "duplicate": ("lose", "duplicate: 2 of ConfigMap one-*, not 1"),
+    "leak": ("kill", "leak: ConfigMap one exists, but should not"),
+    "conflict": ("conflict", "never settles: `until` is not met by Order one"),
+    "stale": ("stale", "duplicate: "),
+    "endless": ("lose", "endless writes: "),
+}
+"""For each operator, the fault that shows its bug, and the finding."""
+
+
+def built(name: str, folder: Path) -> Path:
+    """A Go program of the folder `operators`. GOPATH must have client-go, as Debian packages it."""
+    require("client-go")
+    settings = {"GO111MODULE": "off", "GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}
+    settings["GOPATH"] = os.environ.get("GOPATH", "/usr/share/gocode")
+    build = ["go", "build", "-o", folder / name, OPERATORS / f"{name}.go"]
+    subprocess.run(build, env={**os.environ, **settings}, check=True)
+    return folder / name
+
+
+@pytest.fixture(scope="module", params=BUGS)
+def operator(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> list[str]:
+    if request.param == "stale":
+        return [str(built("stale", tmp_path_factory.mktemp("go")))]
+    return [sys.executable, str(OPERATORS / f"{request.param}.py")]
+
+
+def test_the_ordinary_test_passes_with_the_bug(hardway: Namespace, operator: list[str]) -> None:
+    hardway.apply(OPERATORS / "crd.yaml")
+    order = {"apiVersion": "example.com/v1", "kind": "Order", "metadata": {"name": "one"}, "spec": {"a": "b"}}
+    with hardway.operator(operator):
+        hardway.wait_for(hardway.create(order), {"status": {"phase": "Ready"}})
+        (made,) = hardway.list("v1", "ConfigMap")
+        hardway.delete(order)
+        hardway.wait_gone(order)
+        eventually(lambda: "ownerReferences" in made["metadata"] or not hardway.list("v1", "ConfigMap"))
+
+
+@pytest.mark.parametrize("seed", range(3 if LONG else 1))
+def test_the_bug_is_found(operator: list[str], seed: int) -> None:
+    fault, finding = BUGS[Path(operator[-1]).stem]
+    found = explore(operator, SCENARIO, faults=[fault], stop=True, seed=seed)
+    assert found.code == 1, reports.text(found, str)
+    assert str(found.findings[0]).startswith(finding)
+
+
+@pytest.mark.parametrize("seed", range(3 if LONG else 1))
+def test_nothing_is_found_after_the_correction(operator: list[str], seed: int) -> None:
+    faults = ["kill", "lose", "conflict", "stale"] if LONG else [BUGS[Path(operator[-1]).stem][0]]
+    found = explore([*operator, "--fixed"], SCENARIO, faults=faults, seed=seed)
+    assert found.code == 0, reports.text(found, str)
+    assert all(each.reached for each in found.trials)
+
+
+@pytest.mark.parametrize("controllers", ["deployment,replicaset", "job", "statefulset"])
+def test_our_own_controllers(controllers: str) -> None:
+    scenario = Path(__file__).with_name("controllers") / f"{controllers.partition(',')[0]}.yaml"
+    flags = ["--kubeconfig={kubeconfig}", f"--controllers={controllers}", "--leader-elect=false"]
+    command = [sys.executable, "-m", "controllers", *flags, "--secure-port=0"]
+    found = explore(command, scenario, budget=30 if LONG else 3)
+    assert found.code == 0, reports.text(found, str)
+
+
+def hardway_command(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "hardway", *arguments]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def test_the_command_reports_and_its_line_repeats(tmp_path: Path) -> None:
+    scenario = tmp_path / "a scenario.yaml"
+    given = "  faults: {do: answer, status: 500, verb: patch, resource: orders/status}\n- delete:"
+    text = SCENARIO.read_text().replace("crd.yaml", str(OPERATORS / "crd.yaml")).replace("- delete:", given)
+    scenario.write_text(text.replace("patience: 4", "patience: 1"))
+    options = ["--budget=0", "--roles", f"--junit={tmp_path}/new/junit.xml"]
+    ran = hardway_command("explore", scenario, *options, "--", sys.executable, OPERATORS / "duplicate.py")
+    assert ran.returncode == 1, ran.stdout + ran.stderr
+    assert 'resources: ["configmaps"], verbs: ["create"]' in ran.stdout
+    (suite,) = ElementTree.parse(tmp_path / "new" / "junit.xml").getroot()
+    assert (suite.get("tests"), suite.get("failures")) == ("2", "1")
+    told = suite.findtext("testcase[@name='given:1']/failure", "")
+    assert "500 patch orders.example.com/status one" in told
+    again = hardway_command(*shlex.split(told.splitlines()[-1])[1:])
+    assert again.returncode == 1
+    assert "duplicate: 2 of ConfigMap one-*, not 1" in again.stdout
+
+
+LOOKS = "kubectl get configmaps --cache-dir=; "
+APPLY = "steps: [{apply: {apiVersion: v1, kind: Secret, metadata: {name: a, finalizers: [example.com/a]}}"
+
+
+@pytest.mark.needs("kubectl")
+@pytest.mark.parametrize(
+    ("steps", "script", "code", "said"),
+    [
+        (
+            "}]",
+            "kubectl create cm a --from-literal=k=$$",
+            2,
+            "differ after the start:\n  ConfigMap a: data.k",
+        ),
+        ("}]", "echo no database; exit 3", 2, "status 3. The end of its log:\n"),
+        ("}]", "true", 2, "has made no write"),
+        (", faults: {do: lose}}]", "true", 2, "a fault never matched: step 1"),
+        (
+            "}, {delete: {apiVersion: v1, kind: Secret, metadata: {name: a}}}]",
+            "true",
+            1,
+            "held by example.com/a",
+        ),
+        ("}]", "kubectl create cm a || exit 1", 1, "never settles: the operator has ended 6 times"),
+    ],
+    ids=["unsteady", "dies", "idle", "unmatched", "stuck", "crash loop"],
+)
+def test_what_is_no_difference(tmp_path: Path, steps: str, script: str, code: int, said: str) -> None:
+    (tmp_path / "s.yaml").write_text(f"level: api\nquiet: 0.5\npatience: 1\n{APPLY}{steps}")
+    command = ["sh", "-c", f"HOME={tmp_path}; {LOOKS}{script}; sleep 600"]
+    ran = hardway_command("explore", tmp_path / "s.yaml", "--stop", "--", *command)
+    assert (ran.returncode, said in ran.stdout + ran.stderr) == (code, True), ran.stdout + ran.stderr
+
+
+def test_a_go_suite_sets_faults_over_http(tmp_path: Path) -> None:
+    suite = built("suite", tmp_path)
+    ran = hardway_command("api", "--", suite, '{"do": "lose", "verb": "delete"}')
+    assert "passed" in ran.stderr, ran.stderr
+    assert ran.returncode == 1
+    assert ran.stderr.endswith("hardway: a fault never matched: lose on delete\n")
