@@ -223,8 +223,9 @@ def take(ca: str, units: Sequence[str], files: Sequence[str] = (), environment: 
     if wrong := [sentence for unit, sentence in obstacles().items() if unit in ("", *units)]:
         sys.exit("; ".join(wrong))
     made = {**record(), "ca": ca}
-    for folder in (KEPT, KEPT / "files"):
-        folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    KEPT.mkdir(parents=True, exist_ok=True, mode=0o700)
+    KEPT.chmod(0o700)
+    write(KEPT / MADE, json.dumps(made).encode())
     for name in set(units) - set(made["units"]):
         was = [word for word in ("enabled", "active") if attempt("systemctl", f"is-{word}", name)]
         made["units"][name] = [*was, *(["empty"] if name == "containerd" and not entries(CONTAINERD) else [])]
@@ -232,7 +233,8 @@ def take(ca: str, units: Sequence[str], files: Sequence[str] = (), environment: 
         made["files"][str(path)] = os.path.lexists(path)
         made["folders"] += [str(folder) for folder in path.parents if not folder.exists()]
         if os.path.lexists(path):
-            run("cp", "--archive", "--remove-destination", "--parents", str(path), str(KEPT / "files"))
+            packed(KEPT, str(path)).parent.mkdir(parents=True, exist_ok=True)
+            run("cp", "--archive", "--remove-destination", "-T", str(path), str(packed(KEPT, str(path))))
     made["environments"] = sorted({*made["environments"], environment} - {""})
     write(KEPT / MADE, json.dumps(made).encode())
 

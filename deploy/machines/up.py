@@ -125,7 +125,7 @@ class Up:
             self.report.step(f"{name}: {line}")
 
         remote.run(RECEIVE, give=lambda stdin: package.write(stdin, present=present))
-        install = f"python3 {INCOMING}/install.py --timeout {self.timeout:.0f}"
+        install = f"python3 {INCOMING}/install.py --timeout {self.timeout:.0f} 2>&1"
         install = f"{install}; code=$?; rm -rf {INCOMING}; exit $code"
         code, _ = remote.run(install, on_line=on_line, may_fail=(1,))
         if code != 0:

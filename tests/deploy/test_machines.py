@@ -410,6 +410,18 @@ def test_a_change_that_does_not_work_can_be_undone(machine: Path, monkeypatch: p
     assert (install.HOME / "current").readlink() == Path("python-old")
 
 
+def test_a_replaced_file_comes_back_and_foreign_ones_stay(machine: Path) -> None:
+    config, notes = machine / "config", install.HOME / "checkout/notes"
+    install.write(config, b"mine", 0o640)
+    install.write(notes, b"mine")
+    for name in ("old", "new", "newer"):
+        assert install.install(_folder(machine, name, name), 1) and config.read_text() == name
+    assert install.remove() == ["x"]
+    assert (config.read_text(), config.stat().st_mode & 0o777) == ("mine", 0o640)
+    assert list(install.HOME.iterdir()) == [notes.parent]
+    assert not install.KEPT.exists() and not install.UNITS.exists()
+
+
 def test_an_upgrade_that_works_can_be_undone_and_done_again(machine: Path) -> None:
     for name in ("old", "new"):
         assert install.install(_folder(machine, name, name), 1)

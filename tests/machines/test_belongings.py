@@ -106,7 +106,7 @@ def test_a_refused_up_and_the_clean_after_it_change_nothing(site: Site) -> None:
 
 def test_clean_takes_back_an_up_that_did_not_end(site: Site) -> None:
     before = site.look()
-    site.hardway("up", "--timeout", "0.1", code=1)
+    assert "does not work" in site.hardway("up", "--timeout", "0.1", code=1)
     assert site.look() != before
     site.hardway("clean")
     assert sorted(site.look() ^ before) == []
