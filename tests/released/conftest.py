@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from collections.abc import Iterator
+from importlib import metadata
 from pathlib import Path
 
 import pytest
@@ -22,6 +25,16 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
         collector.add_marker(pytest.mark.needs("git-history"))
 
 
+def _lacking(lock: str) -> list[str]:
+    """The requirements of a lock file that today's environment does not meet."""
+    locked = re.findall(r"(?m)^([\w.-]+)==(\S+)", lock)
+    return [f"{name}=={version}" for name, version in locked if version not in _installed(name)]
+
+
+def _installed(name: str) -> list[str]:
+    return [found.version for found in metadata.distributions(name=name)]
+
+
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request: pytest.FixtureRequest) -> Iterator[Version]:
     with tempfile.TemporaryDirectory(prefix="hardway-released-") as name:
@@ -30,9 +43,10 @@ def release(request: pytest.FixtureRequest) -> Iterator[Version]:
         subprocess.run(["tar", "-x", "-C", name], input=archive, check=True)
         python = str(tree / ".venv/bin/python")
         run([sys.executable, "-m", "venv", "--without-pip", str(tree / ".venv")])
-        install = ["install", "--quiet", "--no-deps", "--no-compile", "-r", str(tree / "requirements.lock")]
-        run([sys.executable, "-m", "pip", "--python", python, *install], timeout=900)
         (packages,) = tree.glob(".venv/lib/python*/site-packages")
-        (packages / "release.pth").write_text(name)
+        (packages / "release.pth").write_text(f"{name}\n{sysconfig.get_path('purelib')}\n")
+        if lacking := _lacking((tree / "requirements.lock").read_text()):
+            install = ["install", "--quiet", "--no-deps", *lacking]
+            run([sys.executable, "-m", "pip", "--python", python, *install], timeout=600)
         run([python, str(tree / "hatch_build.py")], timeout=300)
         yield Version(tree, python)
