@@ -17,6 +17,17 @@ from deploy.topology import TOPOLOGIES
 from tests.e2e.lab import OUTSIDE, Lab
 from tests.needs import require
 
+DAEMONS = (
+    "apiserver",
+    "cloudcontroller",
+    "controllers",
+    "kubelet",
+    "kubeproxy",
+    "metricsserver",
+    "scheduler",
+)
+DEBUG = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v": 4}} for name in DAEMONS}
+
 
 @contextlib.contextmanager
 def _running() -> Iterator[Lab]:
@@ -26,12 +37,15 @@ def _running() -> Iterator[Lab]:
         document["name"], document["outside"] = "e2e", OUTSIDE
         # In the lab, where the clients of these tests are.
         document["network"]["loadBalancers"] = "10.240.1.0/27"
+        document["units"] = DEBUG
         topology = Path(folder) / "e2e.yaml"
         topology.write_text(yaml.safe_dump(document))
         made = Lab(topology, Path(folder) / "state")
         try:
             print(made.hardway("up", timeout=300))
             yield made
+            logs = made.state.glob("hosts/*/var-log/*.log")
+            assert [log for log in logs if b"--- Logging error ---" in log.read_bytes()] == []
         finally:
             made.hardway("clean", timeout=120)
 

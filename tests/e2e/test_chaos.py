@@ -12,11 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from deploy import topology
+from deploy import ROOT, topology
 from deploy.access.control import Control
 from deploy.chaos import disks
 from deploy.chaos.lab import Lab as ChaosLab
 from deploy.plan.state import State
+from tests import pages
 from tests.e2e.lab import Lab, eventually, run
 
 pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster]
@@ -177,6 +178,13 @@ def test_a_fault_ends_with_its_command(lab: Lab) -> None:
         process.send_signal(number)
         process.communicate(timeout=60)
         eventually("it is undone", lambda: lab.hardway("chaos", "active") == "")
+
+
+def test_the_commands_of_the_page(lab: Lab) -> None:
+    run_one, by_hand, listing = pages.hardway_calls((ROOT / "docs/chaos.md").read_text())
+    assert "0 violations in 1 scenario" in lab.hardway(*run_one, timeout=600)
+    assert "partition" in lab.hardway(*by_hand)
+    assert "leader-killed" in lab.hardway(*listing)
 
 
 @pytest.mark.core

@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy import topology
+from deploy import ROOT, topology
 from deploy.access.control import Control
 from deploy.plan import state
-from tests import elsewhere
+from tests import elsewhere, pages
 from tests.deploy import benchmark
 from tests.e2e.lab import Lab
 
@@ -139,3 +139,8 @@ def test_renewed_certificates_reach_running_hosts(lab: Lab) -> None:
         served = lab.on_host("controller-0", "sh", "-c", script, "sh", address)
         assert served.strip() == (lab.state / "pki" / f"{file}.pem").read_text().strip()
     assert "new certificates" not in lab.hardway("up")
+
+
+def test_the_command_of_the_page_shows_the_audit_log(lab: Lab) -> None:
+    (call,) = pages.hardway_calls((ROOT / "docs/security.md").read_text())
+    assert '"auditID"' in lab.hardway(*call)
