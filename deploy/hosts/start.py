@@ -113,6 +113,8 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
     stage.mkdir(exist_ok=True)
     binds = {**plan.shares, **{path: Bind(source) for path, source in own.items()}}
     Builder(base, stage, tree, rootless.inside(), say).build(binds)
+    if not plan.own_network:  # what slirp4netns mounts for its sandbox would cover the router's own /tmp
+        linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
     _write_programs()
     return tree
 

@@ -66,7 +66,8 @@ readme() {
     example=$(sed -n '/^<!-- run: kubectl -->$/,/^```$/p' README.md | sed '1,2d;$d')
     check "sudo make up" sudo make up || return
     check "the machine's bridges are not filtered" says '^0$' cat /proc/sys/net/bridge/bridge-nf-call-iptables
-    check "the README's example" timeout 400 bash -ex -c "$example"
+    check "the README's example" timeout 120 bash -ex -c "$example"
+    check "no unit crashes" fails says "times in a row" $hardway status
     check "status, as the user" says "leader.*KiB" without_sudo make status
     check "logs, as the user" without_sudo $hardway logs worker-0 kubelet
     check "doctor, as the user" without_sudo $hardway doctor
