@@ -43,10 +43,7 @@ BEFORE = KEPT / "before"  # the installation before the last change, as a folder
 STORE = Path("/var/lib/etcd")
 JOIN = Path("/run/systemd/system/etcdlite.service.d/join.conf")  # in /run, since a member joins only once
 MADE = "made.json"  # in KEPT, beside the replaced `files`
-OWN = (
-    *("incoming", "environment", "images", "files", "install.py", "started.json"),
-    *("before", ".before.new", "undoing"),
-)
+OTHERS = ("environment", "files", "install.py", ".before.new", "undoing")  # our other names in KEPT
 KUBELET, CONTAINERD = Path("/var/lib/kubelet"), Path("/var/lib/containerd")
 RUNTIME, TASKS = Path("/run/containerd"), Path("/run/containerd/io.containerd.runtime.v2.task")
 CA = "/etc/kubernetes/pki/ca.pem"
@@ -559,7 +556,7 @@ def remove() -> list[str]:
         write(KEPT / MADE, json.dumps(made).encode())
         erase(INSTALLED)
         give_back(list(made["units"]), list(made["files"]))
-        erase(*(KEPT / name for name in OWN), KEPT / MADE)
+        erase(*(KEPT / name for name in OTHERS), STARTED, IMAGES, BEFORE, KEPT / MADE)
     data = [folder for unit, folder in (("etcdlite", STORE), ("kubelet", KUBELET)) if unit in made["units"]]
     for folder in (*sorted(made["folders"], reverse=True), *data, HOME, KEPT):
         with contextlib.suppress(OSError):
