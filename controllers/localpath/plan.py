@@ -167,7 +167,6 @@ def path_of(volume: str, settings: Settings) -> str:
 
 def new_volume(claim: Object, storage_class: Object, hostname: str, settings: Settings) -> Object:
     """The PersistentVolume, reserved for its claim; `hostname` is the label of its node."""
-    expression = {"key": HOSTNAME, "operator": "In", "values": [hostname]}
     return {
         "apiVersion": PERSISTENTVOLUMES.api_version,
         "kind": PERSISTENTVOLUMES.kind,
@@ -184,9 +183,15 @@ def new_volume(claim: Object, storage_class: Object, hostname: str, settings: Se
             "storageClassName": o.name(storage_class),
             "claimRef": m.reference_to(claim),
             "local": {"path": path_of(volume_name(claim), settings)},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}},
+            "nodeAffinity": affinity(hostname),
         },
     }
+
+
+def affinity(hostname: str) -> Object:
+    """The node affinity of a volume on the node with this label."""
+    expression = {"key": HOSTNAME, "operator": "In", "values": [hostname]}
+    return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
 
 
 def hostname_of(volume: Object) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from deploy.chaos.counters import Counters
@@ -48,6 +48,17 @@ class Sample:
     applied: int
 
 
+@dataclass(frozen=True, slots=True)
+class Backup:
+    """A backup that began during a fault. `numbers` are those of the API's load, if they can be read."""
+
+    during: str
+    began: float
+    numbers: Mapping[str, int] | None = None
+    refused: str = ""  # why there is none
+    damaged: str = ""  # why it does not restore
+
+
 @dataclass(slots=True)
 class Run:
     """The record of a scenario. `start` is when the load was steady, `end` when it was stopped."""
@@ -62,6 +73,7 @@ class Run:
     store: History = field(default_factory=History)
     samples: list[Sample] = field(default_factory=list)
     bindings: list[tuple[int, str, str]] = field(default_factory=list)
+    backups: list[Backup] = field(default_factory=list)
     service: Seen = field(default_factory=Seen)
     members: tuple[str, ...] = ()
     workers: tuple[str, ...] = ()

@@ -20,7 +20,7 @@ from apimachinery import errors
 from componentbase.backoff import Backoff
 from deploy.access import probes
 from deploy.access.control import HostDown, Refused
-from deploy.chaos import active, targets
+from deploy.chaos import active, backups, targets
 from deploy.chaos.lab import Lab
 from deploy.chaos.load import api, service, setup
 from deploy.chaos.record import Run, Sample, Strike
@@ -182,6 +182,11 @@ class Execution:
     async def hold(self, step: Step, strike: Strike) -> bool | None:
         """Wait until the fault's time is over or its condition is met. None if it has no condition."""
         deadline = strike.began + (step.duration or 0.0)
+        if "backups-complete" in self.scenario.expect:  # in its middle; the fault lasts until it is made
+            await asyncio.sleep((deadline - time.monotonic()) / 2)
+            self.run.backups.append(
+                await asyncio.to_thread(backups.take, self.lab, self.namespace, str(strike))
+            )
         while time.monotonic() < deadline:
             if step.until == "pods-moved" and self.moved(strike):
                 return True

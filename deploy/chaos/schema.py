@@ -49,6 +49,7 @@ ASKED: Mapping[str, str] = {
     "service-continues": "the Service was answered on every worker that was up while each fault was in force",
     "pods-moved": "the Deployment became whole on other nodes while the fault was in force",
     "pods-stay": "no pod of the Deployment was evicted",
+    "backups-complete": "a backup during each fault restores, with all writes acknowledged before it began",
 }
 # Conditions that end a fault early, before its `for` is over.
 UNTIL = ("pods-moved",)

@@ -185,6 +185,22 @@ def _pods_stay(run: Run, wrong: list[Violation]) -> list[str]:
     return [f"pod {uid} was replaced" for uid in gone]
 
 
+def _backups_complete(run: Run, wrong: list[Violation]) -> list[str]:
+    """Without a quorum, a backup may fail. It may never lack a write."""
+    found = [] if run.backups else ["no fault lasted, so no backup was made"]
+    for backup in run.backups:
+        if backup.damaged or (backup.refused and "no-quorum-no-write" not in run.scenario.expect):
+            found.append(f"{backup.during}: {backup.damaged or backup.refused}")
+        if backup.numbers is not None:
+            before = {seen.key: seen.number for seen in run.counters.writes if seen.at < backup.began}
+            found += [
+                f"{backup.during}: {key} had {number}, the backup has {backup.numbers.get(key)}"
+                for key, number in before.items()
+                if backup.numbers.get(key, -1) < number
+            ]
+    return found
+
+
 CHECKS: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
     "acknowledged": _acknowledged,
     "linearizable": _linearizable,
@@ -196,6 +212,7 @@ CHECKS: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
     "service-continues": _service_continues,
     "pods-moved": _pods_moved,
     "pods-stay": _pods_stay,
+    "backups-complete": _backups_complete,
 }
 
 

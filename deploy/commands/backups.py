@@ -3,21 +3,32 @@
 from __future__ import annotations
 
 import argparse
-import shutil
-from collections.abc import Sequence
 from pathlib import Path
 
 from deploy.access.goals import Reporter
+from deploy.backup import archive, restoring, saving
 from deploy.commands.context import Context
 from deploy.machines import backup as on_machines
 from deploy.machines.up import Up
-from deploy.operate import backup
-from deploy.system import invoker, namespaces
-from deploy.topology import Host
+from deploy.system import invoker
+
+
+def _parts(text: str) -> list[str]:
+    parts = [part.strip() for part in text.split(",")]
+    if unknown := [part for part in parts if part not in saving.PARTS]:
+        raise argparse.ArgumentTypeError(f"{unknown[0]!r} is not one of {', '.join(saving.PARTS)}")
+    return parts
 
 
 def save_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("file", type=Path)
+    parser.add_argument(
+        "--without",
+        type=_parts,
+        action="extend",
+        metavar="PARTS",
+        help="leave out volumes (the data of the default class), images (loaded and pushed), or both",
+    )
 
 
 def restore_options(parser: argparse.ArgumentParser) -> None:
@@ -26,44 +37,33 @@ def restore_options(parser: argparse.ArgumentParser) -> None:
         parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: 3)")
 
 
+def _save(context: Context, source: saving.Source) -> int:
+    file, without = context.arguments.file, set(context.arguments.without or ())
+    saving.save(source, file, without, print)
+    invoker.give_to_sudoer(file)
+    parts = ", ".join(["objects", *(part for part in saving.PARTS if part not in without)])
+    size = file.stat().st_size / 1e6
+    print(f"{file} ({size:.0f} MB) has the cluster's {parts} and keys: let nobody else read it.")
+    return 0
+
+
 def save(context: Context) -> int:
-    def way(host: Host, script: str) -> Sequence[str]:
-        pid = context.control(host).pid()
-        return namespaces.inside(pid, ["sh", "-c", script])
-
-    backup.save(context.topology, context.state, context.arguments.file, way)
-    invoker.give_to_sudoer(context.arguments.file)
-    print(backup.SAVED.format(file=context.arguments.file))
-    return 0
-
-
-def restore(context: Context) -> int:
-    state, topology = context.state, context.topology
-    with state.lock():
-        backup.refuse_existing(topology, state)
-        state.make()
-        with backup.opened(context.arguments.file, state.root) as content:
-            backup.check(content, topology)
-            try:
-                for host in topology.by_role("controller"):
-                    backup.make_member(content, topology, host, state.host(host.name) / "var-lib" / "etcd")
-            except BaseException:
-                shutil.rmtree(state.root / "hosts", ignore_errors=True)
-                raise
-            backup.write_keys(content, state.root / "pki")
-    print(backup.RESTORED)
-    return 0
+    return _save(context, saving.of_lab(context.topology, context.state))
 
 
 def save_on_machines(context: Context) -> int:
-    on_machines.save(context.topology, context.state, context.arguments.file)
-    invoker.give_to_sudoer(context.arguments.file)
-    print(backup.SAVED.format(file=context.arguments.file))
+    with_volumes = archive.VOLUMES not in (context.arguments.without or ())
+    return _save(context, on_machines.source(context.topology, context.state, with_volumes=with_volumes))
+
+
+def restore(context: Context) -> int:
+    with context.lock():
+        print(*restoring.into_lab(context.arguments.file, context.topology, context.state), sep="\n")
     return 0
 
 
 def restore_on_machines(context: Context) -> int:
     with context.lock():
-        on_machines.restore(Up(context.topology, context.state, Reporter()), context.arguments.file)
-    print(backup.RESTORED)
+        run = Up(context.topology, context.state, Reporter())
+        print(*on_machines.restore(run, context.arguments.file), sep="\n")
     return 0

@@ -34,7 +34,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 None, ending.clean, ending.clean_on_machines),
         Command("worker", "add or remove a worker while applications run",
                 starting.worker_options, starting.worker, starting.worker_on_machines),
-        Command("backup", "save the cluster's objects and keys in one file",
+        Command("backup", "save objects, volumes, images and keys in one file",
                 backups.save_options, backups.save, backups.save_on_machines),
         Command("restore", "begin a new cluster with the content of a backup",
                 backups.restore_options, backups.restore, backups.restore_on_machines, creates=True),

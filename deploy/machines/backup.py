@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import shutil
 import tarfile
-import tempfile
-from collections.abc import Sequence
 from pathlib import Path
 from typing import IO
 
+from deploy.addons.folders import PRIVATE
+from deploy.backup import archive, images, restoring, store, volumes
+from deploy.backup.archive import BackupError
+from deploy.backup.restoring import Restoration
+from deploy.backup.saving import Source
+from deploy.hosts.start import write_files
+from deploy.machines import addonfolders, roster
 from deploy.machines.ssh import Remote, command_line
 from deploy.machines.up import Up, ask, authority
-from deploy.operate import backup
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
@@ -18,17 +23,16 @@ DATA = "/var/lib/etcd"
 RECEIVE = f"umask 077; mkdir -p {DATA} && tar -x --no-same-owner -C {DATA}"
 
 
-def save(topology: Topology, state: State, file: Path) -> None:
-    """Write a backup. Raises BackupError, OSError."""
+def source(topology: Topology, state: State, *, with_volumes: bool) -> Source:
+    """A running cluster. Its API knows the workers that joined. Raises Unreachable, APIError, OSError."""
+    workers = roster.workers(topology, state.root / "pki" / "admin.kubeconfig") if with_volumes else []
+    kept = addonfolders.kept(state)
+    own = {str(path.relative_to(kept)): path.read_bytes() for path in kept.rglob("*") if path.is_file()}
+    return Source(topology, state, command_line, workers, own)
 
-    def way(host: Host, script: str) -> Sequence[str]:
-        return command_line(host, script)
 
-    backup.save(topology, state, file, way)
-
-
-def restore(run: Up, file: Path) -> None:
-    """Give each controller its part of the store's data, before the first `up`.
+def restore(run: Up, file: Path) -> list[str]:
+    """Give each machine its part of a backup, before the first `up`. Returns the lines for the user.
 
     Raises BackupError, HostTrouble, OSError.
     """
@@ -36,20 +40,23 @@ def restore(run: Up, file: Path) -> None:
     run.examine()
     used = [name for name, found in run.found.items() if found["store"] or found["active"]]
     if used:
-        raise backup.BackupError(f"{', '.join(used)}: in use by a cluster; `hardway clean` removes it")
-    backup.refuse_existing(topology, state)
-    with (
-        backup.opened(file, state.root) as content,
-        tempfile.TemporaryDirectory(dir=state.root) as folder,
-    ):
-        backup.check(content, topology)
-        for host in topology.by_role("controller"):
-            backup.make_member(content, topology, host, Path(folder) / host.name)
-        backup.write_keys(content, state.root / "pki")  # by them, `clean` knows the machines as ours
-        for host in topology.by_role("controller"):
+        raise BackupError(f"{', '.join(used)}: in use by a cluster; `hardway clean` removes it")
+    with restoring.prepared(file, topology, state) as made:
+        content, controllers = made.content, topology.by_role("controller")
+        for host in controllers:
+            store.make_member(content.snapshot, topology, host, content.folder / "members" / host.name)
+        restoring.write_keys(content, state.root / "pki")  # by them, `clean` knows the machines as ours
+        for host in controllers:
             ask(host, "reserve", authority(state))
-            _send(host, Path(folder) / host.name)
+            _send(host, content.folder / "members" / host.name)
             run.report.step(f"{host.name}: has its part of the store")
+        for host in topology.nodes:
+            _send_volumes(run, host, made)
+        write_files(
+            addonfolders.kept(state), {name: (data, PRIVATE) for name, data in content.addons.items()}
+        )
+        images.bring_back(content.below(archive.IMAGES), state.images)
+        return made.report()
 
 
 def _send(host: Host, data_dir: Path) -> None:
@@ -59,3 +66,19 @@ def _send(host: Host, data_dir: Path) -> None:
                 tar.add(path, path.name)
 
     Remote(host).run(RECEIVE, give=give)
+
+
+def _send_volumes(run: Up, host: Host, made: Restoration) -> None:
+    for tar in made.tars(host.name):
+        _, place = Remote(host).run(volumes.aside_script(sorted(made.saved[tar])))
+        if place:
+            run.report.step(f"{host.name}: its older copies of the volumes are now in {place.strip()}")
+        _send_file(host, volumes.unpack_script(volumes.DIRECTORY, owners=True), tar)
+        run.report.step(f"{host.name}: has the volumes of {tar.stem}")
+    if empty := made.placement.empty.get(host.name):
+        Remote(host).run(volumes.empty_script(volumes.DIRECTORY, empty))
+
+
+def _send_file(host: Host, script: str, path: Path) -> None:
+    with path.open("rb") as file:
+        Remote(host).run(script, give=lambda stdin: shutil.copyfileobj(file, stdin))

@@ -31,6 +31,7 @@ OWN = frozenset(
         "images",
         "lock",
         "pki",
+        "restoring",
         "rootless.lock",
         "smoke",
         "topology.new",

@@ -32,7 +32,7 @@ TABLES: Final = ("lease", "alarm", "auth", "auth_user", "auth_role")
 LATER_TABLES: Final = ("v2",)  # created with their first row, so that other databases stay as they were
 _META_FIELDS: Final = ("applied_index", "applied_term", "revision", "compacted", "compacted_physically")
 _CHUNK_BYTES: Final = 64 * 1024
-_SNAPSHOT_MAGIC: Final = b"etcdlite-snapshot-1\n"
+SNAPSHOT_MAGIC: Final = b"etcdlite-snapshot-1\n"
 _SECTOR: Final = 512  # etcdctl accepts a snapshot whose size is a multiple of 512, plus a SHA-256
 
 _DAMAGE: Final = (
@@ -289,7 +289,7 @@ class Backend:
     def snapshot_bytes(self) -> int:
         """Exact length of a snapshot taken now."""
         with self._env.begin() as txn:
-            length = sum(len(record) for record in _records(txn, self._databases())) + len(_SNAPSHOT_MAGIC)
+            length = sum(len(record) for record in _records(txn, self._databases())) + len(SNAPSHOT_MAGIC)
         return length + -length % _SECTOR + hashlib.sha256().digest_size
 
     def _end_snapshots(self) -> None:
@@ -373,7 +373,7 @@ def _records(txn: Any, databases: list[tuple[bytes, Any]]) -> Iterator[bytes]:
 
 
 def _snapshot_chunks(txn: Any, databases: list[tuple[bytes, Any]]) -> Generator[bytes]:
-    digest, buffer, length = hashlib.sha256(), bytearray(_SNAPSHOT_MAGIC), 0
+    digest, buffer, length = hashlib.sha256(), bytearray(SNAPSHOT_MAGIC), 0
     try:
         for record in _records(txn, databases):
             buffer += record
@@ -430,7 +430,7 @@ class _Reader:
 
 def _load_snapshot(target: Any, chunks: Iterator[bytes]) -> None:
     reader = _Reader(chunks)
-    if reader.take(len(_SNAPSHOT_MAGIC)) != _SNAPSHOT_MAGIC:
+    if reader.take(len(SNAPSHOT_MAGIC)) != SNAPSHOT_MAGIC:
         raise DatabaseDamaged("snapshot: not a snapshot of this version")
     names = [b"key", b"meta", *(name.encode() for name in (*TABLES, *LATER_TABLES))]
     databases = [target.open_db(name) for name in names[: -len(LATER_TABLES)]]

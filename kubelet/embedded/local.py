@@ -10,6 +10,8 @@ from typing import Any
 from ociimage import files
 from ociimage.layout import Image, read_images
 
+STAND_INS = "basic.tar"  # the lab's archive with its own busybox
+
 
 @dataclass(frozen=True, slots=True)
 class LocalImage:
@@ -55,10 +57,12 @@ def read_archive(path: Path) -> list[LocalImage]:
 
 
 def with_latest_names(images: Iterable[LocalImage]) -> list[LocalImage]:
-    """Each image once, with all names that mean it."""
+    """Each image once, with all names that mean it. A name means the newest image that is no stand-in."""
     taken: set[str] = set()
     found: dict[str, LocalImage] = {}
-    for image in sorted(images, key=lambda image: image.written, reverse=True):
+    for image in sorted(
+        images, key=lambda image: (image.archive.name != STAND_INS, image.written), reverse=True
+    ):
         names = tuple(name for name in image.references if name not in taken)
         taken.update(names)
         newer = found.get(image.id)

@@ -15,7 +15,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, RuntimeFailure
 from kubelet.embedded import certsd
 from kubelet.embedded.images import ImageStore
-from kubelet.embedded.local import LocalImage
+from kubelet.embedded.local import STAND_INS, LocalImage
 from kubelet.embedded.pulled import UNREADABLE, Interrupted, Listed
 from ociimage import platforms
 from ociimage.errors import BadImage, Missing, OtherPlatform
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from kubelet.embedded.registry import Registry
 
 log = logging.getLogger(__name__)
-
-STAND_INS = "basic.tar"  # the lab's archive with its own busybox
 
 
 class Puller:

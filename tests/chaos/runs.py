@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from deploy.chaos.counters import Counters, Seen
 from deploy.chaos.load import service
-from deploy.chaos.record import Run, Sample, Strike
+from deploy.chaos.record import Backup, Run, Sample, Strike
 from deploy.chaos.schema import ASKED, Scenario, Step
 from deploy.judge.history import Batch, Call, Event, History, Watch
 from deploy.judge.model import Get, KeyValue, Put, Request, Response
@@ -73,6 +73,7 @@ def good(*, expect: tuple[str, ...] = tuple(ASKED)) -> Run:
         end=29.5,
         strikes=[Strike(0, "partition", ("c0",), 4.9, 5.0, 10.0, met=None)],
         counters=counters(),
+        backups=[Backup("partition c0", 7.5, {"w0-k0": 7})],
         stored={"w0-k0": SECONDS[-1]},
         store=store(),
         samples=[

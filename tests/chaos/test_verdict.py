@@ -9,7 +9,7 @@ import pytest
 
 from deploy.chaos.counters import Seen
 from deploy.chaos.load.service import Look
-from deploy.chaos.record import Reign, Run, Sample, leaders
+from deploy.chaos.record import Backup, Reign, Run, Sample, leaders
 from deploy.chaos.verdict import back, decide
 from deploy.judge.history import Event
 from deploy.judge.model import Response
@@ -115,6 +115,14 @@ def was_evicted(run: Run) -> None:
     run.service.looks.append(Look(29.0, 3, {"p0": "w0", "p1": "w1", "p9": "w0"}))
 
 
+def backup_is_old(run: Run) -> None:
+    run.backups = [Backup("partition c0", 7.5, {"w0-k0": 6})]
+
+
+def backup_fails(run: Run) -> None:
+    run.backups = [Backup("partition c0", 7.5, refused="no member")]
+
+
 @pytest.mark.parametrize(
     ("spoil", "check", "words"),
     [
@@ -134,6 +142,8 @@ def was_evicted(run: Run) -> None:
         (service_stands_still, "service-continues", "no answer of the Service on w0"),
         (did_not_move, "pods-moved", "did not become whole elsewhere in 5 s"),
         (was_evicted, "pods-stay", "pod p2 was replaced"),
+        (backup_is_old, "backups-complete", "w0-k0 had 7, the backup has 6"),
+        (backup_fails, "backups-complete", "partition c0: no member"),
     ],
 )
 def test_each_wrong_is_found(spoil: Callable[[Run], None], check: str, words: str) -> None:

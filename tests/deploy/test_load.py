@@ -231,6 +231,8 @@ def test_the_embedded_runtime_obeys_the_newer_archive(images: Path, tmp_path: Pa
     assert text("web:1") == text("web:2") == b"hello"
     assert load(images, archives.oci(tmp_path / "a.tar", "docker.io/library/busybox:latest")) == 0
     assert text("busybox") == b"hello"
+    os.utime(images / "basic.tar", (0, 2**32))  # as after a restore, when `up` makes it last
+    assert text("busybox") == b"hello"
     store.remove("web:1")
     assert store.find("web:1") is None
     assert load(images, archives.oci(tmp_path / "a.tar", "docker.io/library/web:1")) == 0

@@ -1,0 +1,228 @@
+"""The file of a backup: a tar, whose last member has the checksums of all others.
+
+    about.json           the format, the cluster's addresses, its images, and the parts that were left out
+    *.pem, *.yaml        the keys that sign tokens and certificates, and encrypt Secrets
+    snapshot.db          the store
+    addons.json          the user's add-ons: file name -> content in base64
+    volumes/HOST.tar     the volumes of the default class on one host
+    images/NAME.tar      loaded images, the oldest first
+    registry.tar         the storage of the local registry
+    SHA256SUMS           as `sha256sum` writes it
+
+Format 1 has only the first three kinds. Its snapshot has a checksum of its own.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import hashlib
+import json
+import os
+import re
+import tarfile
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, dataclass, field
+from pathlib import Path, PurePosixPath
+from typing import IO, Any
+
+from ociimage import streams
+from ociimage.errors import BadImage
+
+FORMAT = 2
+ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
+    "about.json",
+    "snapshot.db",
+    "addons.json",
+    "registry.tar",
+    "SHA256SUMS",
+)
+VOLUMES, IMAGES = "volumes", "images"
+KEYS = ("ca.pem", "ca-key.pem", "service-account.pem", "service-account-key.pem", "encryption-config.yaml")
+SINGLE = (ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS, *KEYS)
+SEVERAL = re.compile(r"volumes/[a-z0-9][a-z0-9.-]*\.tar|images/loaded-[0-9a-f]+\.tar")
+
+
+class BackupError(ValueError):
+    """A backup cannot be made or restored."""
+
+
+@dataclass(frozen=True)
+class About:
+    """What a backup says of itself. `loaded` and `pushed` name the images, also if they were left out."""
+
+    format: int
+    cluster: str
+    network: dict[str, str]
+    without: list[str] = field(default_factory=list)
+    loaded: list[str] = field(default_factory=list)
+    pushed: list[str] = field(default_factory=list)
+
+    def encoded(self) -> bytes:
+        """The content of about.json."""
+        return json.dumps(asdict(self), indent=1).encode()
+
+
+class Writer:
+    """Writes the members of a backup, each without a copy in between."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self._sums: dict[str, str] = {}
+
+    def add(self, name: str, content: bytes) -> None:
+        """Add a small member."""
+        with self.member(name) as file:
+            file.write(content)
+
+    @contextlib.contextmanager
+    def member(self, name: str) -> Iterator[IO[bytes]]:
+        """The file, to which the block or its programs append a member. After an error, there is none."""
+        file, info = self._file, tarfile.TarInfo(name)
+        info.mode, info.mtime = 0o600, int(time.time())
+        head = file.seek(0, os.SEEK_END)
+        file.write(info.tobuf(tarfile.GNU_FORMAT))  # the size does not change its length
+        file.flush()
+        start = file.tell()
+        try:
+            yield file
+        except Exception:
+            file.truncate(head)
+            raise
+        file.flush()
+        info.size = os.fstat(file.fileno()).st_size - start
+        file.seek(head)
+        file.write(info.tobuf(tarfile.GNU_FORMAT))
+        self._sums[name] = _copy(file, None)
+        file.write(bytes(-info.size % tarfile.BLOCKSIZE))
+
+    def finish(self) -> None:
+        """Add the checksums and the end of the tar."""
+        self.add(SUMS, _listed(self._sums))
+        self._file.write(bytes(2 * tarfile.BLOCKSIZE))
+        self._file.flush()
+
+
+def _listed(sums: Mapping[str, str]) -> bytes:
+    return "".join(f"{digest}  {name}\n" for name, digest in sums.items()).encode()
+
+
+def _copy(source: IO[bytes], target: IO[bytes] | None) -> str:
+    """Read the rest of a file, and return its checksum."""
+    digest = hashlib.sha256()
+    while piece := source.read(streams.CHUNK):
+        digest.update(piece)
+        if target is not None:
+            target.write(piece)
+    return digest.hexdigest()
+
+
+@contextlib.contextmanager
+def writing(path: Path) -> Iterator[Writer]:
+    """Write a backup that only its owner can read, whole or not at all. Raises BackupError."""
+    if path.exists() and not path.is_file():
+        raise BackupError(f"{path}: is no ordinary file, so a backup cannot take its place")
+    fresh = path.with_name(f".{path.name}.new")
+    try:
+        fresh.unlink(missing_ok=True)  # in a shared folder, it may belong to another user
+        made = os.open(fresh, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+    except OSError as error:
+        raise BackupError(f"{path}: cannot be written: {error.strerror}") from None
+    try:
+        with os.fdopen(made, "r+b") as file:
+            writer = Writer(file)
+            yield writer
+            writer.finish()
+            os.fsync(made)
+        fresh.replace(path)
+    except OSError as error:
+        raise BackupError(f"{error.filename or path}: {error.strerror or error}") from None
+    finally:
+        fresh.unlink(missing_ok=True)
+
+
+@dataclass(frozen=True)
+class Content:
+    """A backup that is whole, unpacked in `folder`. `names` are its members, in their order."""
+
+    about: About
+    folder: Path
+    names: tuple[str, ...]
+    addons: Mapping[str, bytes]
+
+    @property
+    def snapshot(self) -> Path:
+        """The snapshot of the store."""
+        return self.folder / SNAPSHOT
+
+    def below(self, part: str) -> list[Path]:
+        """The files of VOLUMES or IMAGES."""
+        return [self.folder / name for name in self.names if name.startswith(f"{part}/")]
+
+
+def read(path: Path, folder: Path) -> Content:
+    """Unpack a backup, which may be compressed, into a folder, and check it. Raises BackupError, OSError."""
+    try:
+        with path.open("rb") as file, streams.uncompressed(file, "it") as content:
+            sums = _unpack(content, folder)
+        about = _about(folder / ABOUT) if ABOUT in sums else None
+        if about is None or about.format <= FORMAT:
+            _check(sums, folder, has_sums=SUMS in sums or about is None or about.format > 1)
+            assert about is not None
+            return Content(about, folder, tuple(sums), _addons(folder / ADDONS))
+    except (BadImage, ValueError, TypeError, AttributeError, RecursionError) as error:
+        cause = error.__cause__ if isinstance(error, BadImage) and error.__cause__ else error
+        raise BackupError(f"{path}: is no backup of `hardway backup`, or is damaged ({cause})") from None
+    raise BackupError(f"{path}: has format {about.format}, and only those up to {FORMAT} are known")
+
+
+def _unpack(content: IO[bytes], folder: Path) -> dict[str, str]:
+    """Write the members that a backup can have. Returns the checksums of all."""
+    sums = {}
+    with tarfile.open(fileobj=content, mode="r|", bufsize=streams.CHUNK) as tar:
+        for member in tar:
+            name, source = member.name.removeprefix("./"), tar.extractfile(member) if member.isreg() else None
+            if source is not None and (name in SINGLE or SEVERAL.fullmatch(name)):
+                (folder / name).parent.mkdir(parents=True, exist_ok=True)
+                with (folder / name).open("wb") as target:
+                    sums[name] = _copy(source, target)
+    while content.read(streams.CHUNK):  # the checksum of a compressed file is at its end
+        pass
+    return sums
+
+
+def _about(path: Path) -> About:
+    document: dict[str, Any] = json.loads(path.read_bytes())
+    if type(document.get("format")) is not int or document["format"] < 1:
+        raise ValueError(f"{ABOUT} names no format")
+    if document["format"] > FORMAT:
+        return About(document["format"], "", {})
+    about = About(**document)
+    if not all(isinstance(each, str) for each in (*about.network.values(), *about.loaded, *about.pushed)):
+        raise ValueError(f"{ABOUT} has a field of a wrong type")
+    return about
+
+
+def _check(sums: Mapping[str, str], folder: Path, *, has_sums: bool) -> None:
+    for name in (ABOUT, *KEYS, SNAPSHOT, *([SUMS] if has_sums else [])):
+        if name not in sums:
+            raise ValueError(f"it lacks {name}")
+    if has_sums:
+        lines = (folder / SUMS).read_text().splitlines()
+        promised = {name: digest for digest, _, name in (line.partition("  ") for line in lines)}
+        for name in (*promised, *sums):
+            if name != SUMS and promised.get(name) != sums.get(name):
+                raise ValueError(f"{name!r} has another checksum" if name in sums else f"it lacks {name!r}")
+
+
+def encoded_addons(files: Mapping[str, bytes]) -> bytes:
+    """The content of addons.json."""
+    return json.dumps({name: base64.b64encode(data).decode() for name, data in files.items()}).encode()
+
+
+def _addons(path: Path) -> dict[str, bytes]:
+    files = json.loads(path.read_bytes()) if path.exists() else {}
+    if any(PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts for name in files):
+        raise ValueError(f"{ADDONS} names a file outside of its folder")
+    return {name: base64.b64decode(text) for name, text in files.items()}

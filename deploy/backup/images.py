@@ -1,0 +1,64 @@
+"""The images in a backup: the loaded ones, and those that were pushed to the local registry."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from deploy.backup import programs
+from deploy.backup.archive import IMAGES, REGISTRY, BackupError, Writer
+from deploy.backup.programs import Failed
+from deploy.images import kept
+from deploy.outside.plan import REGISTRY_STORAGE
+from deploy.plan.state import State
+from deploy.topology import ROUTER, Topology
+from ociimage import streams
+
+# A tag is written after its blobs. So in this order, a push that is under way leaves no tag without them.
+PARTS = ("docker/registry/v2/repositories", "docker/registry/v2/blobs")
+
+
+def storage(state: State) -> Path:
+    """The folder of the local registry."""
+    return state.host(ROUTER) / "var-lib" / Path(REGISTRY_STORAGE).name
+
+
+def loaded(state: State) -> list[str]:
+    """The names of the loaded images."""
+    return [name for archive in kept.current(state.images) for name in archive.references]
+
+
+def pushed(topology: Topology, state: State) -> list[str]:
+    """The names of the pushed images."""
+    root, registry = storage(state) / PARTS[0], topology.local_registry_name or "localhost"
+    tags = sorted(root.glob("**/_manifests/tags/*"))
+    return [f"{registry}/{tag.parents[2].relative_to(root)}:{tag.name}" for tag in tags]
+
+
+def save(state: State, writer: Writer) -> None:
+    """Add all images. The caller keeps other loads away. Raises BackupError, OSError."""
+    for archive in kept.current(state.images):
+        with writer.member(f"{IMAGES}/{archive.path.name}") as file, archive.path.open("rb") as source:
+            shutil.copyfileobj(source, file, streams.CHUNK)
+    if all((storage(state) / part).is_dir() for part in PARTS):
+        command = ["tar", "-c", "-f", "-", "-C", str(storage(state)), "--exclude=_uploads", *PARTS]
+        try:
+            with writer.member(REGISTRY) as file:
+                programs.append(command, file, may_end_with=(0, 1))  # 1: a push has changed a folder
+        except Failed as error:
+            raise BackupError(
+                f"the pushed images cannot be copied: {error}. `--without images` saves the rest"
+            ) from None
+
+
+def bring_back(archives: Sequence[Path], directory: Path) -> None:
+    """Move the archives of loaded images to their place, in their order, and before those that are there."""
+    there = [path.stat().st_mtime for path in directory.glob(kept.PATTERN)]
+    for age, archive in enumerate(reversed(archives), 1):
+        if not (directory / archive.name).exists():
+            stamp = min([time.time(), *there]) - age
+            os.utime(archive, (stamp, stamp))
+            archive.rename(directory / archive.name)

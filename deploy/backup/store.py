@@ -1,0 +1,117 @@
+"""The store's part of a backup: a snapshot that has every acknowledged write, and members made from it."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shlex
+import subprocess
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+
+from apimachinery.objects import Object
+from deploy.access.control import HostDown
+from deploy.backup import programs
+from deploy.backup.archive import SNAPSHOT, BackupError, Writer
+from deploy.backup.programs import Failed, Way
+from deploy.plan.units import ETCDCTL, Unit, units_for
+from deploy.topology import Host, Topology
+
+# A member answers this read only with a quorum, and only once it has applied all acknowledged writes.
+SAVE = f"""
+{shlex.join(ETCDCTL)} --dial-timeout=4s --command-timeout=6s get --keys-only health >&2 ||
+  {{ echo "its member does not answer, or has no quorum" >&2; exit 1; }}
+folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT
+{shlex.join(ETCDCTL)} snapshot save "$folder/db" >&2 && cat "$folder/db"
+"""
+ROUNDS = 2  # the first may fall into an election
+REVISIONS = 1_000_000_000
+"""More revisions than a cluster writes after a backup. Clients must not see one of them twice."""
+
+
+def save(topology: Topology, way: Way, writer: Writer, say: Callable[[str], None]) -> None:
+    """Add a snapshot of the first member that is known to be up to date. Raises BackupError, OSError."""
+    troubles: dict[str, str] = {}
+    for host in list(topology.by_role("controller")) * ROUNDS:
+        try:
+            with writer.member(SNAPSHOT) as file:
+                programs.append(way(host, SAVE), file)
+            return
+        except HostDown:
+            troubles[host.name] = "it is down"
+        except Failed as error:
+            if host.name not in troubles:
+                say(f"{host.name}: {error}")
+            troubles[host.name] = str(error)
+    said = "; ".join(f"{name}: {trouble}" for name, trouble in troubles.items())
+    raise BackupError(f"no member of the store gives a snapshot with all writes: {said}")
+
+
+def objects(snapshot: Path, prefixes: Iterable[str]) -> dict[str, Object] | None:
+    """The objects of a snapshot by their keys. None if the real etcd has made it. Raises BackupError.
+
+    Objects that are encrypted, or that the real kube-apiserver wrote as protobuf, are left out.
+    """
+    from etcdlite.mvcc.errors import DatabaseDamaged
+    from etcdlite.tools import offline
+
+    if not offline.is_ours(snapshot):
+        return None
+    try:
+        values = offline.values(snapshot, tuple(prefix.encode() for prefix in prefixes))
+    except DatabaseDamaged as error:
+        raise BackupError(f"the snapshot cannot be restored: {error}") from None
+    found = {}
+    for key, value in values.items():
+        with contextlib.suppress(ValueError):
+            found[key.decode()] = json.loads(value)
+    return found
+
+
+def change(snapshot: Path, changed: Mapping[str, Object]) -> None:
+    """Replace objects that `objects` has returned."""
+    from etcdlite.tools import offline
+
+    if changed:
+        values = {
+            key.encode(): json.dumps(each, separators=(",", ":")).encode() for key, each in changed.items()
+        }
+        offline.replace_values(snapshot, values)
+
+
+def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path) -> None:
+    """Make the data directory of the store's member on `host`. Raises BackupError."""
+    unit = next(unit for unit in units_for(topology, host, cgroup_root="/") if unit.name == "etcdlite")
+    if unit.package is None:
+        _restore_etcd(snapshot, unit, data_dir)
+        return
+    from etcdlite.consensus.errors import ConfigurationError
+    from etcdlite.mvcc.errors import DatabaseDamaged
+    from etcdlite.tools.restore import Restore, restore
+
+    members = dict(part.split("=", 1) for part in unit.flags["initial-cluster"].split(","))
+    wanted = Restore(
+        snapshot=snapshot,
+        data_dir=data_dir,
+        name=unit.flags["name"],
+        initial_cluster={name: [url] for name, url in members.items()},
+        initial_cluster_token=unit.flags["initial-cluster-token"],
+        bump_revision=REVISIONS,
+        mark_compacted=True,
+    )
+    try:
+        restore(wanted)
+    except (ConfigurationError, DatabaseDamaged) as error:
+        raise BackupError(f"the snapshot cannot be restored: {error}") from None
+
+
+def _restore_etcd(snapshot: Path, unit: Unit, data_dir: Path) -> None:
+    """The same with the tool of the real etcd, which knows its own snapshots only."""
+    names = ("name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls")
+    flags = [f"--{name}={unit.flags[name]}" for name in names]
+    command = ["etcdctl", "snapshot", "restore", str(snapshot), f"--data-dir={data_dir}", *flags]
+    environment = {**os.environ, "ETCDCTL_API": "3"}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise BackupError(f"etcd cannot restore the snapshot: {(done.stderr or done.stdout).strip()}")
