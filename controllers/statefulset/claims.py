@@ -89,10 +89,9 @@ def stale(sts: Object, ordinal: int, pod: Object | None, claims: Mapping[str, Ob
 def reowned(sts: Object, pod: Object, claims: Mapping[str, Object]) -> list[Object]:
     """The pod's claims whose owners do not match the policy, with corrected owner references.
 
-    A claim with another controller is left alone.
+    A claim with another controller loses the references to the set and the pod, so neither deletes it.
     """
     ordinal = identity.ordinal_of(pod)
-    wanted = owners(sts, pod, ordinal)
     ours = {o.uid(sts), o.uid(pod)}
     out = []
     for name in identity.claim_names(sts, ordinal):
@@ -100,11 +99,13 @@ def reowned(sts: Object, pod: Object, claims: Mapping[str, Object]) -> list[Obje
         if claim is None or o.is_terminating(claim):
             continue
         controller = o.controller_of(claim)
-        if controller is not None and controller.get("uid") not in ours and not _of_namesake(controller, pod):
-            continue
+        foreign = controller and controller.get("uid") not in ours and not _of_namesake(controller, pod)
+        wanted = [] if foreign else owners(sts, pod, ordinal)
         kept = [ref for ref in o.owner_references(claim) if ref.get("uid") not in ours]
-        present = {ref.get("uid") for ref in o.owner_references(claim)} & ours
-        if present != {ref["uid"] for ref in wanted}:
+        present = {
+            (ref["uid"], ref.get("controller")) for ref in o.owner_references(claim) if ref not in kept
+        }
+        if present != {(ref["uid"], True) for ref in wanted}:
             metadata = {**o.meta(claim), "ownerReferences": [*kept, *wanted]}
             out.append({**claim, "metadata": metadata})
     return out

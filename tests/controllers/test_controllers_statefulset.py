@@ -169,6 +169,17 @@ def test_a_claim_of_an_earlier_pod_holds_up_its_successor_and_a_foreign_one_is_l
     assert pvc.reowned(sts, member(sts, 0), {"data-db-0": claim}) == []
 
 
+def test_a_reference_that_does_not_control_is_put_right() -> None:
+    policy = {"whenDeleted": "Delete", "whenScaled": "Retain"}
+    sts = statefulset(1, volumeClaimTemplates=[CLAIM], persistentVolumeClaimRetentionPolicy=policy)
+    (right,) = pvc.owners(sts, None, 0)
+    weak = {name: value for name, value in right.items() if name != "controller"}
+    foreign = {"kind": "Other", "name": "x", "uid": "y", "controller": True}
+    for given, wanted in [([weak], [[right]]), ([right], []), ([weak, foreign], [[foreign]])]:
+        claims = {"data-db-0": {"metadata": make.meta("data-db-0", ownerReferences=given)}}
+        assert [o.owner_references(each) for each in pvc.reowned(sts, member(sts, 0), claims)] == wanted
+
+
 def test_status_ends_the_update_when_all_are_new_and_ready() -> None:
     sts = statefulset(2)
     half = compute_status(view(sts, member(sts, 0, "old"), member(sts, 1)), None)
