@@ -10,6 +10,7 @@ from typing import Any
 from apimachinery import quantity
 from apimachinery.objects import Object
 from apimachinery.quantity import Quantity
+from apimachinery.quota import pod_total
 from apiserver.admission.base import Plugin, forbid, is_create
 from apiserver.registry.call import Call
 
@@ -23,11 +24,11 @@ class LimitRanger(Plugin):
 
     def handles(self, call: Call) -> bool:
         if call.obj is None or call.subresource:
-            return False
+            return not call.kind.group and call.subresource == "resize"
         return (call.is_for("", "pods") and is_create(call)) or call.is_for("", "persistentvolumeclaims")
 
     async def mutate(self, call: Call) -> None:
-        if not call.is_for("", "pods") or call.obj is None:
+        if call.kind.resource != "pods" or call.subresource or call.obj is None:
             return
         for limit_range in self._ranges(call.namespace):
             set_defaults(call.obj, limit_range)
@@ -35,7 +36,7 @@ class LimitRanger(Plugin):
     async def validate(self, call: Call) -> None:
         assert call.obj is not None
         for limit_range in self._ranges(call.namespace):
-            wrong = list(violations(call.obj, limit_range, is_pod=call.is_for("", "pods")))
+            wrong = list(violations(call.obj, limit_range, is_pod=call.kind.resource == "pods"))
             if wrong:
                 raise forbid(call, wrong[0] if len(wrong) == 1 else f"[{', '.join(wrong)}]")
 
@@ -97,43 +98,6 @@ def violations(obj: Object, limit_range: Object, *, is_pod: bool) -> Iterator[st
 
 def amounts(resources: Mapping[str, Any], field: str) -> dict[str, Quantity]:
     return {name: quantity.parse(value) for name, value in (resources.get(field) or {}).items()}
-
-
-def pod_total(pod: Object, field: str) -> dict[str, Quantity]:
-    """The total of a pod's requests or limits.
-    It is the sum of containers and sidecars, or the largest init container with the sidecars that start
-    before it if that is more; plus the overhead. Resources of the pod itself replace those of its containers.
-    """
-    spec = pod.get("spec") or {}
-    total: dict[str, Quantity] = {}
-    for container in spec.get("containers") or ():
-        _add(total, amounts(container.get("resources") or {}, field))
-    sidecars: dict[str, Quantity] = {}
-    largest: dict[str, Quantity] = {}
-    for container in spec.get("initContainers") or ():
-        wanted = amounts(container.get("resources") or {}, field)
-        if container.get("restartPolicy") == "Always":
-            _add(total, wanted)
-            _add(sidecars, wanted)
-            wanted = {}
-        moment = dict(sidecars)
-        _add(moment, wanted)
-        for name, value in moment.items():
-            largest[name] = max(value, largest.get(name, quantity.ZERO))
-    for name, value in largest.items():
-        total[name] = max(value, total.get(name, quantity.ZERO))
-    total |= amounts(spec.get("resources") or {}, field)
-    overhead = {name: quantity.parse(value) for name, value in (spec.get("overhead") or {}).items()}
-    _add(
-        total,
-        overhead if field == "requests" else {name: overhead[name] for name in overhead if name in total},
-    )
-    return total
-
-
-def _add(total: dict[str, Quantity], more: Amounts) -> None:
-    for name, value in more.items():
-        total[name] = total[name] + value if name in total else value
 
 
 def _check(item: Object, requests: Amounts, limits: Amounts) -> Iterator[str]:

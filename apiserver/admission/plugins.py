@@ -35,6 +35,7 @@ from apiserver.admission.podsecurity.plugin import PodSecurity
 from apiserver.admission.policies import ValidatingAdmissionPolicy
 from apiserver.admission.privileged import Privileged
 from apiserver.admission.quotas import ResourceQuota
+from apiserver.admission.resize import PodResizeValidator
 from apiserver.admission.serviceaccount import ServiceAccount
 from apiserver.admission.storage import (
     DefaultIngressClass,
@@ -69,6 +70,7 @@ ORDER: tuple[type[Plugin], ...] = (
     DefaultIngressClass,
     DenyServiceExternalIPs,
     PodTopologyLabels,
+    PodResizeValidator,
     MutatingAdmissionPolicy,
     MutatingAdmissionWebhook,
     ValidatingAdmissionPolicy,

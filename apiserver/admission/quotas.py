@@ -14,24 +14,21 @@ from dataclasses import dataclass
 from typing import Any
 
 from apimachinery import errors, quantity
+from apimachinery import quota as counting
 from apimachinery.errors import StatusError
 from apimachinery.kinds.resourcenames import COUNTED
 from apimachinery.objects import Object
-from apimachinery.quantity import ZERO, Quantity
+from apimachinery.quantity import ZERO
+from apimachinery.quota import ONE, Usage
 from apimachinery.scheme import Kind
 from apiserver.admission.base import Context, Plugin, forbid, is_create
-from apiserver.admission.limits import pod_total
 from apiserver.registry.call import Call
-
-Usage = dict[str, Quantity]
+from componentbase.pacing import paced
 
 LEGACY = COUNTED - {"services.loadbalancers", "services.nodeports"}
-COMPUTE = ("cpu", "memory", "ephemeral-storage")
-CLASS = ".storageclass.storage.k8s.io/"
-ONE = quantity.parse("1")
-# Updates that are charged: resource and subresource.
-GROWING = frozenset({("services", ""), ("persistentvolumeclaims", ""), ("pods", "resize")})
-
+SPECIFIED = ("cpu", "memory")  # containers must state them if a quota limits them
+# Updates that are charged: resource and subresource. An update of a pod can move it into a scope.
+GROWING = frozenset({("services", ""), ("persistentvolumeclaims", ""), ("pods", ""), ("pods", "resize")})
 
 COUNTS = 4
 SETTLE_SECONDS = 0.25  # an object charged this long ago and still not stored is not expected any more
@@ -76,11 +73,10 @@ class ResourceQuota(Plugin):
             await self._charge(call, kind, entry.decoded())
 
     async def _charge(self, call: Call, kind: Kind, seen: Object) -> None:
-        assert call.obj is not None
         hard = parsed((seen.get("spec") or {}).get("hard"))
         if call.old is None:
             _check_specified(call, seen, hard)
-        if not concerns(seen, call.kind, call.obj) or not restrict(asked_by(call), hard):
+        if not restrict(asked_by(call, seen, self.context.registry.settings.now()), hard):
             return
         counted: Counted | None = None
         for attempt in range(COUNTS):
@@ -98,7 +94,7 @@ class ResourceQuota(Plugin):
         """Add the usage of the object to `status.used`. Raises Insufficient if it exceeds the quota."""
 
         async def change(quota: Object) -> Object:
-            return charge(quota, call, counted)
+            return charge(quota, call, counted, self.context.registry.settings.now())
 
         written = Call("update", kind, call.namespace, name, call.user, "status", writer=None)
         try:
@@ -112,12 +108,10 @@ class ResourceQuota(Plugin):
         hard = parsed((quota.get("spec") or {}).get("hard"))
         await self.context.registry.reader.reach("")
         total: Usage = dict.fromkeys(hard, ZERO)
+        now = self.context.registry.settings.now()
         for kind in self._counted(hard):
-            for entry in self.context.cacher.of(kind).scan(f"{namespace}/"):
-                obj = entry.decoded()
-                if concerns(quota, kind, obj):
-                    for name, value in restrict(usage_of(kind, obj), hard).items():
-                        total[name] = total[name] + value
+            async for entry in paced([*self.context.cacher.of(kind).scan(f"{namespace}/")]):
+                total = counting.add(total, restrict(usage_in(quota, kind, entry.decoded(), now), hard))
         return total
 
     def _counted(self, hard: Iterable[str]) -> list[Kind]:
@@ -137,7 +131,7 @@ class ResourceQuota(Plugin):
         return list(out.values())
 
 
-def charge(quota: Object, call: Call, counted: Counted | None) -> Object:
+def charge(quota: Object, call: Call, counted: Counted | None, now: float) -> Object:
     """The quota with the usage of `call` added. Raises Insufficient.
 
     A count replaces the recorded usage only if the quota is still at the version of the count. It also
@@ -146,7 +140,7 @@ def charge(quota: Object, call: Call, counted: Counted | None) -> Object:
     """
     assert call.obj is not None
     hard = parsed((quota.get("spec") or {}).get("hard"))
-    more, version = restrict(asked_by(call), hard), quota["metadata"]["resourceVersion"]
+    more, version = restrict(asked_by(call, quota, now), hard), quota["metadata"]["resourceVersion"]
     status = quota.setdefault("status", {})
     recorded = parsed(status.get("used")) if set(status.get("used") or {}) == set(hard) else None
     fresh = counted is not None and counted.version == version
@@ -184,13 +178,13 @@ def grows(call: Call) -> bool:
     return (call.kind.resource, call.subresource) in GROWING
 
 
-def asked_by(call: Call) -> Usage:
-    """The usage that a call adds: all of a new object, or the increase by an update."""
+def asked_by(call: Call, quota: Object, now: float) -> Usage:
+    """The usage that a call adds to a quota: all of an object that is new in it, or the increase."""
     assert call.obj is not None
-    usage = usage_of(call.kind, call.obj)
+    usage = usage_in(quota, call.kind, call.obj, now)
     if call.old is None:
         return usage
-    before = usage_of(call.kind, call.old)
+    before = usage_in(quota, call.kind, call.old, now)
     return {
         name: value - before.get(name, ZERO)
         for name, value in usage.items()
@@ -198,96 +192,26 @@ def asked_by(call: Call) -> Usage:
     }
 
 
-def usage_of(kind: Kind, obj: Object) -> Usage:
-    """The complete usage of an object, with the names that quotas use."""
-    if kind.group == "" and kind.resource == "pods" and _is_terminal(obj):
-        return {f"count/{kind.group_resource}": ONE}
-    usage: Usage = {f"count/{kind.group_resource}": ONE}
-    if kind.group == "" and kind.resource in LEGACY:
-        usage[kind.resource] = ONE
-    if kind.group == "":
-        special = {"pods": _pod, "services": _service, "persistentvolumeclaims": _claim}.get(kind.resource)
-        usage.update(special(obj) if special else {})
-    return usage
-
-
-def _is_terminal(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-
-
-def _pod(pod: Object) -> Usage:
-    usage: Usage = {}
-    for name, value in pod_total(pod, "requests").items():
-        usage[f"requests.{name}"] = value
-        if name in COMPUTE:
-            usage[name] = value
-    for name, value in pod_total(pod, "limits").items():
-        usage[f"limits.{name}"] = value
-    return usage
-
-
-def _service(service: Object) -> Usage:
-    spec = service.get("spec") or {}
-    ports = quantity.parse(str(len(spec.get("ports") or ())))
-    if spec.get("type") == "NodePort":
-        return {"services.nodeports": ports}
-    if spec.get("type") == "LoadBalancer":
-        given = spec.get("allocateLoadBalancerNodePorts") is not False
-        return {"services.loadbalancers": ONE, **({"services.nodeports": ports} if given else {})}
-    return {}
-
-
-def _claim(claim: Object) -> Usage:
-    spec = claim.get("spec") or {}
-    size = quantity.parse(((spec.get("resources") or {}).get("requests") or {}).get("storage", "0"))
-    usage = {"requests.storage": size}
-    if name := spec.get("storageClassName"):
-        usage[f"{name}{CLASS}requests.storage"] = size
-        usage[f"{name}{CLASS}persistentvolumeclaims"] = ONE
-    return usage
-
-
-def concerns(quota: Object, kind: Kind, obj: Object) -> bool:
-    """True if an object is in all scopes of a quota. Scopes apply only to pods."""
-    spec = quota.get("spec") or {}
-    wanted = [{"scopeName": name, "operator": "Exists"} for name in spec.get("scopes") or ()]
-    wanted += (spec.get("scopeSelector") or {}).get("matchExpressions") or []
-    if not wanted:
-        return True
-    return kind.group == "" and kind.resource == "pods" and all(_in_scope(item, obj) for item in wanted)
-
-
-def _in_scope(wanted: Mapping[str, Any], pod: Object) -> bool:
-    spec, scope = pod.get("spec") or {}, str(wanted["scopeName"])
-    if scope in ("Terminating", "NotTerminating"):
-        return bool((spec.get("activeDeadlineSeconds") is not None) is (scope == "Terminating"))
-    if scope in ("BestEffort", "NotBestEffort"):
-        asks = any(name in COMPUTE[:2] for field in ("requests", "limits") for name in pod_total(pod, field))
-        return bool(asks is (scope == "NotBestEffort"))
-    if scope == "CrossNamespacePodAffinity":
-        return _crosses_namespaces(spec.get("affinity") or {})
-    value, operator = spec.get("priorityClassName", ""), wanted.get("operator")
-    if operator in ("In", "NotIn"):
-        return bool((value in (wanted.get("values") or ())) is (operator == "In"))
-    return bool(bool(value) is (operator == "Exists"))
-
-
-def _crosses_namespaces(affinity: Mapping[str, Any]) -> bool:
-    for name in ("podAffinity", "podAntiAffinity"):
-        terms = affinity.get(name) or {}
-        plain = list(terms.get("requiredDuringSchedulingIgnoredDuringExecution") or ())
-        weighted = terms.get("preferredDuringSchedulingIgnoredDuringExecution") or ()
-        plain += [item.get("podAffinityTerm") or {} for item in weighted]
-        if any(term.get("namespaces") or term.get("namespaceSelector") is not None for term in plain):
-            return True
-    return False
+def usage_in(quota: Object, kind: Kind, obj: Object, now: float) -> Usage:
+    """The usage of an object, with the names that quotas use. It is empty outside the quota's scopes."""
+    if not counting.in_scope(quota, obj, kind.group_resource):
+        return {}
+    match kind.group_resource:
+        case "pods":
+            return counting.pod_usage(obj, now)
+        case "services":
+            return counting.service_usage(obj)
+        case "persistentvolumeclaims":
+            return counting.claim_usage(obj)
+        case name:
+            return {f"count/{name}": ONE, **({name: ONE} if name in LEGACY else {})}
 
 
 def _check_specified(call: Call, quota: Object, hard: Usage) -> None:
     """Raises 403 if a container has no request or limit for a compute resource in the quota.
     A pod with resources of its own needs none for its containers.
     """
-    if not call.is_for("", "pods") or call.obj is None or not concerns(quota, call.kind, call.obj):
+    if not call.is_for("", "pods") or call.obj is None or not counting.in_scope(quota, call.obj):
         return
     spec = call.obj.get("spec") or {}
     if any((spec.get("resources") or {}).get(field) for field in ("requests", "limits")):
@@ -299,7 +223,7 @@ def _check_specified(call: Call, quota: Object, hard: Usage) -> None:
             field, _, resource = (
                 name.rpartition(".") if name.startswith(("requests.", "limits.")) else ("requests", "", name)
             )
-            if resource in COMPUTE[:2] and resource not in (resources.get(field) or {}):
+            if resource in SPECIFIED and resource not in (resources.get(field) or {}):
                 missing.setdefault(name, []).append(container.get("name", ""))
     if missing:
         listed = "; ".join(f"{name} for: {','.join(missing[name])}" for name in sorted(missing))

@@ -12,10 +12,10 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery import quantity
+from apimachinery import quota as qu
 from apimachinery.objects import Object
 from apimachinery.quantity import ZERO
 from controllers.discovery import Surface, discover
-from controllers.quota import usage as qu
 from controllers.runtime import SETTLE_RETRY, Context, Controller, ignore_not_found, in_namespace
 from kubeclient.informer import Informer
 from kubeclient.resources import (
@@ -94,15 +94,15 @@ class ResourceQuotaController(Controller):
     async def _used(self, quota: Object) -> qu.Usage:
         namespace, now = o.namespace(quota), self.clock.now()
 
-        def sum_of(informer: Informer, usage: Callable[[Object], qu.Usage]) -> qu.Usage:
-            return qu.total(in_namespace(informer, namespace), usage)
+        def sum_of(gvr: GVR, informer: Informer, usage: Callable[[Object], qu.Usage]) -> qu.Usage:
+            mine = (obj for obj in in_namespace(informer, namespace) if qu.in_scope(quota, obj, gvr.resource))
+            return qu.total(mine, usage)
 
-        mine = [pod for pod in in_namespace(self.pods, namespace) if qu.in_scope(quota, pod)]
-        used = qu.total(mine, lambda pod: qu.pod_usage(pod, now))
-        if o.spec(quota).get("scopes") or o.spec(quota).get("scopeSelector"):
-            return used  # scopes select pods and nothing else
-        used = qu.add(used, sum_of(self.services, qu.service_usage))
-        used = qu.add(used, sum_of(self.claims, qu.claim_usage))
+        used = sum_of(PODS, self.pods, lambda pod: qu.pod_usage(pod, now))
+        used = qu.add(used, sum_of(PERSISTENTVOLUMECLAIMS, self.claims, qu.claim_usage))
+        if qu.scopes_of(quota):
+            return used
+        used = qu.add(used, sum_of(SERVICES, self.services, qu.service_usage))
         for resource, informer in self.counted.items():
             number = quantity.parse(len(in_namespace(informer, namespace)))
             used = qu.add(used, {resource: number, COUNT + resource: number})
@@ -135,11 +135,16 @@ class ResourceQuotaController(Controller):
     def _watch_usage(self, gvr: GVR, usage: Callable[[Object], qu.Usage]) -> Informer:
         """The informer of a resource.
 
-        When an object is deleted or changes usage, its namespace is counted again.
+        When an object is deleted, or changes its usage or scopes, its namespace is counted again.
         """
 
         def on_update(old: Object, new: Object) -> None:
-            if in_namespace(self.quotas, o.namespace(new)) and usage(old) != usage(new):
+            quotas = in_namespace(self.quotas, o.namespace(new))
+            moved = (
+                qu.in_scope(each, old, gvr.resource) != qu.in_scope(each, new, gvr.resource)
+                for each in quotas
+            )
+            if quotas and (usage(old) != usage(new) or any(moved)):
                 self._count_again(new)
 
         informer = self.watch(gvr)

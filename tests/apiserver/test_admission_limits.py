@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
+from apimachinery import quota
 from apimachinery.objects import Object
-from apiserver.admission import limits
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, harness, pod, run
 
 BASE = "/api/v1/namespaces/default"
@@ -95,7 +95,7 @@ def test_the_largest_init_container_counts() -> None:
         ],
         "containers": [{"resources": {"requests": {"cpu": "2"}}}],
     }
-    assert str(limits.pod_total({"spec": spec}, "requests")["cpu"]) == "6"
+    assert str(quota.pod_total({"spec": spec}, "requests")["cpu"]) == "6"
 
 
 def test_a_quota_counts_and_refuses() -> None:
@@ -107,8 +107,8 @@ def test_a_quota_counts_and_refuses() -> None:
         assert status["message"].endswith(
             "exceeded quota: q, requested: configmaps=1, used: configmaps=2, limited: configmaps=2"
         )
-        quota = await api.ok("GET", f"{BASE}/resourcequotas/q")
-        assert quota["status"]["used"] == {"configmaps": "2", "count/secrets": "0"}
+        found = await api.ok("GET", f"{BASE}/resourcequotas/q")
+        assert found["status"]["used"] == {"configmaps": "2", "count/secrets": "0"}
         await api.ok("POST", f"{CONFIG_MAPS}?dryRun=All", config_map("dry"))
         await api.ok("DELETE", f"{CONFIG_MAPS}/a")
         await api.ok("POST", CONFIG_MAPS, config_map("c"))
@@ -176,3 +176,93 @@ def test_two_servers_together_do_not_exceed_a_quota() -> None:
             assert codes.count(201) == 7 and codes.count(403) == 9
 
     asyncio.run(body())
+
+
+MERGE = {"content-type": "application/merge-patch+json"}
+
+
+def resized(cpu: str) -> Object:
+    return {
+        "spec": {
+            "containers": [{"name": "c", "resources": {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}}]
+        }
+    }
+
+
+async def resize(api: Harness, cpu: str) -> Object:
+    """The pod `a` with this much CPU, or the refusal."""
+    headers = {"content-type": "application/strategic-merge-patch+json"}
+    return dict((await api.call("PATCH", f"{PODS}/a/resize", resized(cpu), headers=headers)).json())
+
+
+def test_a_resize_must_keep_the_limit_range() -> None:
+    async def body(api: Harness) -> None:
+        await prepare(
+            api, "LimitRange", {"limits": [{"type": "Container", "min": {"cpu": "1"}, "max": {"cpu": "3"}}]}
+        )
+        await api.ok("POST", PODS, sized("a", {"cpu": "2"}, {"cpu": "2"}))
+        assert "maximum cpu usage per Container is 3, but limit is 4" in (await resize(api, "4"))["message"]
+        assert (
+            "minimum cpu usage per Container is 1, but request is 500m"
+            in (await resize(api, "500m"))["message"]
+        )
+        assert (await resize(api, "3"))["kind"] == "Pod"
+
+    run(body)
+
+
+def test_a_resize_must_be_possible_on_the_node() -> None:
+    async def body(api: Harness) -> None:
+        await api.call("POST", f"{BASE}/serviceaccounts", DEFAULT_ACCOUNT)
+        bound = sized("a", {"cpu": "1"}, {"cpu": "1"})
+        await api.ok("POST", PODS, {**bound, "spec": {**bound["spec"], "nodeName": "n"}})
+        assert (await resize(api, "1"))["kind"] == "Pod", "nothing changes"
+        assert (await resize(api, "2"))["message"] == 'pods "a" is forbidden: node "n" not found'
+        await api.ok(
+            "POST", "/api/v1/nodes", {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}
+        )
+        assert (await resize(api, "2"))["details"]["causes"] == [{"reason": "UnsupportedPlatform"}]
+        await api.ok(
+            "PATCH", "/api/v1/nodes/n", {"metadata": {"labels": {"kubernetes.io/os": "linux"}}}, headers=MERGE
+        )
+        await api.ok("GET", "/api/v1/nodes")
+        status = await resize(api, "1000")
+        assert (status["code"], status["details"]["causes"]) == (403, [{"reason": "NodeCapacity"}])
+        assert status["message"].endswith("allocatable resources: cpu, requested: 1000000, allocatable: 4000")
+        assert (await resize(api, "4"))["kind"] == "Pod"
+
+    run(body)
+
+
+def test_a_pod_that_moves_into_a_scope_is_charged_there() -> None:
+    async def body(api: Harness) -> None:
+        await prepare(api, "ResourceQuota", {"hard": {"pods": "1"}, "scopes": ["Terminating"]})
+        for name in "ab":
+            await api.ok("POST", PODS, pod(name))
+        for seconds in (60, 30):  # the second change takes nothing more
+            await api.ok("PATCH", f"{PODS}/a", {"spec": {"activeDeadlineSeconds": seconds}}, headers=MERGE)
+            assert (await api.ok("GET", f"{BASE}/resourcequotas/q"))["status"]["used"] == {"pods": "1"}
+        await api.fails(
+            403, "Forbidden", "PATCH", f"{PODS}/b", {"spec": {"activeDeadlineSeconds": 9}}, headers=MERGE
+        )
+
+    run(body)
+
+
+def test_a_scope_of_volume_attributes_counts_claims() -> None:
+    def claim(name: str, attributes: str) -> Object:
+        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        return {"metadata": {"name": name}, "spec": {**spec, "volumeAttributesClassName": attributes}}
+
+    async def body(api: Harness) -> None:
+        gold = {"scopeName": "VolumeAttributesClass", "operator": "In", "values": ["gold"]}
+        hard = {"persistentvolumeclaims": "1", "requests.storage": "5Gi"}
+        await prepare(api, "ResourceQuota", {"hard": hard, "scopeSelector": {"matchExpressions": [gold]}})
+        claims = f"{BASE}/persistentvolumeclaims"
+        for name, attributes in (("a", "silver"), ("b", "gold"), ("c", "silver")):
+            await api.ok("POST", claims, claim(name, attributes))
+        used = (await api.ok("GET", f"{BASE}/resourcequotas/q"))["status"]["used"]
+        assert used == {"persistentvolumeclaims": "1", "requests.storage": "1Gi"}
+        await api.fails(403, "Forbidden", "POST", claims, claim("d", "gold"))
+
+    run(body)

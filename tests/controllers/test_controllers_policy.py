@@ -7,15 +7,17 @@ from typing import Any
 import pytest
 
 from apimachinery import objects as o
+from apimachinery import quota as usage
 from apimachinery.objects import Object
 from controllers import disruption as pdb
 from controllers.disruption import DisruptionController, Need
-from controllers.quota import ResourceQuotaController, usage
+from controllers.quota import ResourceQuotaController
 from controllers.quota.controller import compute_status
 from kubeclient.resources import (
     CONFIGMAPS,
     DEPLOYMENTS,
     INGRESSES,
+    PERSISTENTVOLUMECLAIMS,
     PODDISRUPTIONBUDGETS,
     PODS,
     REPLICASETS,
@@ -264,6 +266,34 @@ def test_a_quota_follows_its_namespace() -> None:
             world.api.drop(INGRESSES, "i", "default")  # nobody tells: found at the next look
             await world.pass_time(301, step=10)
             assert amounts() == ["0", "1", "0", "0"]
+
+    run(scenario())
+
+
+def test_a_claim_counts_for_every_class_of_attributes_that_it_names() -> None:
+    async def scenario() -> None:
+        world = World()
+        for name in ("gold", "silver"):
+            scope = {"scopeName": "VolumeAttributesClass", "operator": "In", "values": [name]}
+            spec = {"hard": {"persistentvolumeclaims": "5"}, "scopeSelector": {"matchExpressions": [scope]}}
+            world.api.put(RESOURCEQUOTAS, {"metadata": make.meta(name), "spec": spec, "status": {}})
+        world.api.put(PERSISTENTVOLUMECLAIMS, {"metadata": make.meta("c"), "spec": {}})
+        async with world.running(ResourceQuotaController):
+            for wanted, current, used in [
+                ("gold", "", "10"),
+                ("silver", "gold", "11"),
+                ("silver", "silver", "01"),
+            ]:
+                spec, status = (
+                    {"volumeAttributesClassName": wanted},
+                    {"currentVolumeAttributesClassName": current},
+                )
+                world.api.put(
+                    PERSISTENTVOLUMECLAIMS, {"metadata": make.meta("c"), "spec": spec, "status": status}
+                )
+                await world.pass_time(2)
+                found = (world.api.get(RESOURCEQUOTAS, name, "default") or {} for name in ("gold", "silver"))
+                assert "".join(o.status(each)["used"]["persistentvolumeclaims"] for each in found) == used
 
     run(scenario())
 

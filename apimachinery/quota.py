@@ -1,16 +1,20 @@
-"""The usage of pods, Services and claims, and the quota scopes that pods belong to. Pure."""
+"""The usage of pods, Services and claims, and the scopes of quotas. Pure.
+
+Admission and the quota controller both count with it, so they agree.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.objects import Object
 from apimachinery.quantity import ZERO, Quantity
-from controllers import pods
 
 Usage = dict[str, Quantity]
+Scope = Callable[[Object, Object], bool]
+"""Says whether an object meets a requirement of a quota."""
 ONE = quantity.parse("1")
 _PLAIN = ("cpu", "memory", "ephemeral-storage")
 CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
@@ -33,7 +37,7 @@ def _largest(one: Usage, other: Usage) -> Usage:
 
 def is_charged(pod: Object, now: float) -> bool:
     """False for finished pods, and for terminating ones after their grace period."""
-    if pods.is_finished(pod):
+    if o.status(pod).get("phase") in ("Succeeded", "Failed"):
         return False
     grace = o.meta(pod).get("deletionGracePeriodSeconds")
     if not o.is_terminating(pod) or grace is None:
@@ -47,7 +51,7 @@ def pod_usage(pod: Object, now: float) -> Usage:
     if not is_charged(pod, now):
         return out
     out["pods"] = ONE
-    requests, limits = _total(pod, "requests"), _total(pod, "limits")
+    requests, limits = pod_total(pod, "requests"), pod_total(pod, "limits")
     for name, amount in requests.items():
         out[f"requests.{name}"] = amount
         if name in _PLAIN or name.startswith("hugepages-"):
@@ -56,7 +60,7 @@ def pod_usage(pod: Object, now: float) -> Usage:
     return out
 
 
-def _total(pod: Object, part: str) -> Usage:
+def pod_total(pod: Object, part: str) -> Usage:
     """The requests or limits of a pod (KEP-753).
 
     It is the larger of two values: the sum of all containers and sidecars, or the largest init container
@@ -108,20 +112,36 @@ def _crosses_namespaces(pod: Object) -> bool:
     return False
 
 
-def _matches_priority(pod: Object, requirement: Object) -> bool:
-    name, values = o.spec(pod).get("priorityClassName", ""), requirement.get("values") or ()
+def _matches(requirement: Object, names: Collection[str]) -> bool:
+    """True if one of the classes that an object names, or the lack of any, meets the requirement."""
+    values = requirement.get("values") or ()
     match requirement.get("operator"):
         case "In":
-            return name in values
+            return any(name in values for name in names)
         case "NotIn":
-            return name not in values
+            return not names or any(name not in values for name in names)
         case "DoesNotExist":
-            return not name
+            return not names
         case _:
-            return bool(name)
+            return bool(names)
 
 
-_SCOPES: Mapping[str, Callable[[Object, Object], bool]] = {
+def _matches_priority(pod: Object, requirement: Object) -> bool:
+    return _matches(requirement, {o.spec(pod).get("priorityClassName") or ""} - {""})
+
+
+def _matches_attributes(claim: Object, requirement: Object) -> bool:
+    """A claim counts for the class that it has, the one that it is changing to, and the one that it wants."""
+    status = o.status(claim)
+    names = (
+        status.get("currentVolumeAttributesClassName"),
+        (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName"),
+        o.spec(claim).get("volumeAttributesClassName"),
+    )
+    return _matches(requirement, [name for name in names if name])
+
+
+_POD_SCOPES: Mapping[str, Scope] = {
     "Terminating": lambda pod, _: o.spec(pod).get("activeDeadlineSeconds") is not None,
     "NotTerminating": lambda pod, _: o.spec(pod).get("activeDeadlineSeconds") is None,
     "BestEffort": lambda pod, _: is_best_effort(pod),
@@ -129,14 +149,25 @@ _SCOPES: Mapping[str, Callable[[Object, Object], bool]] = {
     "PriorityClass": _matches_priority,
     "CrossNamespacePodAffinity": lambda pod, _: _crosses_namespaces(pod),
 }
+_SCOPES: Mapping[str, Mapping[str, Scope]] = {
+    "pods": _POD_SCOPES,
+    "persistentvolumeclaims": {"VolumeAttributesClass": _matches_attributes},
+}
 
 
-def in_scope(quota: Object, pod: Object) -> bool:
-    """True if the pod matches every scope of the quota."""
+def scopes_of(quota: Object) -> list[Object]:
+    """The requirements of a quota. With any, it counts only pods or only claims."""
     spec = o.spec(quota)
     wanted = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
-    wanted += (spec.get("scopeSelector") or {}).get("matchExpressions") or ()
-    return all(w["scopeName"] in _SCOPES and _SCOPES[w["scopeName"]](pod, w) for w in wanted)
+    return [*wanted, *((spec.get("scopeSelector") or {}).get("matchExpressions") or ())]
+
+
+def in_scope(quota: Object, obj: Object, resource: str = "pods") -> bool:
+    """True if an object of this resource matches every scope of the quota."""
+    known = _SCOPES.get(resource, {})
+    return all(
+        each["scopeName"] in known and known[each["scopeName"]](obj, each) for each in scopes_of(quota)
+    )
 
 
 # -- others --------------------------------------------------------------------------------------------------

@@ -1,0 +1,52 @@
+"""PodResizeValidator: refuses a resize that the pod's node can never carry out."""
+
+from __future__ import annotations
+
+import math
+
+from apimachinery import objects as o
+from apimachinery import quantity, quota
+from apimachinery.errors import StatusError
+from apimachinery.objects import Object
+from apiserver.admission.base import Plugin, forbid
+from apiserver.registry.call import Call
+
+UNITS = {"cpu": 1000, "memory": 1}  # millicores and bytes
+
+
+class PodResizeValidator(Plugin):
+    resources = ("pods",)
+
+    def handles(self, call: Call) -> bool:
+        return not call.kind.group and call.subresource == "resize"
+
+    async def validate(self, call: Call) -> None:
+        assert call.obj is not None and call.old is not None
+        name = o.spec(call.obj).get("nodeName")
+        if not name or call.obj["spec"] == call.old["spec"]:
+            return
+        node = await self.context.current("", "nodes", "", name)
+        if node is None:
+            raise forbid(call, f'node "{name}" not found')
+        if lacking := _lacking(call.obj, node):
+            raise _refusal(call, "NodeCapacity", f"Node didn't have enough allocatable resources: {lacking}")
+        if (system := o.labels(node).get("kubernetes.io/os", "")) != "linux":
+            why = f'pod resize is only supported on linux nodes, node "{name}" is "{system}"'
+            raise _refusal(call, "UnsupportedPlatform", why)
+
+
+def _lacking(pod: Object, node: Object) -> str:
+    """The resources of which the pod requests more than the whole node has."""
+    requests, allocatable, out = quota.pod_total(pod, "requests"), o.status(node).get("allocatable") or {}, []
+    for name, unit in UNITS.items():
+        asked = math.ceil(requests.get(name, quantity.ZERO).amount * unit)
+        given = math.ceil(quantity.parse(allocatable.get(name, "0")).amount * unit)
+        if asked > given:
+            out.append(f"{name}, requested: {asked}, allocatable: {given}")
+    return "; ".join(out)
+
+
+def _refusal(call: Call, cause: str, why: str) -> StatusError:
+    error = forbid(call, why)
+    error.status["details"]["causes"] = [{"reason": cause}]
+    return error
