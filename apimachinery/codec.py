@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from collections.abc import Mapping, Sequence
@@ -11,7 +12,7 @@ from typing import Any
 import orjson
 
 from apimachinery import yamldoc
-from apimachinery.errors import bad_request
+from apimachinery.errors import StatusError, bad_request
 
 MAX_DEPTH = yamldoc.MAX_DEPTH
 
@@ -151,3 +152,25 @@ def in_order(duplicates: Sequence[str], unknown: Mapping[str, str]) -> list[str]
 def parse_yaml(body: bytes) -> tuple[Any, tuple[str, ...]]:
     """The first document of a YAML body, and a text for each duplicate key. Raises BadRequest."""
     return yamldoc.parse(body)
+
+
+def whole_numbers(value: Any) -> Any:
+    """A copy with integers for numbers like 3.0. YAML reads them so; JSON for an integer field does not."""
+    if isinstance(value, dict):
+        return {key: whole_numbers(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [whole_numbers(item) for item in value]
+    return int(value) if type(value) is float and value.is_integer() and abs(value) < 2**63 else value
+
+
+def parse_yaml_or_json(body: bytes, *, find_duplicates: bool) -> tuple[Any, tuple[str, ...]]:
+    """Like `parse_yaml`. Most programs send JSON as YAML, and its own parser is many times faster."""
+    if body.lstrip()[:1] == b"{":
+        with contextlib.suppress(StatusError):  # it may still be YAML
+            document, duplicates = parse_json(body, find_duplicates=find_duplicates)
+            if not duplicates:  # their texts must be those of the YAML parser
+                return whole_numbers(document) if _FRACTION.search(body) else document, ()
+    return parse_yaml(body)
+
+
+_FRACTION = re.compile(rb"[:,\[]\s*-?\d+[.eE]")  # a number with a fraction or an exponent may be here

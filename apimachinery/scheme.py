@@ -133,6 +133,7 @@ class Kind:
     scale: Scale | None = None
     selectable_fields: tuple[str, ...] = ()  # other than metadata.name and metadata.namespace
     # A kind that shares the storage of another (events) is stored as that kind. These functions convert it.
+    stored_version: str = ""  # the apiVersion of stored objects; by default its own
     to_storage: Callable[[Object], Object] | None = None
     from_storage: Callable[[Object], Object] | None = None
     row_conditions: Callable[[Object], list[Object] | None] | None = (
@@ -148,6 +149,7 @@ class Kind:
         object.__setattr__(self, "storage_prefix", self.storage_prefix or self.resource)
         object.__setattr__(self, "singular", self.singular or self.kind.lower())
         object.__setattr__(self, "api_version", f"{self.group}/{self.version}".removeprefix("/"))
+        object.__setattr__(self, "stored_version", self.stored_version or self.api_version)
         object.__setattr__(self, "group_resource", f"{self.resource}.{self.group}".removesuffix("."))
 
     @property
@@ -161,6 +163,7 @@ class Scheme:
     def __init__(self, kinds: Iterable[Kind] = ()) -> None:
         self._by_resource: dict[tuple[str, str, str], Kind] = {}
         self._by_kind: dict[tuple[str, str, str], Kind] = {}
+        self._by_version: dict[tuple[str, str], tuple[Kind, ...]] = {}
         for kind in kinds:
             self.add(kind)
 
@@ -171,11 +174,18 @@ class Scheme:
             raise ValueError(f"kind registered twice: {key}")
         self._by_resource[key] = kind
         self._by_kind[(kind.group, kind.version, kind.kind)] = kind
+        self._by_version[key[:2]] = (*self.kinds_of(*key[:2]), kind)
 
     def remove(self, kind: Kind) -> None:
         """Remove a kind, for custom resources."""
         del self._by_resource[(kind.group, kind.version, kind.resource)]
         del self._by_kind[(kind.group, kind.version, kind.kind)]
+        item = (kind.group, kind.version)
+        if left := tuple(each for each in self._by_version.pop(item) if each.resource != kind.resource):
+            self._by_version[item] = left
+
+    def kinds_of(self, group: str, version: str) -> tuple[Kind, ...]:
+        return self._by_version.get((group, version), ())
 
     def resource(self, group: str, version: str, resource: str) -> Kind | None:
         return self._by_resource.get((group, version, resource))

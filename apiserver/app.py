@@ -300,8 +300,7 @@ class Server:
         identity = ProxyIdentity(values.proxy_client_cert_file, values.proxy_client_key_file)
         self.aggregator = Aggregator(self.registry, self.scheme, found.group_versions(), identity)
         found.elsewhere = openapi.elsewhere = self.aggregator
-        self.aggregator.changed = openapi.forget_elsewhere
-        self.custom_resources = CustomResources(self.registry, self.scheme, openapi.forget, self.hooks)
+        self.custom_resources = CustomResources(self.registry, self.scheme, self.hooks)
         self.policy_statuses = PolicyStatuses(self.registry, self.scheme, self.custom_resources.settle)
         self.flow = FlowControl(values.max_requests_inflight, values.max_mutating_requests_inflight)
         self.flow_configuration = FlowConfiguration(self.registry, self.scheme, self.flow)

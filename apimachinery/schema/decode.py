@@ -284,8 +284,6 @@ def _integer(go: str) -> Decoder:
     low, high = _INT_BOUNDS[go]
 
     def decode_integer(value: Any, path: Path, unknown: list[Path]) -> Any:
-        if type(value) is float and value.is_integer() and low <= value <= high:
-            return int(value)
         if type(value) is not int:
             shown = f"number {value}" if type(value) is float else _sort(value)
             raise _WrongType(shown, go)
@@ -351,10 +349,10 @@ def _bytes(value: Any, path: Path, unknown: list[Path]) -> Any:
     if type(value) is not str:
         raise _WrongType(_sort(value), "[]uint8")
     try:
-        binascii.a2b_base64(value.encode().replace(b"\n", b"").replace(b"\r", b""), strict_mode=True)
+        data = binascii.a2b_base64(value.encode().replace(b"\n", b"").replace(b"\r", b""), strict_mode=True)
     except (ValueError, UnicodeEncodeError):
         raise Mismatch(f"illegal base64 data at input byte {_first_bad(value)}") from None
-    return value
+    return binascii.b2a_base64(data, newline=False).decode()
 
 
 def _first_bad(value: str) -> int:

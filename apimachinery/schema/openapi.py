@@ -71,11 +71,7 @@ def schemas(definitions: Iterable[str]) -> dict[str, Any]:
 
 def definitions_of(group: str, version: str) -> list[str]:
     """The top-level definitions of a group version, in the order of the table."""
-    return [
-        name
-        for name, definition in load().items()
-        if definition.gvk and definition.gvk[:2] == (group, version)
-    ]
+    return [name for gvk, name in load().by_kind.items() if gvk[:2] == (group, version)]
 
 
 def _note_shared(kind: Type, out: dict[str, Any]) -> None:

@@ -57,7 +57,7 @@ class Table(Mapping[str, Definition]):
     def __init__(self, raw: Mapping[str, Any]) -> None:
         self._raw = raw
         self._built: dict[str, Definition] = {}
-        self._by_kind = {tuple(entry["gvk"]): name for name, entry in raw.items() if "gvk" in entry}
+        self.by_kind = {tuple(entry["gvk"]): name for name, entry in raw.items() if "gvk" in entry}
 
     def __getitem__(self, name: str) -> Definition:
         found = self._built.get(name)
@@ -73,7 +73,7 @@ class Table(Mapping[str, Definition]):
 
     def definition_of(self, group: str, version: str, kind: str) -> str | None:
         """The definition of a built-in kind; None for a custom resource."""
-        return self._by_kind.get((group, version, kind))
+        return self.by_kind.get((group, version, kind))
 
     def field(self, name: str | None, path: Iterable[str]) -> Field | None:
         """The field at a path below a definition. Arrays and maps need no entry in the path."""

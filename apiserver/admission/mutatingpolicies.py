@@ -7,9 +7,11 @@ Policies run in the order of their names.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
-from apimachinery import errors
+from apimachinery import codec, errors
 from apimachinery.errors import StatusError
 from apimachinery.managedfields import atomic, walk
 from apimachinery.objects import Object
@@ -18,6 +20,7 @@ from apiserver.admission.bindings import BoundPolicies, Unconfigured
 from apiserver.admission.expressions import Facts, met
 from apiserver.admission.matching import Matcher, take
 from apiserver.cel.expressions import Scope, policy_scope
+from apiserver.cel.patience import patiently
 from apiserver.cel.runtime import Failed, plain
 from apiserver.registry.call import Call
 from apiserver.registry.patching import clone
@@ -59,7 +62,7 @@ class MutatingAdmissionPolicy(BoundPolicies):
             return False
         try:
             for params in self._params(policy["spec"], binding["spec"].get("paramRef"), call):
-                seen.obj = self._mutated(seen, policy["spec"], params)
+                seen.obj = await patiently(partial(self._mutated, seen, policy["spec"], params))
         except (Failed, Unconfigured, StatusError) as error:
             if policy["spec"].get("failurePolicy") == "Ignore":
                 return True
@@ -72,6 +75,7 @@ class MutatingAdmissionPolicy(BoundPolicies):
         Raises Failed, and StatusError for a patch that does not apply.
         """
         context, scope = self.context, policy_scope(spec, patches=True)
+        seen = replace(seen)  # the caller's object stays, because this may run again
         namespace = context.cached("", "namespaces", "", seen.namespace) if seen.namespace else None
         facts = Facts(seen, context.authorizer, namespace)
         facts.with_params(params)
@@ -91,7 +95,7 @@ class MutatingAdmissionPolicy(BoundPolicies):
         member = "applyConfiguration" if patch_type == "ApplyConfiguration" else "jsonPatch"
         text = mutation[member]["expression"]
         try:
-            given = plain(facts.evaluate(text, scope))
+            given = codec.whole_numbers(plain(facts.evaluate(text, scope)))
         except Failed as error:
             raise Failed(f"expression '{text}' resulted in error: {error}") from None
         if patch_type == "JSONPatch":

@@ -6,6 +6,7 @@ whether a failure denies the request, adds a warning, or is only recorded in the
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, NamedTuple
 
 import orjson
@@ -17,6 +18,7 @@ from apiserver.admission.bindings import BoundPolicies, Unconfigured
 from apiserver.admission.expressions import Facts, met
 from apiserver.admission.matching import Matcher
 from apiserver.cel.expressions import Scope, policy_scope
+from apiserver.cel.patience import patiently
 from apiserver.cel.runtime import Failed
 from apiserver.registry.call import Call
 
@@ -49,17 +51,17 @@ class ValidatingAdmissionPolicy(BoundPolicies):
                 resources = binding["spec"].get("matchResources")
                 if resources is not None and not await matcher.match_within(resources):
                     continue
-                refusal = self._judge(call, seen, policy, binding)
+                refusal = await self._judge(call, seen, policy, binding)
                 denied = denied or refusal
         if denied is not None:
             raise denied
 
-    def _judge(self, call: Call, seen: Call, policy: Object, binding: Object) -> StatusError | None:
+    async def _judge(self, call: Call, seen: Call, policy: Object, binding: Object) -> StatusError | None:
         """Evaluate a policy for one binding. Returns the refusal, None if the request may continue."""
         findings: list[Finding] = []
         try:
             for params in self._params(policy["spec"], binding["spec"].get("paramRef"), call):
-                findings += self._evaluate(call, seen, policy, params)
+                findings += await patiently(partial(self._evaluate, call, seen, policy, params))
         except Unconfigured as error:
             if policy["spec"].get("failurePolicy") == "Ignore":
                 return None

@@ -18,6 +18,7 @@ from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts,
 from apiserver.admission.matching import as_matched, namespace_labels, selected, take
 from apiserver.admission.webhookrules import GROUP, review
 from apiserver.cel.expressions import CONDITION
+from apiserver.cel.patience import patiently
 from apiserver.cel.runtime import Failed
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
@@ -65,9 +66,13 @@ class Webhooks(Plugin):
         found = await as_matched(self.context, call, hook.get("rules") or (), exact=exact)
         if found is None or not hook.get("matchConditions"):
             return found
-        facts = Facts(found, self.context.authorizer, budget=Budget(MATCH_BUDGET, budget))
+        conditions, authorizer = hook["matchConditions"], self.context.authorizer
         try:
-            holds = met(hook["matchConditions"], facts, CONDITION)
+            holds = await patiently(
+                lambda: met(
+                    conditions, Facts(found, authorizer, budget=Budget(MATCH_BUDGET, budget)), CONDITION
+                )
+            )
         except Failed as error:
             if hook.get("failurePolicy") == "Ignore":
                 return None

@@ -11,7 +11,7 @@ import asyncio
 import logging
 import ssl
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 import orjson
@@ -34,6 +34,7 @@ from apiserver.request.info import RequestInfo
 from apiserver.request.options import DeleteOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import StorageError
+from apiserver.storage.watchcache import Derived, Entry
 from componentbase.clock import until_beat
 
 logger = logging.getLogger("apiserver.aggregation")
@@ -79,6 +80,10 @@ class Aggregator:
         )
         self._registry = registry
         self._cacher = registry.cacher
+        self._services = Derived(self._cacher.of(kind), Entry.decoded)
+        self._custom = Derived(
+            self._cacher.of(definitions), lambda entry: local.custom_versions(entry.decoded())
+        )
         self._backends = Backends(registry.cacher, scheme)
         self._builtin = [item for item in builtin if item[0] != GROUP]
         self._identity = identity
@@ -88,7 +93,6 @@ class Aggregator:
         self._registered = False
         self._wake = asyncio.Event()
         self._look: asyncio.TimerHandle | None = None
-        self.changed: Callable[[], None] = lambda: None  # called when their documents have changed
 
     # -- lookups --------------------------------------------------------------------------------------------
 
@@ -164,12 +168,14 @@ class Aggregator:
             return
 
     def _stored(self) -> list[Object]:
-        return [entry.decoded() for entry in self._cacher.of(self._kind).scan()]
+        self._services.update()
+        return [*self._services.values.values()]
 
     # -- own group versions ---------------------------------------------------------------------------------
 
     async def _register(self) -> None:
-        custom = local.custom_versions(e.decoded() for e in self._cacher.of(self._definitions).scan())
+        self._custom.update()
+        custom = {item for served in self._custom.values.values() for item in served}
         wanted = dict.fromkeys(custom, local.ALWAYS)
         if not self._registered:
             wanted = {**dict.fromkeys(self._builtin, local.ON_START), **wanted}
@@ -209,7 +215,6 @@ class Aggregator:
         wanted = {local.group_version(item): item for item in stored if item["spec"].get("service")}
         for gone in [item for item in self._extensions if item not in wanted]:
             await self._extensions.pop(gone).remote.close()
-            self.changed()
         for item, service in wanted.items():
             await self._adopt(item, service)
         # After a task group has failed, Python 3.11.2 turns each timeout of this task into a cancellation.
@@ -234,7 +239,6 @@ class Aggregator:
             if known is not None:
                 await known.remote.close()
             self._extensions[item] = Extension(signature, remote)
-            self.changed()
         condition = available_condition(service)
         self._extensions[item].remote.available = condition is not None and condition["status"] == "True"
 
@@ -278,7 +282,6 @@ class Aggregator:
         found = await self._learn(extension, listed)
         if found != extension.documents:
             extension.documents = found
-            self.changed()
         return _condition("True", "Passed", "all checks passed")
 
     async def _learn(self, extension: Extension, listed: Object) -> Documents:

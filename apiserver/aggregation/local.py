@@ -78,15 +78,10 @@ def ordered(found: Iterable[GroupVersion], ranks: Mapping[GroupVersion, Rank]) -
     return {name: groups[name] for name in sorted(groups, key=lambda name: (-highest[name], name))}
 
 
-def custom_versions(definitions: Iterable[Object]) -> set[GroupVersion]:
-    """The group versions that CustomResourceDefinitions serve."""
-    return {
-        (crd["spec"]["group"], version["name"])
-        for crd in definitions
-        if conditions.is_true(crd, conditions.ESTABLISHED)
-        for version in crd["spec"]["versions"]
-        if version.get("served")
-    }
+def custom_versions(crd: Object) -> set[GroupVersion]:
+    """The group versions that a CustomResourceDefinition serves."""
+    versions = crd["spec"]["versions"] if conditions.is_true(crd, conditions.ESTABLISHED) else ()
+    return {(crd["spec"]["group"], version["name"]) for version in versions if version.get("served")}
 
 
 def api_service(group: str, version: str, managed: str) -> Object:

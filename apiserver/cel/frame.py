@@ -1,11 +1,14 @@
-"""The frame of a running expression: a list with the cost so far, the cost limit and the variables."""
+"""The frame of a running expression: a list of its cost so far, next check, limit and variables."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any
 
-COST, LIMIT, FIRST = 0, 1, 2  # indices in the frame
+from apiserver.cel.patience import check_time
+
+COST, CHECK, LIMIT, FIRST = range(4)  # indices in the frame
+STRIDE = 64  # the cost between two checks
 Frame = list[Any]
 Run = Callable[[Frame], Any]
 
@@ -15,7 +18,15 @@ class Exhausted(Exception):
 
 
 def pay(frame: Frame, cost: int) -> None:
-    """Add a cost. Raises Exhausted if it exceeds the limit."""
+    """Add a cost. Raises Exhausted and OutOfTime."""
     frame[COST] += cost
+    if frame[COST] > frame[CHECK]:
+        check_limits(frame)
+
+
+def check_limits(frame: Frame) -> None:
+    """Check cost and time, and set the cost at which this happens again."""
     if frame[COST] > frame[LIMIT]:
         raise Exhausted
+    check_time()
+    frame[CHECK] = min(frame[COST] + STRIDE, frame[LIMIT])

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any
 
 from apiserver.cel import kubernetes, lists, literals, operators, standard, texts, types
 from apiserver.cel.functions import Functions, Overload, grouped
+from apiserver.cel.patience import on_loop
 from apiserver.cel.types import BOOL, STRING, Type
 
 # -- authorizer ---------------------------------------------------------------------------------------------
@@ -23,7 +25,7 @@ AUTHORIZERS, PATHS = Type("object", f"{_PREFIX}Authorizer"), Type("object", f"{_
 GROUPS, RESOURCES = Type("object", f"{_PREFIX}GroupCheck"), Type("object", f"{_PREFIX}ResourceCheck")
 DECISIONS = Type("object", f"{_PREFIX}Decision")
 
-_deciding: list[Decide] = []
+_deciding: ContextVar[Decide | None] = ContextVar("deciding", default=None)
 
 
 @contextlib.contextmanager
@@ -32,11 +34,11 @@ def deciding(decide: Decide) -> Iterator[None]:
 
     It maps attributes to (allowed, reason).
     """
-    _deciding.append(decide)
+    token = _deciding.set(decide)
     try:
         yield
     finally:
-        _deciding.pop()
+        _deciding.reset(token)
 
 
 def _authorizer() -> Iterator[Overload]:
@@ -68,9 +70,10 @@ def _as_service_account(asked: Mapping[str, Any], namespace: str, name: str) -> 
 
 
 def _check(asked: Mapping[str, Any], verb: str) -> Mapping[str, Any]:
-    if not _deciding:
+    decide = _deciding.get()
+    if decide is None:
         raise ValueError("no authorizer")
-    allowed, reason = _deciding[-1]({**asked, "verb": verb})
+    allowed, reason = on_loop(lambda: decide({**asked, "verb": verb}))
     return {DECIDED: allowed, "reason": reason}
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from apiserver.cel.frame import COST, LIMIT, Exhausted, Frame, Run
+from apiserver.cel.frame import CHECK, COST, Frame, Run, check_limits
 from apiserver.cel.functions import Failed
 
 # The cost of each iteration in cel-go, besides the test. There, loops consist of calls.
@@ -86,8 +86,8 @@ def _quantified(items: Items, place: int, cost: int, test: Run | None, *, stop: 
         wrong: Failed | None = None
         for item in items(frame):
             frame[COST] += cost
-            if frame[COST] > frame[LIMIT]:
-                raise Exhausted
+            if frame[COST] > frame[CHECK]:
+                check_limits(frame)
             frame[place] = item
             try:
                 found = test(frame)
@@ -110,8 +110,8 @@ def _passing(items: Items, place: int, cost: int, test: Run | None) -> Items:
     def passing(frame: Frame) -> Iterable[Any]:
         for item in items(frame):
             frame[COST] += cost
-            if frame[COST] > frame[LIMIT]:
-                raise Exhausted
+            if frame[COST] > frame[CHECK]:
+                check_limits(frame)
             frame[place] = item
             if _holds(test, frame):
                 yield item

@@ -1,7 +1,7 @@
 """Compiles and runs expressions (docs/adr/004-cel.md).
 
-An expression is parsed, type-checked and converted into Python functions. Each run has a cost limit, so that
-no expression can block the server.
+An expression is parsed, type-checked and converted into Python functions. Each run has a cost limit, and
+`patience.py` limits its time.
 """
 
 from __future__ import annotations
@@ -11,9 +11,10 @@ from typing import Any
 
 from apiserver.cel import libraries, literals, values
 from apiserver.cel.checker import Environment, check
-from apiserver.cel.frame import FIRST, Exhausted
+from apiserver.cel.frame import FIRST, Exhausted, check_limits
 from apiserver.cel.functions import Failed
 from apiserver.cel.parser import parse
+from apiserver.cel.patience import OutOfTime
 from apiserver.cel.planner import Planner
 from apiserver.cel.syntax import Invalid, Node
 from apiserver.cel.types import Type
@@ -26,7 +27,7 @@ class Unusable(Exception):
 
 
 class Overspent(Failed):
-    """The expression was stopped at its cost limit."""
+    """The expression was stopped at its limit of cost or time."""
 
 
 class Program:
@@ -50,13 +51,16 @@ class Program:
 
     def run(self, given: Mapping[str, Any], limit: int = LIMIT) -> tuple[Any, int]:
         """Run the expression. Returns its value and its cost. Raises Failed."""
-        frame: list[Any] = [0, limit, *(None for _ in range(FIRST, self._size))]
+        frame: list[Any] = [0, 0, limit, *(None for _ in range(FIRST, self._size))]
         for at, name in enumerate(self._variables, FIRST):
             frame[at] = _given(given, name)
         try:
+            check_limits(frame)
             return self._run(frame), frame[0]
         except Exhausted:
             raise Overspent("operation cancelled: actual cost limit exceeded") from None
+        except OutOfTime:
+            raise Overspent("operation cancelled: time limit exceeded") from None
         except (ArithmeticError, TypeError, ValueError) as error:
             raise Failed(f"no such overload: {error}") from None
         except RecursionError:

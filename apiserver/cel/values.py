@@ -171,7 +171,7 @@ def equal(one: Any, other: Any) -> bool:
 
 def _same_items(one: list[Any], other: list[Any]) -> bool:
     if isinstance(one, SetList):
-        return all(contains(one, item) for item in other)
+        return {*map(identity, other)} <= {*map(identity, one)}
     if isinstance(one, MapList):
         known = {one.identity(item): item for item in one}
         return all(equal(known.get(one.identity(item), NOTHING), item) for item in other)
@@ -187,7 +187,8 @@ def contains(items: list[Any], wanted: Any) -> bool:
 def joined(one: list[Any], other: list[Any]) -> list[Any]:
     """`one + other`. A set adds only new items. In a list of type `map`, later items replace earlier ones."""
     if isinstance(one, SetList):
-        return SetList([*one, *(item for item in other if not contains(one, item))])
+        known = {*map(identity, one)}
+        return SetList([*one, *(item for item in other if identity(item) not in known)])
     if isinstance(one, MapList):
         merged = {one.identity(item): item for item in one}
         merged.update({one.identity(item): item for item in other})

@@ -26,14 +26,13 @@ def is_terminating(crd: Mapping[str, Any]) -> bool:
 def next_status(crd: Object, others: Iterable[Object], builtin: Iterable[str], now: float) -> Object:
     """The new status of a definition. Names that it was given earlier stay its own.
 
-    `others` are the other definitions in its group, `builtin` the names of built-in kinds in the group.
+    `others` are the accepted names of the other definitions in its group, `builtin` those of built-in kinds.
     """
     status: Object = copy.deepcopy(crd.get("status") or {})
     wanted, accepted = crd["spec"]["names"], status.get("acceptedNames") or {}
     taken = set(builtin)
     taken_kinds: set[str] = set()
-    for other in others:
-        theirs = (other.get("status") or {}).get("acceptedNames") or {}
+    for theirs in others:
         taken |= {name for name in _resources(theirs) if name}
         taken_kinds |= {name for name in (theirs.get("kind"), theirs.get("listKind")) if name}
     granted, problem = _grant(wanted, accepted, taken, taken_kinds)

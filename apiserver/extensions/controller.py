@@ -1,6 +1,6 @@
 """Serves the kinds of all CustomResourceDefinitions: one task on every apiserver, woken by the watch cache.
 
-Each pass compares the definitions in the cache with the installed kinds. Every server computes the
+Each pass compares the definitions that have changed with the installed kinds. Every server computes the
 same statuses and writes them with compare-and-swap. So the first server writes, and the others have
 nothing left to change.
 """
@@ -9,9 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -38,7 +37,9 @@ from apiserver.registry.webhookclient import WebhookClient
 from apiserver.request.options import DeleteOptions
 from apiserver.request.user import User
 from apiserver.storage.interface import PREFIX, StorageError
+from apiserver.storage.watchcache import Derived, Entry
 from componentbase.backoff import Backoff
+from componentbase.pacing import paced
 
 logger = logging.getLogger("apiserver.extensions")
 
@@ -57,23 +58,35 @@ class Installed:
     kinds: tuple[CustomKind, ...]
 
 
+class Claim(NamedTuple):
+    """The names that a definition has in its group. It `waits` if some of its own are taken."""
+
+    group: str
+    names: Object
+    waits: bool
+
+
+def _claim(entry: Entry) -> Claim:
+    crd = entry.decoded()
+    waits = (o.condition(crd, conditions.NAMES_ACCEPTED) or {}).get("status") == "False"
+    return Claim(crd["spec"]["group"], o.status(crd).get("acceptedNames") or {}, waits)
+
+
 class CustomResources:
     """The controller. `run()` is its only task."""
 
-    def __init__(
-        self, registry: Registry, scheme: Scheme, changed: Callable[[str, str], None], hooks: HookConnections
-    ) -> None:
-        """`changed` is called for every group version whose kinds have changed."""
+    def __init__(self, registry: Registry, scheme: Scheme, hooks: HookConnections) -> None:
         kind = scheme.resource(GROUP, "v1", RESOURCE)
         assert kind is not None
         self._kind: Kind = kind
         self._registry = registry
         self._cacher = registry.cacher
         self._scheme = scheme
-        self._changed = changed
         self._webhooks = WebhookClient(hooks, Backends(registry.cacher, scheme), max_answer=MAX_CONVERTED)
         self._builtin = _names_by_group(scheme)
         self._installed: dict[str, Installed] = {}
+        self._claims = Derived(self._cacher.of(kind), _claim)
+        self._due: set[str] = set()  # the definitions that the next pass looks at
         self._wake = asyncio.Event()
         self._passed = asyncio.Condition()
         self._seen = 0
@@ -125,39 +138,48 @@ class CustomResources:
             return
 
     async def _pass(self) -> bool:
-        """Compare once. True if another pass is needed even without a change."""
-        definitions = [entry.decoded() for entry in self._cacher.of(self._kind).scan()]
-        names = {crd["metadata"]["name"] for crd in definitions}
-        for name in [name for name in self._installed if name not in names]:
-            self._uninstall(name)
-        pending = False
-        for crd in definitions:
-            # A definition that fails must not prevent the others from being served.
-            try:
-                pending |= await self._one(crd, definitions)
-            except (StatusError, StorageError) as error:
-                logger.warning("custom resource definition %s: %s", crd["metadata"]["name"], error)
-                pending = True
-            except Exception:
-                logger.exception("custom resource definition %s cannot be served", crd["metadata"]["name"])
+        """Look at the definitions that are due. True if another pass is needed even without a change."""
+        self._note_changes()
+        due, self._due, pending = sorted(self._due), set(), False
+        for name in due:
+            if name in self._installed and name not in self._claims.values:
+                self._uninstall(name)  # first, since another definition may take its names
+        async for name in paced(due):
+            if await self._tried(name):
+                self._due.add(name)
                 pending = True
         return pending
 
-    async def _one(self, crd: Object, definitions: list[Object]) -> bool:
+    def _note_changes(self) -> None:
+        """A change may free the names that other definitions wait for."""
+        if changed := self._claims.update():
+            self._due |= changed | {name for name, claim in self._claims.values.items() if claim.waits}
+
+    async def _tried(self, name: str) -> bool:
+        """True if the definition needs another pass. One that fails does not hinder the others."""
+        entry = self._cacher.of(self._kind).get(name)
+        try:
+            return entry is not None and await self._one(entry.decoded())
+        except (StatusError, StorageError) as error:
+            logger.warning("custom resource definition %s: %s", name, error)
+        except Exception:
+            logger.exception("custom resource definition %s cannot be served", name)
+        return True
+
+    async def _one(self, crd: Object) -> bool:
         if not conditions.is_terminating(crd):
-            await self._update_status(crd, definitions)
+            await self._update_status(crd)
         if conditions.is_true(crd, conditions.ESTABLISHED):
             await self._install(crd)
         if conditions.is_terminating(crd):
             return await self._clean_up(crd)
         return False
 
-    async def _update_status(self, crd: Object, definitions: list[Object]) -> None:
-        group = crd["spec"]["group"]
+    async def _update_status(self, crd: Object) -> None:
+        self._note_changes()
+        group, own = crd["spec"]["group"], crd["metadata"]["name"]
         others = [
-            other
-            for other in definitions
-            if other["spec"]["group"] == group and other["metadata"]["name"] != crd["metadata"]["name"]
+            claim.names for name, claim in self._claims.values.items() if claim.group == group and name != own
         ]
         now = self._registry.settings.now()
         status = conditions.next_status(crd, others, self._builtin.get(group, ()), now)
@@ -174,7 +196,9 @@ class CustomResources:
     async def _write(self, crd: Object, subresource: str, change: Any) -> None:
         call = Call("update", self._kind, "", crd["metadata"]["name"], USER, subresource)
         try:
-            await self._registry.update(call, change)
+            written, _ = await self._registry.update(call, change)
+            # The next definition must see the names that this one has just been given.
+            await self._registry.reader.reach(written["metadata"]["resourceVersion"])
         except StatusError as error:
             if not (errors.is_not_found(error) or errors.is_conflict(error)):
                 raise
@@ -204,7 +228,6 @@ class CustomResources:
             self._cacher.install(kind, cache)
         for kind in kinds:
             self._scheme.add(kind)
-            self._changed(kind.group, kind.version)
         self._installed[name] = Installed(signature, shape, kinds)
         logger.info("serving %s (%s)", name, ", ".join(kind.version for kind in kinds))
 
@@ -226,7 +249,6 @@ class CustomResources:
         """Remove kinds from the scheme. The versions in `kept` keep their caches and watches."""
         for kind in installed.kinds:
             self._scheme.remove(kind)
-            self._changed(kind.group, kind.version)
             if kind.version not in kept:
                 self._cacher.remove(kind)
 
@@ -256,7 +278,7 @@ class CustomResources:
         if not kinds:
             return False
         # Use the storage version, because it needs no conversion.
-        kind = next((kind for kind in kinds if kind.api_version == _stored_as(kind)), kinds[0])
+        kind = next((kind for kind in kinds if kind.api_version == kind.stored_version), kinds[0])
         await self._registry.reader.reach("")
         for entry in list(self._cacher.of(kind).scan()):
             call = Call("delete", kind, entry.namespace, entry.name, USER)
@@ -281,10 +303,6 @@ class CustomResources:
             return stored
 
         await self._write(crd, "status", change)
-
-
-def _stored_as(kind: CustomKind) -> str:
-    return kind.converter.storage_version if kind.converter else kind.api_version
 
 
 def _names_by_group(scheme: Scheme) -> dict[str, set[str]]:

@@ -7,7 +7,6 @@ stored version, and fields that the requested version does not have are removed.
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -18,6 +17,7 @@ from apimachinery import errors
 from apimachinery.errors import Cause
 from apimachinery.field import invalid
 from apimachinery.objects import Object, dig
+from apimachinery.schema import table
 from apimachinery.scheme import ALL_VERBS, Column, Converter, Kind, Scale, Strategy
 from apimachinery.selectors import scalar
 from apimachinery.table import AGE, NAME, Since
@@ -110,6 +110,7 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         converter=converter,
         schema=schema,
         definition=crd["metadata"]["name"],
+        stored_version=stored,
         deprecation=_deprecation(version, api_version, names["kind"]),
     )
 
@@ -303,7 +304,7 @@ def openapi_schemas(kind: CustomKind) -> dict[str, Any]:
     """The OpenAPI schemas of a kind and of its list."""
     name = definition_name(kind)
     gvk = {"group": kind.group, "version": kind.version}
-    own = copy.deepcopy(dict(kind.schema))
+    own = dict(kind.schema)
     own["properties"] = {
         **_envelope(OBJECT_META),
         **{
@@ -331,12 +332,13 @@ def openapi_schemas(kind: CustomKind) -> dict[str, Any]:
 
 
 def _envelope(metadata: str) -> dict[str, Any]:
-    return {
-        "apiVersion": {"type": "string", "description": "The version of the schema of this object."},
-        "kind": {"type": "string", "description": "The kind this object is of."},
-        "metadata": {
-            "allOf": [{"$ref": f"#/components/schemas/{metadata}"}],
-            "default": {},
-            "description": "Standard metadata.",
-        },
+    """The fields that all objects or all lists have, described as those of a built-in kind."""
+    model = "io.k8s.api.core.v1.ConfigMap" + ("List" if metadata == LIST_META else "")
+    fields = table.load()[model].fields
+    reference = {"allOf": [{"$ref": f"#/components/schemas/{metadata}"}], "default": {}}
+    types: dict[str, Object] = {
+        "apiVersion": {"type": "string"},
+        "kind": {"type": "string"},
+        "metadata": reference,
     }
+    return {name: {**schema, "description": fields[name].description} for name, schema in types.items()}

@@ -154,6 +154,7 @@ KINDS = (
             status_prepare_update=workloads.keep_spec_only,
             has_generation=False,
         ),
+        stored_version="autoscaling/v2",
         to_storage=to_v2,
         from_storage=from_v2,
     ),

@@ -238,6 +238,7 @@ KINDS = (
         namespaced=True,
         short_names=("ev",),
         columns=_COLUMNS,
+        stored_version="v1",
         to_storage=_as_core,
         from_storage=_as_new,
         strategy=Strategy(

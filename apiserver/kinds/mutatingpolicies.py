@@ -95,6 +95,7 @@ def _kinds(version: str) -> Iterator[Kind]:
         "version": version,
         "namespaced": False,
         "categories": ("api-extensions",),
+        "stored_version": "admissionregistration.k8s.io/v1beta1",
         "to_storage": _in("v1beta1"),
         "from_storage": _in(version),
     }

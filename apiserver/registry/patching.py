@@ -71,6 +71,7 @@ def parse(body: bytes, header: str, kind: Kind, strictness: str = "Ignore") -> P
         return Patch(lambda obj: merge.apply(obj, document), duplicates)
     if isinstance(document, dict):  # kind and apiVersion cannot change
         document = {name: value for name, value in document.items() if name not in ("kind", "apiVersion")}
+    document = codec.whole_numbers(document)  # Kubernetes merges these patches as untyped numbers
     definition = definition_of(kind.group, kind.version, kind.kind)
     return Patch(lambda obj: strategic.apply(obj, document, definition), duplicates, document)
 
@@ -84,12 +85,7 @@ def parse_apply(body: bytes, strictness: str, warnings: list[str]) -> Object:
     """Parse the configuration of an apply: YAML or JSON.
     Raises 400 for a malformed one, and for duplicate keys if `strictness` is "Strict".
     """
-    if body.lstrip()[:1] == b"{":
-        document, duplicates = codec.parse_json(body, find_duplicates=strictness != "Ignore")
-        if duplicates:  # their texts are those of the YAML parser, which reads JSON too
-            document, duplicates = codec.parse_yaml(body)
-    else:
-        document, duplicates = codec.parse_yaml(body)
+    document, duplicates = codec.parse_yaml_or_json(body, find_duplicates=strictness != "Ignore")
     if not isinstance(document, dict):
         raise errors.bad_request("error decoding YAML: an applied configuration is an object")
     if duplicates and strictness == "Strict":

@@ -20,6 +20,7 @@ from apimachinery.managedfields import manager
 from apimachinery.objects import Object
 from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind
+from apiserver.cel.patience import patiently
 from apiserver.registry import deletion, faults, metadata
 from apiserver.registry.call import Call
 from apiserver.registry.ownership import Ownership
@@ -145,7 +146,7 @@ class Registry:
         kind.strategy.prepare_create(obj)
         kind.strategy.stamp(obj, None, o.format_time(self.settings.now()))
         complete(kind, obj)
-        causes = [*metadata.causes(obj, kind), *kind.strategy.validate(obj)]
+        causes = await patiently(lambda: [*metadata.causes(obj, kind), *kind.strategy.validate(obj)])
         if causes:
             raise errors.invalid(kind.group, kind.kind, call.name, causes)
         call.warn(kind.strategy.warnings(obj, None))
@@ -319,7 +320,8 @@ class Registry:
     async def _checked(self, call: Call, new: Object, old: Object) -> Object:
         kind = call.kind
         complete(kind, new)
-        causes = self._check_update(call, new, old, o.format_time(self.settings.now()))
+        self._prepare_update(call, new, old, o.format_time(self.settings.now()))
+        causes = await patiently(lambda: self._check_update(call, new, old))
         if causes:
             raise errors.invalid(kind.group, kind.kind, call.name, causes)
         if call.subresource in STATUS_LIKE:
@@ -331,7 +333,7 @@ class Registry:
         return new
 
     @staticmethod
-    def _check_update(call: Call, new: Object, old: Object, now: str) -> list[Cause]:
+    def _prepare_update(call: Call, new: Object, old: Object, now: str) -> None:
         """Apply the strategy's rules for updates. Subresources in `OWN_RULES` have
         already applied their own.
         """
@@ -345,7 +347,11 @@ class Registry:
         strategy.stamp(new, old, now)
         if call.subresource != "binding":  # the user did not choose the pod's node
             metadata.bump_generation(kind, new, old, call.subresource)
-        causes = metadata.update_causes(new, old, kind)
+
+    @staticmethod
+    def _check_update(call: Call, new: Object, old: Object) -> list[Cause]:
+        strategy = call.kind.strategy
+        causes = metadata.update_causes(new, old, call.kind)
         if call.subresource == "approval":
             causes += strategy.approval_validate_update(new, old)
         elif call.subresource == "status":

@@ -4,6 +4,8 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple, Protocol
 
@@ -107,31 +109,22 @@ class Discovery:
         return {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": addresses}
 
     def group_list(self) -> Object:
-        named = ("kind", "apiVersion")  # list items have neither field
-        found = [self.group(name) or {} for name in self._groups() if name]
-        groups = [{key: value for key, value in group.items() if key not in named} for group in found]
+        groups = [_group(name, versions) for name, versions in self._groups().items() if name]
         return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
     def group(self, name: str) -> Object | None:
         versions = self._groups().get(name)
-        if not versions or not name:
-            return None
-        listed = [{"groupVersion": f"{name}/{version}", "version": version} for version in versions]
-        return {
-            "kind": "APIGroup",
-            "apiVersion": "v1",
-            "name": name,
-            "versions": listed,
-            "preferredVersion": listed[0],
-        }
+        return (
+            {"kind": "APIGroup", "apiVersion": "v1", **_group(name, versions)} if versions and name else None
+        )
 
     def resources(self, group: str, version: str) -> Object | None:
         """The APIResourceList of one version; None if it is not served."""
-        if (group, version) not in self.group_versions():
-            return None
         items = [_extra(extra) for extra in self._of(group, version)]
-        for kind in self._kinds(group, version):
+        for kind in self._scheme.kinds_of(group, version):
             items += [_resource(kind), *(_subresource(kind, name) for name in kind.subresources)]
+        if not items:
+            return None
         items.sort(key=lambda item: str(item["name"]).partition("/")[0])
         name = f"{group}/{version}" if group else version
         head = {
@@ -165,7 +158,7 @@ class Discovery:
             resources = list(known.resources) if known else []
         else:
             listed = (self.resources(group, version) or {}).get("resources", ())
-            custom = any(hasattr(kind, "schema") for kind in self._kinds(group, version))
+            custom = any(hasattr(kind, "schema") for kind in self._scheme.kinds_of(group, version))
             # Of a built-in kind's answers, Kubernetes names the group and version only where they are others.
             resources = list(aggregated_resources(listed, (group, version) if custom else ("", "")))
         return {"version": version, "resources": resources, "freshness": "Current" if fresh else "Stale"}
@@ -181,11 +174,13 @@ class Discovery:
         found.update({(extra.group, extra.version): None for extra in self._extras})
         return [*found]
 
-    def _kinds(self, group: str, version: str) -> list[Kind]:
-        return [kind for kind in self._scheme if (kind.group, kind.version) == (group, version)]
-
     def _of(self, group: str, version: str) -> list[Extra]:
         return [extra for extra in self._extras if (extra.group, extra.version) == (group, version)]
+
+
+def _group(name: str, versions: list[str]) -> Object:
+    listed = [{"groupVersion": f"{name}/{version}", "version": version} for version in versions]
+    return {"name": name, "versions": listed, "preferredVersion": listed[0]}
 
 
 def _resource(kind: Kind) -> Object:
@@ -200,7 +195,13 @@ def _resource(kind: Kind) -> Object:
         out["shortNames"] = list(kind.short_names)
     if kind.categories:
         out["categories"] = list(kind.categories)
-    return out
+    return {**out, "storageVersionHash": _storage_hash(kind)}
+
+
+def _storage_hash(kind: Kind) -> str:
+    """Names the type in which objects are stored. If it changes, they should be written again."""
+    group, _, version = kind.stored_version.rpartition("/")
+    return base64.b64encode(hashlib.sha256(f"{group}/{version}/{kind.kind}".encode()).digest()[:8]).decode()
 
 
 def _subresource(kind: Kind, name: str) -> Object:

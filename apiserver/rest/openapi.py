@@ -2,12 +2,18 @@
 
 kubectl checks in v3 whether PATCH and POST of a kind support `fieldValidation`; if so, it leaves validation
 to the server. Up to 1.26 it checks in v2 whether PATCH supports `dryRun`.
+
+Documents are made in a thread, of parts that are kept as long as their kinds are served. So a changed
+definition renews only its own parts, and other requests go on meanwhile.
 """
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from functools import cached_property, partial
+from typing import Any, Generic, TypeVar
 
 import orjson
 
@@ -20,14 +26,57 @@ from apiserver.rest import operations, swagger
 from apiserver.rest.discovery import Elsewhere, Extra, Nowhere
 from componentbase.version import GIT_VERSION
 
+T = TypeVar("T")
+GroupVersion = tuple[str, str]
+Document = tuple[bytes, str]
+"""The bytes of a document, and their hash."""
+
 SCALE = "io.k8s.api.autoscaling.v1.Scale"
 EVICTION, TOKEN_REQUEST = "io.k8s.api.policy.v1.Eviction", "io.k8s.api.authentication.v1.TokenRequest"
 """The types of subresources that belong to other groups."""
 INFO = {"title": "Kubernetes", "version": GIT_VERSION}
 
 
+class _Kept(Generic[T]):
+    """Results by key. One is made again if its sources are no longer the same objects."""
+
+    def __init__(self) -> None:
+        self._made: dict[Hashable, tuple[Sequence[object], T]] = {}
+
+    def get(self, key: Hashable, sources: Sequence[object], make: Callable[[], T]) -> T:
+        found = self._made.get(key)
+        if found is None or [*map(id, found[0])] != [*map(id, sources)]:
+            found = self._made[key] = (sources, make())
+        return found[1]
+
+    def only(self, keys: Iterable[Hashable]) -> None:
+        """Drop all other results."""
+        self._made = {key: found for key in keys if (found := self._made.get(key))}
+
+
+class _Part:
+    """Some paths and definitions of the v2 document, each encoded on its own."""
+
+    def __init__(self, paths: Object, schemas: Object) -> None:
+        """Both are in v3 form."""
+        self.paths = {path: swagger.linked(swagger.path_to_v2(item)) for path, item in paths.items()}
+        self.definitions = {name: swagger.linked(swagger.to_v2(each)) for name, each in schemas.items()}
+        self.digest = _digest(b"".join((*self.paths.values(), *self.definitions.values())))
+
+    @cached_property
+    def protobuf(self) -> tuple[dict[str, bytes], dict[str, bytes]]:
+        return (
+            {path: swagger.path_entry(path, orjson.loads(item)) for path, item in self.paths.items()},
+            {
+                name: swagger.definition_entry(name, orjson.loads(each))
+                for name, each in self.definitions.items()
+            },
+        )
+
+
 class OpenApi:
-    """The OpenAPI documents. Each is built on the first request and kept.
+    """The OpenAPI documents.
+
     The index lists the v3 documents of other API servers, which serve them themselves. The v2 document
     contains their definitions; ours take precedence.
     """
@@ -35,106 +84,124 @@ class OpenApi:
     def __init__(
         self,
         scheme: Scheme,
-        group_versions: Callable[[], Iterable[tuple[str, str]]],
+        group_versions: Callable[[], Iterable[GroupVersion]],
         extras: Iterable[Extra] = (),
     ) -> None:
-        """`extras` are served resources that are not in the scheme."""
+        """`extras` are served resources that are not in the scheme. No custom kind is served yet."""
         self._scheme = scheme
         self._extras = tuple(extras)
         self._group_versions = group_versions
-        self._documents: dict[str, tuple[bytes, str]] = {}
-        self._protobuf = b""  # the v2 document as protobuf
+        self._builtin = tuple(group_versions())
+        self._v3: _Kept[Document] = _Kept()
+        self._v2: _Kept[_Part] = _Kept()
+        self._making = asyncio.Lock()
         self.elsewhere: Elsewhere = Nowhere()
 
-    def forget_elsewhere(self) -> None:
-        """Drop the v2 document, because the documents of other servers have changed."""
-        self._documents.pop("v2", None)
-
-    def forget(self, group: str, version: str) -> None:
-        """Drop the documents of a group version and of v2, because its kinds have changed."""
-        self._documents.pop(f"apis/{group}/{version}", None)
-        self._documents.pop("v2", None)
-
-    def index(self) -> bytes:
+    async def index(self) -> bytes:
         paths = {}
-        for group, version in self._group_versions():
-            path = f"apis/{group}/{version}" if group else f"api/{version}"
-            document = self.v3(path)
-            assert document is not None
-            paths[path] = {"serverRelativeURL": f"/openapi/v3/{path}?hash={document[1]}"}
+        for item, (_, digest) in (await self._documents(self._group_versions())).items():
+            path = f"apis/{item[0]}/{item[1]}" if item[0] else f"api/{item[1]}"
+            paths[path] = {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"}
         for item, known in self.elsewhere.versions().items():
             if known is not None and known.openapi_v3:
                 paths[openapi_path(item)] = {"serverRelativeURL": known.openapi_v3}
         return orjson.dumps({"paths": paths})
 
-    def v3(self, path: str) -> tuple[bytes, str] | None:
-        """The document of `apis/<group>/<version>` (or `api/v1`) and its hash; None if it is not served."""
+    async def v3(self, path: str) -> Document | None:
+        """The document of `apis/<group>/<version>` (or `api/v1`); None if it is not served."""
         parts = path.strip("/").split("/")
-        group, version = (parts[1], parts[2]) if len(parts) == 3 else ("", parts[-1])
-        if (group, version) not in set(self._group_versions()):
-            return None
-        if path not in self._documents:
-            self._documents[path] = _hashed(self._document(group, version))
-        return self._documents[path]
+        item = (parts[1], parts[2]) if len(parts) == 3 else ("", parts[-1])
+        return (await self._documents([item]))[item] if item in self._group_versions() else None
 
-    def v2(self) -> tuple[bytes, str]:
-        """The v2 document with all paths and definitions, and its hash."""
-        if "v2" not in self._documents:
-            served = tuple(self._group_versions())
-            names = [name for item in served for name in openapi.definitions_of(*item)]
-            made = {**openapi.schemas([*names, *operations.SHARED]), **self._custom(*served)}
-            text = orjson.dumps(made).replace(b"#/components/schemas/", b"#/definitions/")
-            others = [known.definitions for known in self.elsewhere.versions().values() if known]
-            merged = {name: schema for one in others for name, schema in one.items()} | orjson.loads(text)
-            paths = {path: item for gv in sorted(served) for path, item in self._paths(*gv).items()}
-            document = {
-                "swagger": "2.0",
-                "info": INFO,
-                "paths": swagger.paths_to_v2(paths),
-                "definitions": {name: swagger.to_v2(schema) for name, schema in merged.items()},
+    async def v2(self, *, protobuf: bool) -> Document:
+        """The v2 document with all paths and definitions."""
+        kinds = [*self._scheme]
+        others = [known.definitions for known in self.elsewhere.versions().values() if known]
+        return await self._made(lambda: _joined(self._parts(kinds, others), protobuf=protobuf))
+
+    async def _made(self, make: Callable[[], T]) -> T:
+        async with self._making:
+            return await asyncio.to_thread(make)
+
+    async def _documents(self, wanted: Iterable[GroupVersion]) -> dict[GroupVersion, Document]:
+        served, kinds = [*self._group_versions()], {item: self._scheme.kinds_of(*item) for item in wanted}
+
+        def make() -> dict[GroupVersion, Document]:
+            self._v3.only(served)
+            return {
+                item: self._v3.get(item, each, partial(self._document, item, each))
+                for item, each in kinds.items()
             }
-            self._documents["v2"] = _hashed(document)
-            self._protobuf = b""
-        return self._documents["v2"]
 
-    def v2_protobuf(self) -> tuple[bytes, str]:
-        """The v2 document as protobuf, and its hash."""
-        body, digest = self.v2()
-        self._protobuf = self._protobuf or swagger.encode(orjson.loads(body))
-        return self._protobuf, digest
+        return await self._made(make)
 
-    def _document(self, group: str, version: str) -> Object:
-        custom = self._custom((group, version))
-        names = [*openapi.definitions_of(group, version), *operations.SHARED, OBJECT_META, LIST_META]
-        if any(name == "scale" for kind in self._kinds(group, version) for name in kind.subresources):
+    def _document(self, item: GroupVersion, kinds: Sequence[Kind]) -> Document:
+        names = [*openapi.definitions_of(*item), *operations.SHARED, OBJECT_META, LIST_META]
+        if any("scale" in kind.subresources for kind in kinds):
             names.append(SCALE)
-        if not group:
+        if not item[0]:
             names += [EVICTION, TOKEN_REQUEST]
-        schemas = {**openapi.schemas(names), **custom}
-        paths = self._paths(group, version)
-        return {"openapi": "3.0.0", "info": INFO, "paths": paths, "components": {"schemas": schemas}}
-
-    def _paths(self, group: str, version: str) -> Object:
-        paths: Object = {}
-        for kind in self._kinds(group, version):
+        schemas, paths = openapi.schemas(names), self._extra_paths(item)
+        for kind in kinds:
             paths.update(operations.of_kind(kind))
-        for extra in self._extras:
-            if (extra.group, extra.version) == (group, version):
-                paths.update(operations.of_extra(extra))
-        return dict(sorted(paths.items()))
+            schemas.update(_custom(kind))
+        document = {"openapi": "3.0.0", "info": INFO, "paths": dict(sorted(paths.items()))}
+        body = orjson.dumps({**document, "components": {"schemas": schemas}})
+        return body, _digest(body)
 
-    def _kinds(self, group: str, version: str) -> list[Kind]:
-        return [kind for kind in self._scheme if (kind.group, kind.version) == (group, version)]
+    def _parts(self, kinds: Sequence[Kind], others: Sequence[Mapping[str, Object]]) -> list[_Part]:
+        """The parts of the v2 document. Later ones take precedence."""
+        wanted: dict[Hashable, tuple[Sequence[object], Callable[[], _Part]]] = {
+            "others": (
+                others,
+                lambda: _Part({}, {name: each for one in others for name, each in one.items()}),
+            ),
+            "built-in": ((), self._builtin_part),
+        }
+        for kind in kinds:
+            wanted[kind.api_version, kind.resource] = ((kind,), partial(_part_of, kind))
+        self._v2.only(wanted)
+        return [self._v2.get(key, sources, make) for key, (sources, make) in wanted.items()]
 
-    def _custom(self, *group_versions: tuple[str, str]) -> Object:
-        """The schemas of the custom resources in these group versions."""
-        out: Object = {}
-        for kind in self._scheme:
-            if isinstance(kind, CustomKind) and (kind.group, kind.version) in group_versions:
-                out.update(openapi_schemas(kind))
-        return out
+    def _builtin_part(self) -> _Part:
+        names = [name for item in self._builtin for name in openapi.definitions_of(*item)]
+        return _Part(self._extra_paths(*self._builtin), openapi.schemas([*names, *operations.SHARED]))
+
+    def _extra_paths(self, *items: GroupVersion) -> Object:
+        found = (
+            operations.of_extra(extra) for extra in self._extras if (extra.group, extra.version) in items
+        )
+        return {path: item for paths in found for path, item in paths.items()}
 
 
-def _hashed(document: Object) -> tuple[bytes, str]:
-    body = orjson.dumps(document)
-    return body, hashlib.sha512(body).hexdigest()[:64].upper()
+def _custom(kind: Kind) -> Object:
+    return openapi_schemas(kind) if isinstance(kind, CustomKind) else {}
+
+
+def _part_of(kind: Kind) -> _Part:
+    return _Part(operations.of_kind(kind), _custom(kind))
+
+
+def _joined(parts: Sequence[_Part], *, protobuf: bool) -> Document:
+    paths: dict[str, bytes] = {}
+    definitions: dict[str, bytes] = {}
+    for part in parts:
+        found = part.protobuf if protobuf else (part.paths, part.definitions)
+        paths.update(found[0])
+        definitions.update(found[1])
+    digest = _digest("".join(sorted(part.digest for part in parts)).encode())
+    if protobuf:
+        return swagger.encode(INFO, _in_order(paths).values(), _in_order(definitions).values()), digest
+    members: dict[str, Any] = {
+        name: {key: orjson.Fragment(text) for key, text in _in_order(found).items()}
+        for name, found in (("paths", paths), ("definitions", definitions))
+    }
+    return orjson.dumps({"swagger": swagger.VERSION, "info": INFO, **members}), digest
+
+
+def _in_order(found: dict[str, bytes]) -> dict[str, bytes]:
+    return dict(sorted(found.items()))
+
+
+def _digest(data: bytes) -> str:
+    return hashlib.sha512(data).hexdigest()[:64].upper()

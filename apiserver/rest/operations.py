@@ -198,7 +198,7 @@ class _Writer:
             method = METHODS.get(called, "get")
             asked = QUERIES.get(verb, ()) or QUERIES.get(query, ())
             out[method] = self._operation(operation_id, _action(verb, path), target, verb, asked)
-        return {**out, "parameters": _in_path(path)}
+        return out | _in_path(path)
 
     def connect(self, path: str, target: Target, verbs: Sequence[str], word: str, name: str) -> Object:
         """A path item whose requests are passed on to a node, a pod or a Service."""
@@ -208,7 +208,7 @@ class _Writer:
             operation_id = f"connect{self.title}{method.title()}{word}"
             plain = replace(target, schema="")
             out[method] = self._operation(operation_id, "connect", plain, "connect", QUERIES[name])
-        return {**out, "parameters": _in_path(path)}
+        return out | _in_path(path)
 
     def _operation(
         self, operation_id: str, action: str, target: Target, verb: str, asked: Sequence[str]
@@ -247,8 +247,10 @@ def _schema(name: str) -> Object:
     return {"$ref": f"#/components/schemas/{name}"} if name else {"type": "string"}
 
 
-def _in_path(path: str) -> list[Object]:
-    return [_parameter(name, "path") for name in ("name", "namespace", "path") if f"{{{name}}}" in path]
+def _in_path(path: str) -> Object:
+    """The parameters of a path item. Go's types drop an empty list, so it is left out here too."""
+    found = [_parameter(name, "path") for name in ("name", "namespace", "path") if f"{{{name}}}" in path]
+    return {"parameters": found} if found else {}
 
 
 def _parameter(name: str, where: str) -> Object:

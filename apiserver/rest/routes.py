@@ -148,20 +148,20 @@ def _add_openapi(app: FastAPI, openapi: OpenApi) -> None:
     async def openapi_v2(http: HttpRequest) -> HttpResponse:
         for media in _accepted(http):
             if media in (swagger.PROTOBUF, swagger.PROTOBUF_ANSWER):
-                return _cached(http, *openapi.v2_protobuf(), swagger.PROTOBUF_ANSWER)
+                return _cached(http, *await openapi.v2(protobuf=True), swagger.PROTOBUF_ANSWER)
             if media in ("", "*/*", "application/*", JSON):
-                return _cached(http, *openapi.v2())
+                return _cached(http, *await openapi.v2(protobuf=False))
         raise errors.not_acceptable(
             f"only the following media types are accepted: {JSON}, {swagger.PROTOBUF}"
         )
 
     @app.get("/openapi/v3")
     async def openapi_v3() -> HttpResponse:
-        return HttpResponse(openapi.index(), media_type=JSON)
+        return HttpResponse(await openapi.index(), media_type=JSON)
 
     @app.get("/openapi/v3/{path:path}")
     async def openapi_group(http: HttpRequest, path: str) -> HttpResponse:
-        document = openapi.v3(path)
+        document = await openapi.v3(path)
         if document is None:
             raise unknown_resource()
         return _cached(http, *document)

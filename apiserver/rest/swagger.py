@@ -8,7 +8,7 @@ as for a `List` in a file.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import orjson
@@ -17,6 +17,7 @@ from apimachinery.protobuf import wire
 
 Schema = dict[str, Any]
 
+VERSION = "2.0"
 PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type in requests."""
 PROTOBUF_ANSWER = PROTOBUF.replace("@", ".")
@@ -87,16 +88,17 @@ def _left_out(schema: Schema) -> set[str]:
     return names | {"type"} if schema.get("nullable") else names
 
 
-def paths_to_v2(paths: Schema) -> Schema:
-    """v3 paths in v2 form: bodies become parameters, media types become fields of the operation."""
-    text = orjson.dumps(paths).replace(b"#/components/schemas/", b"#/definitions/")
-    out: Schema = orjson.loads(text)
-    for item in out.values():
-        item["parameters"] = [_parameter_to_v2(each) for each in item["parameters"]]
-        for method, operation in item.items():
-            if method != "parameters":
-                item[method] = _operation_to_v2(operation)
-    return out
+def path_to_v2(item: Schema) -> Schema:
+    """A v3 path item in v2 form: bodies become parameters, media types become fields of the operation."""
+    return {
+        name: [*map(_parameter_to_v2, value)] if name == "parameters" else _operation_to_v2(value)
+        for name, value in item.items()
+    }
+
+
+def linked(value: Schema) -> bytes:
+    """A value as JSON, with references that lead to the definitions of v2."""
+    return orjson.dumps(value).replace(b"#/components/schemas/", b"#/definitions/")
 
 
 def _operation_to_v2(operation: Schema) -> Schema:
@@ -122,20 +124,18 @@ def _parameter_to_v2(parameter: Schema) -> Schema:
     return {**{key: value for key, value in parameter.items() if key != "schema"}, **parameter["schema"]}
 
 
-def encode(document: Mapping[str, Any]) -> bytes:
-    """The document as a protobuf message."""
-    info = document["info"]
-    definitions = b"".join(_named(1, name, _schema(each)) for name, each in document["definitions"].items())
-    return b"".join(
-        (
-            _text(1, document["swagger"]),
-            wire.delimited(2, _text(1, info["title"]) + _text(2, info["version"])),
-            wire.delimited(
-                8, b"".join(_named(2, path, _item(item)) for path, item in document["paths"].items())
-            ),
-            wire.delimited(9, definitions),
-        )
-    )
+def encode(info: Mapping[str, str], paths: Iterable[bytes], definitions: Iterable[bytes]) -> bytes:
+    """The document as a protobuf message, from the results of `path_entry` and `definition_entry`."""
+    head = _text(1, VERSION) + wire.delimited(2, _text(1, info["title"]) + _text(2, info["version"]))
+    return b"".join((head, wire.delimited(8, b"".join(paths)), wire.delimited(9, b"".join(definitions))))
+
+
+def path_entry(path: str, item: Mapping[str, Any]) -> bytes:
+    return _named(2, path, _item(item))
+
+
+def definition_entry(name: str, schema: Mapping[str, Any]) -> bytes:
+    return _named(1, name, _schema(schema))
 
 
 # Field numbers: methods of a PathItem, then lists of an Operation.
@@ -147,7 +147,7 @@ def _item(item: Mapping[str, Any]) -> bytes:
     methods = [
         wire.delimited(number, _operation(item[name])) for name, number in _METHODS.items() if name in item
     ]
-    return b"".join((*methods, *(wire.delimited(9, _parameter(each)) for each in item["parameters"])))
+    return b"".join((*methods, *(wire.delimited(9, _parameter(each)) for each in item.get("parameters", ()))))
 
 
 def _operation(operation: Mapping[str, Any]) -> bytes:

@@ -231,7 +231,7 @@ class Verbs:
         """The configuration of an apply."""
         body = await request.body()
         parse = partial(patching.parse_apply, body, call.options.field_validation, call.warnings)
-        return parse() if body[:1] == b"{" else await negotiate.beside(parse, body)
+        return await negotiate.beside(parse, body)
 
     @staticmethod
     async def _delete_options(request: Request) -> options.DeleteOptions:

@@ -13,12 +13,14 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 import orjson
 from sortedcontainers import SortedDict
 
 from apimachinery.objects import Object
+
+T = TypeVar("T")
 
 LOG_CAPACITY = 4096
 NOTHING: Mapping[str, str] = {}
@@ -213,3 +215,25 @@ class Follower:
         found = cache.since(self._position) if cache.generation == self._generation else None
         self._position, self._generation, self._changes = cache.end, cache.generation, cache.changes
         return found
+
+
+class Derived(Generic[T]):
+    """A value for each entry of a cache. It is computed again only when its entry has changed."""
+
+    def __init__(self, cache: ResourceCache, derive: Callable[[Entry], T]) -> None:
+        self._follower, self._derive = Follower(cache), derive
+        self.values: dict[str, T] = {}
+
+    def update(self) -> set[str]:
+        """Bring `values` up to date. Returns the keys that were added, changed or removed."""
+        cache, events = self._follower.cache, self._follower.news()
+        if events is None:
+            keys = {*self.values, *cache.entries}
+        else:
+            keys = {entry.key for event in events if (entry := event.entry or event.previous)}
+        for key in keys:
+            if (entry := cache.get(key)) is None:
+                self.values.pop(key, None)
+            else:
+                self.values[key] = self._derive(entry)
+        return keys

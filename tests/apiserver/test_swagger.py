@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 from typing import Any
 
 import pytest
 
+from apiserver.extensions.serving import OBJECT_META
 from apiserver.rest import swagger
+from tests.apiserver.extensions.test_crds import define
 from tests.apiserver.harness import Harness, run
 
 REF = {"$ref": "#/definitions/a.B"}
@@ -86,8 +90,7 @@ def test_a_document_as_protobuf() -> None:
         "x-kubernetes-group-version-kind": [{"kind": "K"}],
     }
     info = {"title": "t", "version": "v"}
-    document = {"swagger": "2.0", "info": info, "definitions": {"name": schema}, "paths": {}}
-    made = dict(fields(swagger.encode(document)))
+    made = dict(fields(swagger.encode(info, [], [swagger.definition_entry("name", schema)])))
     assert made[1] == b"2.0" and fields(made[2]) == [(1, b"t"), (2, b"v")]
     [(_, pair)] = fields(made[9])
     (_, name), (_, encoded) = fields(pair)
@@ -216,3 +219,53 @@ def below(schema: dict[str, Any]) -> list[dict[str, Any]]:
     inner = [*schema.get("properties", {}).values()]
     inner += [schema[key] for key in ("items", "additionalProperties") if isinstance(schema.get(key), dict)]
     return [schema, *(found for each in inner for found in below(each))]
+
+
+def empty_members(value: Any, path: str = "") -> list[str]:
+    """The paths of empty lists, and of `properties` without any."""
+    if value == [] or (value == {} and path.endswith("/properties")):
+        return [path]
+    items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    return [found for key, item in items for found in empty_members(item, f"{path}/{key}")]
+
+
+def test_v3_has_nothing_that_the_types_of_client_go_would_drop() -> None:
+    async def test(api: Harness) -> None:
+        await define(api)
+        for path in (await api.ok("GET", "/openapi/v3"))["paths"]:
+            assert empty_members(await api.ok("GET", f"/openapi/v3/{path}")) == []
+
+    run(test)
+
+
+def test_the_common_fields_of_custom_kinds_are_described_like_built_in_ones() -> None:
+    async def test(api: Harness) -> None:
+        await define(api)
+        custom = (await api.ok("GET", "/openapi/v3/apis/stable.example.com/v1"))["components"]["schemas"]
+        core = (await api.ok("GET", "/openapi/v3/api/v1"))["components"]["schemas"]
+        own, pod = custom["com.example.stable.v1.Widget"], core["io.k8s.api.core.v1.Pod"]
+        for name in ("apiVersion", "kind", "metadata"):
+            assert own["properties"][name] == pod["properties"][name]
+        assert custom[OBJECT_META] == core[OBJECT_META]
+
+    run(test)
+
+
+def test_discovery_has_the_hash_of_the_stored_type() -> None:
+    async def hash_of(api: Harness, path: str, name: str) -> Any:
+        found = {each["name"]: each for each in (await api.ok("GET", path))["resources"]}
+        return found[name].get("storageVersionHash")
+
+    async def test(api: Harness) -> None:
+        await define(api)
+        assert await hash_of(api, "/apis/apps/v1", "daemonsets") == "dd7pWHUlMKQ="  # as kube-apiserver says
+        assert await hash_of(api, "/apis/apps/v1", "daemonsets/status") is None
+        assert await hash_of(api, "/api/v1", "events") == await hash_of(
+            api, "/apis/events.k8s.io/v1", "events"
+        )
+        digest = hashlib.sha256(b"stable.example.com/v1/Widget").digest()[:8]
+        assert (
+            await hash_of(api, "/apis/stable.example.com/v1", "widgets") == base64.b64encode(digest).decode()
+        )
+
+    run(test)

@@ -124,9 +124,9 @@ def test_a_name_once_accepted_stays_and_times_move_with_the_status_alone() -> No
     first = _crd("as", "A")
     first["status"] = conditions.next_status(first, [], (), 0.0)
     assert conditions.is_true(first, conditions.ESTABLISHED)
-    assert conditions.next_status(first, [_crd("bs", "B")], (), 99.0) == first["status"]
+    assert conditions.next_status(first, [{}], (), 99.0) == first["status"]
     rival = _crd("as", "B")
-    status = conditions.next_status(rival, [first], (), 0.0)
+    status = conditions.next_status(rival, [first["status"]["acceptedNames"]], (), 0.0)
     reasons = {item["type"]: item["reason"] for item in status["conditions"]}
     assert reasons["NamesAccepted"] == "SingularConflict" and status["acceptedNames"]["plural"] == ""
     assert conditions.next_status(_crd("pods", "P"), [], {"pods"}, 0.0)["acceptedNames"]["plural"] == ""
