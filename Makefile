@@ -38,7 +38,7 @@ down: $(READY) ## End the cluster, leave the machine as it was, and keep the sta
 	@$(BIN)/hardway down
 
 status: $(READY) ## Show members, apiservers, nodes and pods
-	@$(BIN)/hardway status
+	@$(BIN)/hardway status || [ $$? -ge 3 ]
 
 smoke: $(READY) ## Test each daemon of the running cluster from outside
 	@$(BIN)/hardway smoke

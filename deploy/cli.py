@@ -15,7 +15,7 @@ from deploy.access.control import HostDown, Refused
 from deploy.bringup import rights
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.start import UpError
-from deploy.commands import parsing, table
+from deploy.commands import completion, parsing, table
 from deploy.commands.command import Command
 from deploy.commands.context import Context
 from deploy.commands.locating import locate
@@ -112,7 +112,11 @@ def _explained(error: Exception) -> str:
 
 def main(argv: Sequence[str] | None = None, others: Mapping[str, str] = NONE) -> int:
     """Run one command, and return its exit code."""
-    arguments = parsing.parse(parser(others), sys.argv[1:] if argv is None else argv)
+    words = list(sys.argv[1:] if argv is None else argv)
+    if words[:1] == [completion.ASK]:
+        sys.stdout.writelines(f"{word}\n" for word in completion.candidates(parser(others), words[1:]))
+        return 0
+    arguments = parsing.parse(parser(others), words)
     commands = {command.name: command for group in _groups(others).values() for command in group}
     os.environ["PATH"] = packages.search_path(os.environ.get("PATH", ""))
     try:

@@ -10,6 +10,7 @@ from deploy.access.api import Api
 from deploy.addons import editing
 from deploy.addons.folders import Folders
 from deploy.addons.presence import Presence
+from deploy.commands import output
 from deploy.commands.context import Context
 from deploy.machines import addonfolders
 from deploy.operate.status import table
@@ -20,7 +21,8 @@ HEADER = ("ADD-ON", "MODE", "OBJECTS", "STATE")
 def options(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(metavar="command", dest="action")
     parser.set_defaults(action="list")
-    actions.add_parser("list", help="the same as no command")
+    output.options(parser)
+    output.options(actions.add_parser("list", help="the same as no command"))
     add = actions.add_parser("add", help="keep the objects of manifests in place")
     add.add_argument("files", nargs="+", metavar="FILE", help="YAML or JSON; its name is the add-on's name")
     add.add_argument(
@@ -60,5 +62,6 @@ def _act(context: Context, folders: Folders) -> int:
             print(editing.remove(folders, name))
     else:
         presence = Presence(lambda: Api.from_kubeconfig(context.admin_kubeconfig))
-        print(table(HEADER, editing.rows(folders, presence)))
+        rows = editing.rows(folders, presence)
+        output.show(arguments, table(HEADER, rows), output.records(HEADER, rows))
     return 0

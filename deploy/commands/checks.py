@@ -4,23 +4,52 @@ from __future__ import annotations
 
 import argparse
 import json
+from dataclasses import asdict
 
-from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Reporter
 from deploy.bringup import doctor
-from deploy.bringup.finding import render
+from deploy.bringup.finding import Finding, render
+from deploy.commands import output
 from deploy.commands.context import Context
 from deploy.machines import firewalls
 from deploy.machines.ssh import HostTrouble
 from deploy.machines.up import Up, ask, each
-from deploy.operate.status import Looker, table
+from deploy.operate.status import Looker, Report, Section
 from deploy.system import packages
 from deploy.topology import Host
 
+EXIT_CODES = {"healthy": 0, "down": 3, "degraded": 4}  # of `status`; 3 is also that of `systemctl status`
+
 
 def status(context: Context) -> int:
-    print(Looker(context.topology, context.state).report().text())
-    return 0
+    found = report(context)
+    sections = {each.key: output.records(each.header, each.rows) for each in found.sections}
+    data = {
+        "name": found.name,
+        "state": found.state,
+        **sections,
+        "troubles": list(map(asdict, found.troubles)),
+    }
+    output.show(context.arguments, found.text(), data)
+    return EXIT_CODES[found.state]
+
+
+def report(context: Context) -> Report:
+    """Ask every part of a lab or of machines."""
+    looker = Looker(context.topology, context.state)
+    if not context.topology.on_machines:
+        return looker.report()
+    rows = [row for part in each(context.topology.hosts, _units_of) for row in part]
+    found = Report(context.topology.name, any(row[3] == "running" for row in rows))
+    found.sections.append(Section("units", ("HOST", "ADDRESS", "UNIT", "STATE", "RESTARTS", "TROUBLE"), rows))
+    for host, _, unit, state, _, lacking in rows:
+        if state == "running" and lacking:
+            found.troubles.append(
+                Finding("units", False, f"{host}: {unit}: {lacking}", f"hardway logs {host} {unit}")
+            )
+    if found.is_up and context.admin_kubeconfig.exists():
+        looker.add_objects(found)
+    return found
 
 
 def _units_of(host: Host) -> list[tuple[str, ...]]:
@@ -32,20 +61,6 @@ def _units_of(host: Host) -> list[tuple[str, ...]]:
         (host.name, host.address, unit["name"], unit["SubState"], unit["NRestarts"], unit["lacking"])
         for unit in units
     ] or [(host.name, host.address, "-", "not installed", "", "")]
-
-
-def status_on_machines(context: Context) -> int:
-    rows = [row for part in each(context.topology.hosts, _units_of) for row in part]
-    print(table(("HOST", "ADDRESS", "UNIT", "STATE", "RESTARTS", "TROUBLE"), rows))
-    if not context.admin_kubeconfig.exists():
-        return 0
-    looker, api = Looker(context.topology, context.state), Api.from_kubeconfig(context.admin_kubeconfig)
-    try:
-        print("\n" + table(("NODE", "STATE", "PODS' RANGE"), looker.nodes(api)))
-        print("\n" + table(("NAMESPACE", "PODS", "COUNT"), looker.pods(api)))
-    except (Unreachable, APIError) as error:
-        print(f"\nAPI at {context.topology.outside_server}: {error}")
-    return 0
 
 
 def smoke_options(parser: argparse.ArgumentParser) -> None:
@@ -62,13 +77,14 @@ def smoke(context: Context) -> int:
 
 def doctor_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--host", help="for hosts with a `machine`: check only this one and its connections")
+    output.options(parser)
 
 
 def examine(context: Context) -> int:
     if context.arguments.host:
         raise ValueError("doctor --host: only for hosts with a `machine`; those here are simulated")
     findings = doctor.report(context.topology, context.state, context.closed)
-    print(render(findings))
+    output.show(context.arguments, render(findings), list(map(asdict, findings)))
     return 1 if any(not finding.ok and finding.fatal for finding in findings) else 0
 
 
@@ -79,11 +95,11 @@ def examine_machines(context: Context) -> int:
         each([context.host()], run.look)
     else:
         run.examine()
-    if closed := firewalls.closed(firewalls.needs(context.topology, only), each):
-        print("\n".join(closed) + "\nA firewall may close these ports.")
-        return 1
-    print("nothing is wrong")
-    return 0
+    closed = firewalls.closed(firewalls.needs(context.topology, only), each)
+    remedy = "A firewall may close these ports."
+    findings = [asdict(Finding("ports", False, sentence, remedy)) for sentence in closed]
+    output.show(context.arguments, "\n".join([*closed, remedy]) if closed else "nothing is wrong", findings)
+    return 1 if closed else 0
 
 
 def install_options(parser: argparse.ArgumentParser) -> None:

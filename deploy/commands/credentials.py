@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import argparse
+from dataclasses import asdict
 
+from deploy.commands import output
 from deploy.commands.context import Context
 from deploy.operate import userconfig
 from pki import layout
@@ -17,10 +19,11 @@ def kubeconfig_options(parser: argparse.ArgumentParser) -> None:
 
 def kubeconfig(context: Context) -> int:
     if not context.arguments.merge:
-        print(context.admin_kubeconfig)
-        return 0
+        print(context.admin_kubeconfig)  # also before `up`, for `export KUBECONFIG=$(hardway kubeconfig)`
     if not context.admin_kubeconfig.exists():
         raise ValueError("kubeconfig: there is none before `hardway up`")
+    if not context.arguments.merge:
+        return 0
     file, name = userconfig.merge(context.admin_kubeconfig, context.topology.name)
     print(f"{file} has the context {name}: kubectl --context {name} get nodes")
     return 0
@@ -28,7 +31,7 @@ def kubeconfig(context: Context) -> int:
 
 def pki_options(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(required=True, metavar="command", dest="action")
-    actions.add_parser("status", help="show when each certificate expires")
+    output.options(actions.add_parser("status", help="show when each certificate expires"))
     actions.add_parser("generate", help="create missing certificates, and renew old ones")
 
 
@@ -40,5 +43,6 @@ def pki(context: Context) -> int:
         return 0
     now = utc_now()
     found = rows(layout.Inventory(root / "pki", names), now)
-    print(render(found, now))
+    data = [{**asdict(row), "expires": row.expires and row.expires.isoformat()} for row in found]
+    output.show(context.arguments, render(found, now), data)
     return 1 if any(row.problem for row in found) else 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+from collections.abc import Mapping
 from pathlib import Path
 
 from deploy import topology
@@ -42,3 +43,11 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
     state = state_for(arguments.state, loaded.name)
     rights.settle(state.root, command.name, reads=reads)
     return loaded, state
+
+
+def peek(shared: Mapping[str, str]) -> Topology:
+    """The topology that the shared options of an unfinished line mean. Raises TopologyError, OSError."""
+    name, state = shared.get("--name"), shared.get("--state")
+    given = shared.get("--topology") or os.environ.get("HARDWAY_TOPOLOGY")
+    root = state_for(Path(state).expanduser() if state else None, name or topology.DEFAULT_NAME).root
+    return topology.load(clusters.find(Path(given).expanduser() if given else None, name, root))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import ssl
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -18,13 +18,20 @@ from deploy.bringup.finding import Finding, render
 from deploy.outside import reach
 from deploy.outside.plan import router_host
 from deploy.plan.state import State
-from deploy.topology import API_PORT, Host, Topology
+from deploy.topology import API_PORT, ROUTER, Host, Topology
 from pki import kubeconfig
 
 TIMEOUT = 3.0
 STORE_PORT = 2379
 NO_ANSWER = (HostDown, Refused, OSError, ValueError, http.client.HTTPException)
 Row = tuple[str, ...]
+# Whether a row of a section shows a part that works. A cluster works without the units of the router.
+WORKS: Mapping[str, Callable[[Row], bool]] = {
+    "units": lambda row: row[3] == "running" or row[0] == ROUTER,
+    "members": lambda row: row[2] != "-",
+    "apiservers": lambda row: row[2] == "ready",
+    "nodes": lambda row: row[1] == "Ready",
+}
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
@@ -54,6 +61,14 @@ class Report:
     is_up: bool
     sections: list[Section] = field(default_factory=list)
     troubles: list[Finding] = field(default_factory=list)
+
+    @property
+    def state(self) -> str:
+        """`down`, `degraded` if any part of the cluster does not work, or `healthy`. Pods do not count."""
+        if not self.is_up:
+            return "down"
+        work = (WORKS[each.key](row) for each in self.sections if each.key in WORKS for row in each.rows)
+        return "healthy" if all(work) and not any(each.fatal for each in self.troubles) else "degraded"
 
     def text(self) -> str:
         parts = [table(each.header, each.rows) for each in self.sections]
@@ -161,7 +176,9 @@ class Looker:
         report.troubles += trouble.found(self.topology, self.state)
         header = ("HOST", "ADDRESS", "UNIT", "STATE", "FOR", "RESTARTS", "LAST EXIT")
         report.sections.append(Section("units", header, self.units()))
-        if report.is_up:
+        if report.is_up and not (self.state.root / "pki" / "admin.kubeconfig").exists():
+            report.troubles.append(Finding("API", False, "there is no kubeconfig yet, as in the first labs"))
+        elif report.is_up:
             self._add_control_plane(report)
             self._add_doors(report)
         return report
@@ -172,7 +189,11 @@ class Looker:
             Section("members", ("MEMBER", "ID", "ROLE", "TERM", "REVISION", "SIZE / TROUBLE"), self.members())
         )
         add(Section("apiservers", ("APISERVER", "URL", "STATE"), self.apiservers()))
-        api = Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
+        self.add_objects(report)
+
+    def add_objects(self, report: Report) -> None:
+        """Add what the API says of nodes and pods."""
+        add, api = report.sections.append, Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
         try:
             add(Section("nodes", ("NODE", "STATE", "PODS' RANGE"), self.nodes(api)))
             add(Section("pods", ("NAMESPACE", "PODS", "COUNT"), self.pods(api)))

@@ -14,15 +14,25 @@ def is_checkout(code: Path = ROOT) -> bool:
     return (code.parent.name, code.name) != ("hardway", "rooms")
 
 
-def state(name: str, code: Path = ROOT) -> Path:
-    """The state folder of a cluster: in the checkout, or else in the user's home.
+def _folders(code: Path) -> list[Path]:
+    """The folders for state folders: in the checkout, or else in the user's home.
 
     sudo drops $XDG_STATE_HOME, so a cluster is looked for in the default place too. Earlier versions kept it
     in the environment, which installers replace.
     """
     if is_checkout(code):
-        return code / ".state" / name
+        return [code / ".state"]
     chosen = os.environ.get("XDG_STATE_HOME", "")
     homes = [*([Path(chosen)] if chosen.startswith("/") else []), invoker.home() / ".local/state"]
-    places = [*(each / "hardway" / name for each in homes), code.parents[1] / ".state" / name]
+    return [*(each / "hardway" for each in homes), code.parents[1] / ".state"]
+
+
+def state(name: str, code: Path = ROOT) -> Path:
+    """The state folder of a cluster."""
+    places = [each / name for each in _folders(code)]
     return next(filter(os.path.lexists, places), places[0])
+
+
+def known(code: Path = ROOT) -> list[Path]:
+    """All that lies where state folders usually are."""
+    return [path for each in _folders(code) for path in sorted(each.glob("*"))]

@@ -112,7 +112,7 @@ def test_a_broken_topology_is_one_line(tmp_path: Path, capsys: pytest.CaptureFix
 
 
 def test_status_of_a_cluster_that_is_down(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(tmp_path, "status") == 0
+    assert run(tmp_path, "status") == 3
     out = capsys.readouterr().out
     assert out.count("host ") >= 7
     assert out.endswith("Cluster 'lab' is down.\n")

@@ -41,6 +41,7 @@ def parsed(line: str) -> dict[str, Any]:
         ("logs a b -fn 20", {"host": "a", "unit": "b", "follow": True, "lines": 20}),
         ("logs -n20 --fol a b", {"host": "a", "unit": "b", "follow": True, "lines": 20}),
         ("load - --as x --to /a", {"images": ["-"], "name_as": "x", "to": "/a"}),
+        ("list --state s", {"state": Path("s")}),
         ("trace a '->' b", {"ends": ["a", "b"]}),
         ("exec a --name two -- ls --name x", {"name": "two", "command": ["ls", "--name", "x"]}),
         ("exec a ls -l --name x", {"name": None, "command": ["ls", "-l", "--name", "x"]}),
@@ -65,7 +66,7 @@ def test_no_option_of_a_command_takes_the_place_of_a_shared_one(name: str) -> No
             key for key in (*SHARED, "verb") if parser.get_default(key) not in (None, argparse.SUPPRESS)
         ] == []
         options = {option for action in parsing.actions(parser) for option in action.option_strings}
-        assert COMMANDS[name].alone is not None or options >= parsing.SHARED.keys()
+        assert options >= parsing.SHARED.keys()
 
 
 def test_no_option_is_a_switch_in_one_command_and_has_a_value_in_another() -> None:

@@ -1,0 +1,53 @@
+"""`-o json` and `-o yaml`: what a command prints for people, as data for scripts."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+from collections.abc import Iterable, Sequence
+
+import yaml
+
+NUMBERS = frozenset({"RESTARTS", "COUNT", "TERM", "REVISION", "OBJECTS", "HOSTS"})  # columns
+KEYS = {
+    "FOR": "uptime",
+    "SIZE / TROUBLE": "size",
+    "PODS' RANGE": "podCIDR",
+    "PODS": "phase",
+    "ADD-ON": "name",
+}
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "-o", "--output", choices=("text", "json", "yaml"), default="text", help="format (default: text)"
+    )
+
+
+def show(arguments: argparse.Namespace, text: str, data: object) -> None:
+    """Print the text or the data, as the arguments ask."""
+    if arguments.output == "json":
+        print(json.dumps(data, indent=2))
+    elif arguments.output == "yaml":
+        print(yaml.safe_dump(data, sort_keys=False), end="")
+    else:
+        print(text)
+
+
+def records(header: Sequence[str], rows: Iterable[Sequence[str]]) -> list[dict[str, object]]:
+    """The rows of a table as objects. `LAST EXIT` becomes `lastExit`, and a cell without a value null."""
+    return [
+        {_key(title): _value(title, cell) for title, cell in zip(header, row, strict=True)} for row in rows
+    ]
+
+
+def _key(title: str) -> str:
+    first, *rest = re.findall("[a-z]+", title.lower())
+    return KEYS.get(title) or "".join([first, *map(str.capitalize, rest)])
+
+
+def _value(title: str, cell: str) -> object:
+    if cell in ("", "-"):
+        return None
+    return int(cell) if title in NUMBERS and cell.isdecimal() else cell

@@ -1,0 +1,58 @@
+"""`hardway export-logs`: the logs of all hosts and pods in one folder, for a report of a fault.
+
+It has no keys and no Secrets. Logs hold whatever programs have written.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.plan.state import State
+
+OBJECTS = ("nodes", "events")  # pods are left out: their variables may hold passwords
+
+
+def begin(target: Path) -> None:
+    """Make the folder, which only its owner can enter. Raises ValueError if it has content, OSError."""
+    if target.is_dir() and any(target.iterdir()):
+        raise ValueError(f"export-logs: {target} is not empty; name a new folder")
+    target.mkdir(mode=0o700, parents=True, exist_ok=True)
+
+
+def lab_logs(state: State, target: Path) -> Iterator[str]:
+    """Copy /var/log of each host, whether it is up or not. Yields a sentence for each lacking file."""
+    for logs in sorted(state.root.glob("hosts/*/var-log")):
+        for folder, _, names in os.walk(logs):
+            copies = target / logs.parent.name / Path(folder).relative_to(logs)
+            for name in names:
+                try:
+                    _copy(Path(folder, name), copies / name)
+                except (FileNotFoundError, PermissionError) as error:
+                    yield f"not exported: {error}"
+
+
+def _copy(source: Path, copy: Path) -> None:
+    """Copy a plain file. A link on a host may name any file of the machine, so it is left out."""
+    if stat.S_ISREG(source.lstat().st_mode):
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        descriptor = os.open(source, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        with os.fdopen(descriptor, "rb") as log, copy.open("xb") as out:
+            shutil.copyfileobj(log, out)
+
+
+def objects(admin: Path, target: Path) -> Iterator[str]:
+    """Save what the API knows of nodes and events. Yields a sentence if it does not answer."""
+    try:
+        api = Api.from_kubeconfig(admin)
+        for name in OBJECTS:
+            found = api.get(f"/api/v1/{name}")
+            (target / f"{name}.json").write_text(json.dumps(found, indent=1))
+        api.close()
+    except (Unreachable, APIError, FileNotFoundError) as error:
+        yield f"without {' and '.join(OBJECTS)}: the API does not answer ({error})"

@@ -1,0 +1,44 @@
+"""`hardway list`: the clusters of this user, and others that run on this machine. It asks no daemon."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from pathlib import Path
+
+from deploy import topology
+from deploy.bringup.clusters import KEPT
+from deploy.plan import folder, state
+from deploy.plan.state import State
+from deploy.system import rootless
+
+HEADER = ("NAME", "STATE", "HOSTS", "FOLDER")
+Row = tuple[str, str, str, str]
+
+
+def rows(roots: Iterable[Path]) -> list[Row]:
+    """One row for each of these folders that has a cluster, and one for each other cluster that is up."""
+    found: dict[str, Row] = {}
+    for root in filter(folder.is_state, roots):
+        with contextlib.suppress(OSError, ValueError):  # it is removed meanwhile, or is another account's
+            cluster = State(_name(root), root)
+            found[cluster.id] = _row(cluster)
+    for pinned in state.RUN.glob("*/router.netns"):
+        found.setdefault(pinned.parent.name, (pinned.parent.name.rpartition("-")[0], "up", "-", "-"))
+    return sorted(found.values())
+
+
+def _name(root: Path) -> str:
+    """A cluster with a topology of the user's keeps no name. In the usual place, its folder has it."""
+    try:
+        return topology.load(root / KEPT).name
+    except (OSError, ValueError):
+        return root.name
+
+
+def _row(cluster: State) -> Row:
+    if folder.examine(cluster.root).machines:
+        return cluster.name, "on machines", "-", str(cluster.root)
+    hosts = [path for path in cluster.root.glob("hosts/*") if path.name != topology.ROUTER]
+    is_up = cluster.router_netns.exists() or rootless.Handle(cluster.root).holder()
+    return cluster.id.rpartition("-")[0], "up" if is_up else "down", str(len(hosts)), str(cluster.root)
