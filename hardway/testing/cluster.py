@@ -120,14 +120,14 @@ class Cluster:
 
         If several processes share the API, definitions of custom resources stay: other tests may use them.
         """
-        made = namespace.trace.made_outside(self.cert_file)
+        made, held = namespace.trace.made_outside(self.cert_file), []
         for path in sorted(made, key=lambda path: "webhookconfigurations/" not in path):
             if path.startswith("/api/v1/namespaces/") and path.count("/") == 4:
                 self.give_up(path.rpartition("/")[2])
-            elif self._access.shared and "/customresourcedefinitions/" in path:
-                continue
-            elif held := remove(self.chores, path, HELD_SECONDS):
-                warnings.warn("; ".join(held), LeftOver, stacklevel=2)
+            elif not (self._access.shared and "/customresourcedefinitions/" in path):
+                held += remove(self.chores, path, HELD_SECONDS)
+        if held:
+            warnings.warn("; ".join(held), LeftOver, stacklevel=2)
 
     def put_forward(self, seconds: float) -> None:
         """Move the clocks of controllers, scheduler, simulated nodes and the times in objects forward.

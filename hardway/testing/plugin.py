@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 from collections.abc import Generator, Iterator
@@ -146,13 +147,12 @@ def hardway(
     request.node.stash[NAMESPACE] = namespace
     yield namespace
     del request.node.stash[NAMESPACE]
-    try:
+    with contextlib.ExitStack() as ends:  # each runs, in reverse, whatever the others raise
+        ends.callback(hardway_cluster.wait_gone)
+        ends.callback(namespace.delete)
+        ends.callback(hardway_cluster.sweep, namespace)
         namespace.stop()
         namespace.check_watches()
-    finally:
-        hardway_cluster.sweep(namespace)
-        namespace.delete()
-        hardway_cluster.wait_gone()
 
 
 @pytest.fixture

@@ -43,6 +43,17 @@ def test_the_programs_are_complete(assets: Path, tmp_path: Path) -> None:
     assert "--insecure-port" not in helped.stdout + helped.stderr  # otherwise envtest sets it
 
 
+@pytest.mark.slow
+def test_a_suite_runs_with_the_programs_and_the_proxy(tmp_path: Path) -> None:
+    suite = (
+        "import os, urllib.request; os.stat(os.environ['KUBEBUILDER_ASSETS'] + '/etcd'); "
+        "direct = urllib.request.build_opener(urllib.request.ProxyHandler({})); "
+        "direct.open(os.environ['HARDWAY_FAULTS'] + '/unmatched'); exit(7)"
+    )
+    command = [sys.executable, "-m", "hardway", "envtest", "--", sys.executable, "-c", suite]
+    assert subprocess.call(command, env={**os.environ, "XDG_CACHE_HOME": str(tmp_path)}) == 7
+
+
 def certificate_folder(pki: Path, folder: Path) -> Path:
     """The folder for --cert-dir, with the names that controller-runtime gives to the files."""
     folder.mkdir()

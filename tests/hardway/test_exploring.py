@@ -139,6 +139,35 @@ def test_what_is_no_difference(tmp_path: Path, steps: str, script: str, code: in
     assert (ran.returncode, said in ran.stdout + ran.stderr) == (code, True), ran.stdout + ran.stderr
 
 
+SPREADS = """kubectl get namespaces
+kubectl apply --server-side --validate=false -f {crd}
+kubectl create namespace own
+kubectl label --overwrite namespace default seen=yes
+sleep 600
+"""
+
+
+@pytest.mark.needs("kubectl")
+def test_a_run_is_undone_also_outside_of_its_namespace(tmp_path: Path) -> None:
+    """With its own rights, and with a step that is a function."""
+    rules = [{"apiGroups": ["", "apiextensions.k8s.io"], "resources": ["*"], "verbs": ["*"]}]
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "a"}}
+    urls = []
+
+    def order(namespace: Namespace) -> None:
+        urls.append(namespace.url)
+        namespace.create(
+            "{apiVersion: example.com/v1, kind: Order, metadata: {name: a, finalizers: [a.b/c]}}"
+        )
+
+    scenario = {"rbac": {**role, "rules": rules}, "steps": [order]}
+    command = ["sh", "-c", SPREADS.format(crd=shlex.quote(str(OPERATORS / "crd.yaml")))]
+    found = explore(command, scenario, only="kill:0:create:namespaces:1", env={"HOME": tmp_path})
+    assert found.code == 0, reports.text(found, str)
+    assert {"Namespace own", "Namespace default", "Order a"} < set(found.first.states[1])
+    assert urls == [urls[0]] * 3
+
+
 def test_a_go_suite_sets_faults_over_http(tmp_path: Path) -> None:
     suite = built("suite", tmp_path)
     ran = hardway_command("api", "--", suite, '{"do": "lose", "verb": "delete"}')

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from hardway.testing.faults.rules import WRITES, Fault, Request
+from hardway.testing.faults.rules import QUESTIONS, WRITES, Fault, Request
 
 KINDS = {
     "kill": "the operator is killed just after",
@@ -19,12 +19,11 @@ KINDS = {
 USUAL = ("kill", "lose", "conflict", "stale")
 PASSING = ("events", "leases")
 """Resources that are written all the time, and are no part of a result."""
-QUESTIONS = ("accessreviews", "rulesreviews", "tokenreviews", "subjectreviews")
 
 
-def is_kept(resource: str) -> bool:
+def is_kept(group: str, resource: str) -> bool:
     """False for a resource whose objects do not stay, or are not stored at all."""
-    return resource not in PASSING and not resource.endswith(QUESTIONS)
+    return bool(resource) and resource not in PASSING and group not in QUESTIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +102,7 @@ def _of_step(step: int, requests: Sequence[Request], watched: set[str]) -> Itera
     for request in requests:
         sent[key := (request.verb, request.target)] += 1
         passed[key] += request.status < 400
-        if not (request.wrote and is_kept(request.resource)):
+        if not (request.wrote and is_kept(request.group, request.resource)):
             continue
         yield AtWrite("kill", step, *key, passed[key])
         yield AtWrite("lose", step, *key, passed[key])

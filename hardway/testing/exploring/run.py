@@ -22,8 +22,9 @@ from hardway.testing.http import ApiError
 from hardway.testing.operators.process import Command, Operator
 
 LOOK_AGAIN = 0.03
-MOST_DEATHS = 5
+MOST_RESTARTS = 5
 MOST_WRITES = 200  # of one object in one step
+FIRST = 3.0  # of `quiet`: for the first run, which does not know what to wait for
 BRIEF = 0.2  # of `quiet`: enough for a step that has reached its known state
 LONG = 2.0  # of `quiet`: the least time after a fault, and the time for which a watch is held back
 
@@ -65,7 +66,7 @@ class Run:
         self._outcome = Outcome(trial)
         self._faults: list[SetFault] = []
         self._began = time.time()
-        self._next = self._deaths = self._starts = 0
+        self._next = self._starts = 0
         self._kinds: set[tuple[str, str]] = set()  # of the requests since the operator's last start
         self._watched: list[str] = []
         self._idle = IdleClock()
@@ -75,10 +76,9 @@ class Run:
     def play(self, program: Program) -> Outcome:
         """Raises Died or ValueError if the operator or a step fails without a fault."""
         outcome, scenario, namespace = self._outcome, self._scenario, self._stage.namespace
-        webhook = (
-            namespace.webhook(scenario.webhooks, self._stage.webhook_port) if scenario.webhooks else None
-        )
         try:
+            if scenario.webhooks:
+                namespace.webhook(scenario.webhooks, self._stage.webhook_port)
             rights: dict[str, Any] = {"account": scenario.account, "rbac": scenario.rbac}
             operator = namespace.operator(program.command, env=program.env, cwd=program.cwd, **rights)
             if self._expected is not None:
@@ -86,7 +86,7 @@ class Run:
 
             def start(_: object) -> None:
                 operator.start()
-                if webhook is not None:
+                for webhook in namespace.webhooks:
                     webhook.wait(scenario.timeout)
 
             for number, step in enumerate((Step("start the operator", start), *scenario.steps)):
@@ -130,13 +130,12 @@ class Run:
         """The findings of a step; None while it goes on."""
         scenario = self._scenario
         self._look(operator)
-        if self._deaths > MOST_DEATHS:
-            return [Finding("never settles", f"the operator has ended {self._deaths} times")]
+        if self._starts - 1 > MOST_RESTARTS:
+            return [Finding("never settles", f"the operator has ended {self._starts - 1} times")]
         now = time.monotonic()
         calm, late = self._idle.now - self._stirred, now - self._counted > scenario.timeout
-        if restless := self._restless(
-            late and (now - self._moved < scenario.patience / 2 or not self._kinds)
-        ):
+        unsettled = now - self._moved < scenario.patience / 2 or not self._kinds
+        if restless := self._restless(late and unsettled):
             return [restless]
         if not late and calm < self._quiet(number):
             return None
@@ -154,7 +153,9 @@ class Run:
     def _quiet(self, number: int) -> float:
         """The time without events that ends this step."""
         quiet = self._scenario.quiet
-        if self._trial is None or self._expected is None or not {*self._expected.watched} <= {*self._watched}:
+        if self._expected is None:
+            return FIRST * quiet
+        if self._trial is None or not {*self._expected.watched} <= {*self._watched}:
             return quiet
         if number == self._trial.step:
             return max(quiet, self._struck + LONG * quiet - self._stirred)
@@ -162,7 +163,9 @@ class Run:
 
     def _restless(self, overdue: bool) -> Finding | None:
         """The finding for a step that does not come to rest. It is `overdue` if it has had all its time."""
-        writes = [each for each in self._outcome.requests[-1] if each.wrote and is_kept(each.resource)]
+        writes = [
+            each for each in self._outcome.requests[-1] if each.wrote and is_kept(each.group, each.resource)
+        ]
         counts = Counter(f"{each.verb} {each.target} {each.name}" for each in writes).most_common(1)
         lately = bool(writes) and time.time() - writes[-1].time < self._scenario.patience / 2
         if counts and (counts[0][1] >= MOST_WRITES or (overdue and lately)):
@@ -192,7 +195,6 @@ class Run:
         for request in news.requests:
             self._take(request)
         if self._expected is not None and (status := operator.status()) is not None:
-            self._deaths += 1
             self._note(f"the operator ends with status {status}")
             operator.restart()
         if self._starts != operator.starts:
@@ -209,9 +211,10 @@ class Run:
         if request.generated:
             self._stage.generated.add(request.name)
         if request.fault:
+            if not self._outcome.reached:  # a fault that goes on must not put off the end
+                self._outcome.reached, self._counted = True, time.monotonic()
             self._struck = self._stirred = self._idle.now
-            self._counted = time.monotonic()
-        if not (request.resource and is_kept(request.resource)):
+        if not is_kept(request.group, request.resource):
             return
         if (request.verb, request.target) not in self._kinds:  # it is still starting
             self._kinds.add((request.verb, request.target))

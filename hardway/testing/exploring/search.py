@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from hardway.testing.exploring import plan, state
+from hardway.testing.exploring import plan
 from hardway.testing.exploring import scenario as scenarios
 from hardway.testing.exploring.plan import KINDS, USUAL, Given, Trial
 from hardway.testing.exploring.run import Outcome, Program, Run
@@ -122,11 +122,7 @@ def _unmatched(trials: list[Outcome], budget: int) -> str:
 
 def _again(runner: _Runner, found: Exploration) -> Outcome | None:
     """Run without faults once more. None if the run differs from the first."""
-    again = runner.play()
-    for step, (expected, seen) in enumerate(zip(found.first.states, again.states, strict=False)):
-        if differences := state.compare(expected, seen):
-            found.problem = _unsteady(step, differences)
-            return None
+    again = runner.play(None, found.first)
     if again.findings:
         found.problem = _unsteady(len(again.requests) - 1, again.findings)
     return None if found.problem else again

@@ -63,7 +63,7 @@ class Stage:
             waiting.eventually(self._nodes_are_ready, START_SECONDS)
         self.cluster.install(scenario.install)
         for resource in resources(self._api):
-            if _is_followed(resource.name):
+            if _is_followed(resource.group, resource.name):
                 self._versions[resource.group, resource.name] = resource.version
         self._written |= set(self._versions)
         self._list()
@@ -90,7 +90,7 @@ class Stage:
             about, code = record.get("objectRef") or {}, (record.get("responseStatus") or {}).get("code", 0)
             key = (about.get("apiGroup", ""), about.get("resource", ""))
             heartbeat = key[1] == "nodes" and about.get("subresource") == "status"
-            if record["verb"] in WRITES and 200 <= code < 300 and _is_followed(key[1]) and not heartbeat:
+            if record["verb"] in WRITES and 200 <= code < 300 and _is_followed(*key) and not heartbeat:
                 self._versions.setdefault(key, about["apiVersion"])
                 self._written.add(key)
                 found = True
@@ -163,8 +163,8 @@ class Stage:
             self._api.request("PATCH", path, {"metadata": {"finalizers": None}}, MERGE)
 
 
-def _is_followed(resource: str) -> bool:
-    return bool(resource) and is_kept(resource) and resource not in DERIVED
+def _is_followed(group: str, resource: str) -> bool:
+    return is_kept(group, resource) and resource not in DERIVED
 
 
 def _is_own(obj: Object) -> bool:

@@ -10,6 +10,8 @@ from typing import Any
 
 WRITES = ("create", "update", "patch", "delete", "deletecollection")
 VERBS = ("get", "list", "watch", *WRITES, "write")
+QUESTIONS = ("authentication.k8s.io", "authorization.k8s.io")
+"""The groups in which a creation is a question, and stores nothing."""
 ACTIONS = ("answer", "lose", "delay", "hold", "end", "expire", "restart", "crash")
 AFTER = ("lose", "restart", "crash")
 """The actions that follow a request which has succeeded. Only such requests count for them."""

@@ -10,6 +10,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from hardway.testing.faults.rules import QUESTIONS
+
 DAEMONS = ("kube-controller-manager", "kube-scheduler", "hollow-kubelet", "kube-apiserver")
 """The user agents of the control plane's own daemons."""
 FIXTURE = "hardway-fixture"
@@ -85,7 +87,8 @@ class Trace:
             ours = ours or user["username"].startswith(f"system:serviceaccount:{self._namespace}:")
             name = about.get("name") or record.get("responseObject", {}).get("metadata", {}).get("name")
             outside = about.get("namespace") != self._namespace and "subresource" not in about
-            if ours and name and outside and "dryRun=" not in record["requestURI"]:
+            stored = about.get("apiGroup") not in QUESTIONS and "dryRun=" not in record["requestURI"]
+            if ours and name and outside and stored:
                 found[path_of(about, name)] = None
         return [*reversed(found)]
 
