@@ -8,13 +8,16 @@ from pathlib import Path
 import pytest
 
 from tests import pages
+from tests.conftest import PARTS
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [
     ROOT / "README.md",
+    ROOT / "CONTRIBUTING.md",
     *sorted((ROOT / "docs").glob("*.md")),
     *sorted((ROOT / "bench").glob("*.md")),
     *sorted(ROOT.glob("*/DESIGN.md")),
+    *sorted(ROOT.glob("deploy/*/DESIGN.md")),
 ]
 LINK = re.compile(r"\]\((?!https?:)([^)#]+)(?:#[^)]*)?\)")
 SOURCE = re.compile(r"`((?:\w+/)+\w+\.(?:py|md))`")
@@ -39,3 +42,8 @@ def test_files_that_a_page_names_exist(page: Path) -> None:
 @pytest.mark.parametrize("page", [*PAGES, *sorted(ROOT.glob("docs/labs/*.md"))], ids=lambda page: page.name)
 def test_the_command_line_takes_each_call_that_a_page_shows(page: Path) -> None:
     assert pages.refused(pages.hardway_calls(page.read_text())) == []
+
+
+def test_the_page_for_contributors_has_each_part_of_the_tests() -> None:
+    page = (ROOT / "CONTRIBUTING.md").read_text()
+    assert [part for part in PARTS if f"`{part}`" not in page] == []

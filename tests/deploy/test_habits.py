@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import argparse
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
 
-from deploy import cli
+from deploy import ROOT, cli
 from deploy.bringup.finding import Finding
 from deploy.commands import completion
+from deploy.commands.command import Command
+from deploy.commands.context import Context
 from deploy.commands.table import COMMANDS, GROUPS
 from deploy.operate.status import Report, Section
 from deploy.plan.state import State
@@ -107,6 +112,16 @@ def test_bash_completes_with_the_script(tmp_path: Path) -> None:
     ask = f"COMP_WORDS=({shlex.quote(str(program))} status --output = j); COMP_CWORD=4; _hardway"
     command = ["bash", "-c", f'{completion.SCRIPTS["bash"]}\n{ask}; echo "${{COMPREPLY[@]}}"']
     assert subprocess.run(command, capture_output=True, text=True, check=True).stdout == "json\n"
+
+
+def test_the_recipe_for_a_command_works(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    recipe = (ROOT / "docs/adding.md").read_text().partition("## A command")[2]
+    functions, row = re.findall(r"```python\n(.*?)```", recipe, re.S)[:2]
+    names = {"argparse": argparse, "Context": Context}
+    exec(functions, names)  # noqa: S102
+    command = eval(row, {"Command": Command, "checks": SimpleNamespace(**names)})
+    monkeypatch.setattr("deploy.commands.table.GROUPS", {"New": (command,)})
+    assert run("--role balancer hosts --name lab") == (0, "balancer 10.240.0.30\n", "")
 
 
 def test_clusters_are_listed(run: Run, tmp_path: Path) -> None:
