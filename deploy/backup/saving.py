@@ -39,7 +39,7 @@ def of_lab(topology: Topology, state: State) -> Source:
 
     holders = Folders(topology, state).where()
     files = {name: next(iter(paths.values())).read_bytes() for name, paths in holders.items()}
-    shipped = {f"{name}.yaml" for name in addons.names()}
+    shipped = {path.name for path in addons.DIRECTORY.glob("*.yaml")}
     own = {name: data for name, data in files.items() if data == REMOVED or name not in shipped}
     return Source(topology, state, way, topology.nodes, own)
 
