@@ -10,6 +10,7 @@ from dnslib import QTYPE, RCODE, RR, DNSHeader, DNSRecord
 
 from clusterdns.records import Answer, Record, Soa, Srv, Status
 
+LONGEST_NAME = 255  # bytes on the wire, with the root's empty label
 MIN_UDP = 512
 MAX_UDP = 1232
 """The largest answer in one datagram, even if the client accepts more (DNS flag day 2020)."""
@@ -47,6 +48,9 @@ def parse(data: bytes) -> Query:
     if header.opcode != 0:
         raise BadQuery(_header_only(data, RCODE.NOTIMP))
     if len(message.questions) != 1 or message.q.qclass not in (1, 255):
+        raise BadQuery(_header_only(data, RCODE.FORMERR))
+    labels = message.q.qname.label
+    if sum(len(label) + 1 for label in labels) >= LONGEST_NAME or any(len(label) > 63 for label in labels):
         raise BadQuery(_header_only(data, RCODE.FORMERR))
     options = [rr for rr in message.ar if rr.rtype == QTYPE.OPT]
     if len(options) > 1:
@@ -132,6 +136,9 @@ def pack(message: DNSRecord, limit: int | None = None) -> bytes:
     data = bytes(message.pack())
     if limit is None or len(data) <= limit:
         return data
+    labels = message.q.qname.label
+    if sum(len(label) + 1 for label in labels) >= LONGEST_NAME or any(len(label) > 63 for label in labels):
+        raise BadQuery(_header_only(data, RCODE.FORMERR))
     options = [rr for rr in message.ar if rr.rtype == QTYPE.OPT]
     short = DNSRecord(message.header, q=message.q, rr=message.rr, auth=message.auth, ar=options)
     data = bytes(short.pack())

@@ -7,8 +7,11 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from componentbase import log, tasks, version
+from componentbase.accounts import Accounts, new_socket
 from componentbase.flags import Flags
+from componentbase.portguard import Guard, own_users
 from kubeclient import transport
+from webui.heads import PAGE
 from webui.server import Relay, Static, run
 
 LOOPBACK = "127.0.0.1"
@@ -44,10 +47,11 @@ def page(kubeconfig: Path, port: int, show: Callable[[str], object] | None = Non
     target = transport.from_kubeconfig(kubeconfig)
 
     def serving(found: int) -> Relay:
-        relay = Relay(target, found)
-        print(f"The cluster's objects are at {relay.address} (Ctrl-C ends this)", flush=True)
+        address = f"http://{LOOPBACK}:{found}{PAGE}"
+        print(f"The cluster's objects are at {address} (Ctrl-C ends this)", flush=True)
         if show is not None:
-            show(relay.address)
-        return relay
+            show(address)
+        return Relay(target, Guard(Accounts(asking), own_users()))
 
-    return tasks.run(lambda: run(LOOPBACK, port, serving))
+    with new_socket() as asking:
+        return tasks.run(lambda: run(LOOPBACK, port, serving))

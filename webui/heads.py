@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from http.cookies import CookieError, SimpleCookie
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import urlsplit
+
+from componentbase import portguard
 
 END = b"\r\n\r\n"
 PAGE = "/ui/"
 """The path of the page on the relay. The API has no path that begins so."""
+MARK = "hardway-page=1"
+"""A cookie that is no secret. Browsers without the header Sec-Fetch-Site show by it that a GET comes from
+this site: they do not send it for others."""
 # Headers that are about the browser's own connection, or that name the browser to the relay only.
 BROWSERS = frozenset(
     {"host", "connection", "keep-alive", "expect", "cookie", "authorization", "origin", "referer"}
@@ -44,6 +47,10 @@ class Head:
     def target(self) -> str:
         return self.start.split(" ")[1]
 
+    @property
+    def path(self) -> str:
+        return self.target.partition("?")[0]
+
     def get(self, name: str) -> str:
         """The first value of a header, or an empty text. `name` is in lower case."""
         return next((value for key, value in self.headers if key.lower() == name), "")
@@ -72,46 +79,18 @@ def parse(data: bytes) -> Head:
     return Head(start, tuple(headers))
 
 
-@dataclass(frozen=True)
-class Door:
-    """The checks of every request. Only the user who started the relay may use it."""
-
-    port: int
-    key: str
-
-    @property
-    def cookie(self) -> str:
-        """The cookie's name. It has the port, because a browser sends cookies to every port of a host."""
-        return f"hardway-ui-{self.port}"
-
-    @property
-    def hosts(self) -> frozenset[str]:
-        return frozenset({f"127.0.0.1:{self.port}", f"localhost:{self.port}"})
-
-    def refusal(self, head: Head) -> str:
-        """The reason why a request is refused, or an empty text.
-
-        The Host header is checked against DNS rebinding, Origin against pages of other sites, and the key
-        against other users of this machine.
-        """
-        host = head.get("host")
-        if host not in self.hosts or not head.target.startswith("/"):
-            return "open the page by the address that was printed"
-        foreign = head.get("sec-fetch-site") in ("cross-site", "same-site")  # other ports are the same site
-        if head.get("origin") not in ("", f"http://{host}") or (foreign and not head.target.startswith(PAGE)):
-            return "pages of other sites may not use this address"
-        if not any(secrets.compare_digest(key.encode(), self.key.encode()) for key in self._keys(head)):
-            return "open the page by the address that was printed: the key is missing"
-        return ""
-
-    def _keys(self, head: Head) -> list[str]:
-        """The keys in the address and in the cookie."""
-        keys = parse_qs(urlsplit(head.target).query).get("key") or []
-        try:
-            found = SimpleCookie(head.get("cookie")).get(self.cookie)
-        except CookieError:
-            return keys
-        return [*keys, found.value] if found else keys
+def refusal(head: Head) -> str:
+    """The reason why the relay refuses a request of its own user's browser, or an empty text."""
+    if not head.target.startswith("/"):
+        return portguard.FOREIGN_HOST
+    is_page = head.path == "/" or head.path.startswith(PAGE)
+    if why := portguard.of_request(head.get, may_be_linked=is_page):
+        return why
+    is_old_browser = head.get("user-agent").startswith("Mozilla/") and not head.get("sec-fetch-site")
+    has_mark = MARK in (cookie.strip() for cookie in head.get("cookie").split(";"))
+    return (
+        portguard.FOREIGN_PAGE if is_old_browser and not (is_page or has_mark or head.get("origin")) else ""
+    )
 
 
 def forwarded(head: Head, server: str, token: str = "") -> Head:

@@ -10,16 +10,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import secrets
 import ssl
 from collections.abc import Callable
 from urllib.parse import urlsplit
 
 from componentbase.http.stream import RawStream
+from componentbase.portguard import Guard
 from componentbase.tasks import Background, deadline
 from kubeclient.transport import Target
 from webui import files, heads
-from webui.heads import PAGE, Door, Head, Malformed
+from webui.heads import PAGE, Head, Malformed
 
 MAX_HEAD = 64 * 1024
 PATIENCE = 60.0
@@ -35,7 +35,7 @@ class Static:
     async def serve(self, client: RawStream) -> None:
         """Answer the one request of a connection."""
         head = await read_head(client)
-        await client.write(self.answer(head, urlsplit(head.target).path.lstrip("/")))
+        await client.write(self.answer(head, head.path.lstrip("/")))
 
     def answer(self, head: Head, path: str, *more: tuple[str, str]) -> bytes:
         """The answer for a file of the page."""
@@ -51,24 +51,20 @@ class Static:
 class Relay(Static):
     """Sends the page, and passes requests on to the API as the user of `target`."""
 
-    def __init__(self, target: Target, port: int, key: str | None = None) -> None:
-        self._target = target
-        self._door = Door(port, key or secrets.token_urlsafe(16))
-
-    @property
-    def address(self) -> str:
-        """The address that opens the page."""
-        return f"http://127.0.0.1:{self._door.port}{PAGE}?key={self._door.key}"
+    def __init__(self, target: Target, guard: Guard) -> None:
+        self._target, self._guard = target, guard
 
     async def serve(self, client: RawStream) -> None:
+        assert client.transport is not None
+        stranger = self._guard.of_connection(*map(client.transport.get_extra_info, ("peername", "sockname")))
         head = await read_head(client)
-        path = urlsplit(head.target).path
-        if refusal := self._door.refusal(head):
+        path = head.path
+        if refusal := stranger or heads.refusal(head):
             await client.write(heads.answer("403 Forbidden", files.HEADERS, f"{refusal}\n".encode()))
         elif path == "/":
             await client.write(heads.answer("303 See Other", {"Location": PAGE}, b""))
         elif path.startswith(PAGE):
-            cookie = f"{self._door.cookie}={self._door.key}; Path=/; HttpOnly; SameSite=Strict"
+            cookie = f"{heads.MARK}; Path=/; HttpOnly; SameSite=Strict"
             await client.write(self.answer(head, path.removeprefix(PAGE), ("Set-Cookie", cookie)))
         else:
             await self._pass_on(client, head)
@@ -147,9 +143,8 @@ async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
     async with Background("webui") as background:
 
         async def connection(client: RawStream) -> None:
-            with contextlib.suppress(Malformed, OSError, TimeoutError):
+            with contextlib.closing(client), contextlib.suppress(Malformed, OSError, TimeoutError):
                 await chosen.serve(client)
-            client.close()
 
         class Accepted(RawStream):
             """One connection of a browser."""

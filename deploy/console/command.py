@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from pathlib import Path
 
 from componentbase import tasks
+from componentbase.accounts import Accounts
 from componentbase.http import server as http
+from componentbase.portguard import Guard
 from deploy.console.faults import Breaker
 from deploy.console.server import Console
 from deploy.console.sources import Sources
 from deploy.console.watcher import Watcher
+from deploy.outside import router
 from deploy.topology import Topology
 from kubeclient.rest import RestClient
 
@@ -29,12 +33,11 @@ async def _serve(topology: Topology, admin: Path, watcher: Watcher, breaker: Bre
     port = int(listening.getsockname()[1])
     async with RestClient.from_kubeconfig(admin, user_agent="hardway-console") as client:
         sources = Sources(topology, watcher, client, breaker)
-        page = Console(sources, breaker, port)
+        asking, owners = router.owners(os.environ)
+        page = Console(sources, breaker, Guard(Accounts(asking), owners))
 
         def announce(_: int) -> None:
-            print(
-                f"The console is at http://127.0.0.1:{port}/?key={page.secret} (Ctrl-C ends it)", flush=True
-            )
+            print(f"The console is at http://127.0.0.1:{port}/ (Ctrl-C ends it)", flush=True)
 
         async with asyncio.TaskGroup() as group:
             group.create_task(sources.run(), name="sources")

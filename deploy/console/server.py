@@ -1,24 +1,25 @@
 """The server of the page: its files, a stream of changes, and requests that inject and undo faults.
 
 There are no users: anyone who can open the page can break the cluster. So it listens on loopback only, and
-every request must have the secret that was printed with the address, which pages of other sites cannot know.
-The Host header is checked too (DNS rebinding).
+every request passes `componentbase.portguard`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import secrets
 from collections.abc import AsyncIterator, Mapping
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Protocol
 
 from starlette.applications import Starlette
+from starlette.datastructures import Headers
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
+from starlette.types import Receive, Scope, Send
 
+from componentbase import portguard
 from deploy.console.faults import Breaker, Refused
 from deploy.console.sources import Picture
 
@@ -57,13 +58,9 @@ class Malformed(Exception):
 class Console:
     """The web application of the console."""
 
-    def __init__(self, sources: Shown, breaker: Breaker, port: int, secret: str | None = None) -> None:
-        self.secret = secret or secrets.token_urlsafe(16)
-        self._sources, self._breaker = sources, breaker
-        self._hosts = {f"127.0.0.1:{port}", f"localhost:{port}"}
-        # A browser sends cookies to every port of a host name, so each console needs its own cookie name.
-        self._cookie = f"hardway-console-{port}"
-        self.app = Starlette(
+    def __init__(self, sources: Shown, breaker: Breaker, guard: portguard.Guard) -> None:
+        self._sources, self._breaker, self._guard = sources, breaker, guard
+        self._routes = Starlette(
             routes=[
                 Route("/stream", self._stream),
                 Route("/faults", self._inject, methods=["POST"]),
@@ -72,37 +69,28 @@ class Console:
             ]
         )
 
-    def _refusal(self, request: Request) -> Response | None:
-        if request.headers.get("host", "") not in self._hosts:
-            return _problem(HTTPStatus.MISDIRECTED_REQUEST, "open the page by the address that was printed")
-        given = request.query_params.get("key") or request.cookies.get(self._cookie) or ""
-        if not secrets.compare_digest(given.encode(), self.secret.encode()):
-            return _problem(
-                HTTPStatus.FORBIDDEN, "open the page by the address that was printed: the key is missing"
-            )
-        return None
+    async def app(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """The ASGI application: the guard, then the routes."""
+        headers = Headers(scope=scope)
+        why = self._guard.of_connection(scope.get("client"), scope.get("server")) or portguard.of_request(
+            lambda name: headers.get(name, ""), may_be_linked=scope["path"] == "/"
+        )
+        status = HTTPStatus.MISDIRECTED_REQUEST if why == portguard.FOREIGN_HOST else HTTPStatus.FORBIDDEN
+        await (_problem(status, why) if why else self._routes)(scope, receive, send)
 
     async def _file(self, request: Request) -> Response:
-        if (refused := self._refusal(request)) is not None:
-            return refused
         found = FILES.get(request.path_params["file"])
         if found is None:
             return _problem(HTTPStatus.NOT_FOUND, "no such page")
         content = await asyncio.to_thread((PAGE / found[0]).read_bytes)
-        response = Response(content, media_type=found[1], headers=HEADERS)
-        response.set_cookie(self._cookie, self.secret, httponly=True, samesite="strict")
-        return response
+        return Response(content, media_type=found[1], headers=HEADERS)
 
     async def _stream(self, request: Request) -> Response:
-        if (refused := self._refusal(request)) is not None:
-            return refused
         return StreamingResponse(
             changes(self._sources.picture), media_type="text/event-stream", headers=HEADERS
         )
 
     async def _inject(self, request: Request) -> Response:
-        if (refused := self._refusal(request)) is not None:
-            return refused
         try:
             fault, target, seconds, settings = _order(await _json(request))
             await asyncio.to_thread(self._breaker.inject, fault, target, seconds, settings)
@@ -112,8 +100,6 @@ class Console:
         return JSONResponse({}, HTTPStatus.ACCEPTED)
 
     async def _undo(self, request: Request) -> Response:
-        if (refused := self._refusal(request)) is not None:
-            return refused
         try:
             await asyncio.to_thread(self._breaker.undo, request.path_params["identifier"])
         except Refused as error:

@@ -11,7 +11,7 @@ from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from componentbase import flags, log, tasks, version
+from componentbase import accounts, flags, log, portguard, tasks, version
 from componentbase.backoff import Backoff
 from componentbase.http import server
 from deploy.hosts.start import IMAGES
@@ -23,7 +23,6 @@ from deploy.outside.localregistry import LocalRegistry
 from deploy.outside.notices import Notices
 from deploy.outside.services import Door, Front, doors
 from deploy.outside.sides import Lab
-from deploy.system import accounts
 from kubeclient.events import EventRecorder
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, SERVICES
@@ -107,7 +106,9 @@ async def _local_registry(values: flags.Values, lab: Lab, hosting: Hosting) -> N
     owners = {int(each) for each in os.environ.get(plan.OWNERS_VARIABLE, "0").split(",")}
     process = Distribution(Path("/run"), Path(plan.REGISTRY_STORAGE), prepare.registry_program)
     report = Path(plan.REGISTRY_REPORT)
-    registry = LocalRegistry(values.registry_port, process, accounts.Accounts(asking), owners, report)
+    registry = LocalRegistry(
+        values.registry_port, process, portguard.Guard(accounts.Accounts(asking), owners), report
+    )
     address, _, port = values.registry_listen.rpartition(":")
     for_hosts = pulls.application(IPv4Network(values.hosts), registry.pull)
     sock = await lab.listening(address, int(port))

@@ -13,7 +13,7 @@ import json
 import logging
 import re
 import socket
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from pathlib import Path
 
 import httpx
@@ -21,16 +21,17 @@ from starlette.requests import Request
 from starlette.responses import StreamingResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from componentbase import portguard
 from componentbase.backoff import Backoff
 from deploy.outside import relay
 from deploy.outside.distribution import Distribution, Streams
 from deploy.outside.prepare import NotPrepared
 from deploy.outside.pulls import Refusal
-from deploy.system.accounts import Accounts
 
 log = logging.getLogger(__name__)
 
 NO_IPV6 = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
+END = b"\r\n\r\n"
 HEAD_TIMEOUT = 10.0
 PULL_TIMEOUT = 60.0  # seconds for each step of a pull
 PASSED_ON = ("host", "accept", "range", "if-range", "if-none-match")
@@ -66,14 +67,27 @@ def _refused(request: bytes, refusal: Refusal) -> bytes:
     return f"HTTP/1.1 {status} {reason}\r\n{fields}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
 
 
-class LocalRegistry:
-    """The registry at `localhost:<port>`, for the accounts `owners`. `report` is for `hardway status`."""
+def _alone(head: bytes) -> bytes:
+    """A request that the guard lets in, as the last one of its connection. Raises Refusal. Pure.
 
-    def __init__(
-        self, port: int, process: Distribution, accounts: Accounts, owners: Collection[int], report: Path
-    ) -> None:
+    So no later request passes by the guard.
+    """
+    start, *lines = head.removesuffix(END).decode("latin-1").split("\r\n")
+    fields = [(name.lower(), value.strip()) for name, _, value in (line.partition(":") for line in lines)]
+    if why := portguard.of_request(
+        lambda wanted: ", ".join(value for name, value in fields if name == wanted)
+    ):
+        raise Refusal(403, why)
+    kept = [line for line, (name, _) in zip(lines, fields, strict=True) if name != "connection"]
+    return "\r\n".join([start, *kept, "Connection: close"]).encode("latin-1") + END
+
+
+class LocalRegistry:
+    """The registry at `localhost:<port>`. `report` is for `hardway status`."""
+
+    def __init__(self, port: int, process: Distribution, guard: portguard.Guard, report: Path) -> None:
         self._port, self._process, self._report = port, process, report
-        self._accounts, self._owners = accounts, owners
+        self._guard = guard
         self._problem: str | None = None
         self.name = f"localhost:{port}"
 
@@ -104,17 +118,22 @@ class LocalRegistry:
             await asyncio.sleep(pause.next())
 
     async def _from_the_machine(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        stranger = self._guard.of_connection(
+            *(writer.get_extra_info(end) for end in ("peername", "sockname"))
+        )
+        async with asyncio.timeout(HEAD_TIMEOUT):
+            head = await reader.readexactly(1)
+            # A client may begin with TLS. An answer that is no TLS makes it try again without.
+            head += await (reader.readuntil(END) if head.isalpha() else reader.read(relay.CHUNK))
         try:
-            client, server = (writer.get_extra_info(end) for end in ("peername", "sockname"))
-            if client is None or self._accounts.of(client[:2], server[:2]) not in self._owners:
-                raise Refusal(403, "only the owner of the cluster and root may use its registry")
+            if stranger or not head[:1].isalpha():
+                raise Refusal(403, stranger or "this registry has no TLS")
+            request = _alone(head)
             far = await self._connect()
         except Refusal as refusal:
-            # A client may begin with TLS. An answer that is no TLS makes it try again without.
-            async with asyncio.timeout(HEAD_TIMEOUT):
-                first = await reader.read(relay.CHUNK)
-            writer.write(_refused(first, refusal))
+            writer.write(_refused(head, refusal))
         else:
+            far[1].write(request)
             await relay.join((reader, writer), far)
 
     async def pull(self, request: Request) -> ASGIApp:

@@ -12,13 +12,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
+from componentbase import accounts, portguard
 from deploy.access.control import Control
 from deploy.hosts import network, tree
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.outside import plan
 from deploy.plan.state import State
-from deploy.system import accounts, debs, rootless
+from deploy.system import debs, rootless
 from deploy.system.packages import OUTSIDE
 from deploy.topology import ROUTER, Topology
 
@@ -70,8 +71,11 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
 
 def _with_owners(router: HostPlan, environment: Mapping[str, str]) -> HostPlan:
     """Tell the gateway who may use the local registry."""
-    asking, owners = _owners(environment)
-    variables = {plan.ACCOUNTS_VARIABLE: str(asking.fileno()), plan.OWNERS_VARIABLE: owners}
+    asking, users = owners(environment)
+    variables = {
+        plan.ACCOUNTS_VARIABLE: str(asking.fileno()),
+        plan.OWNERS_VARIABLE: ",".join(map(str, users)),
+    }
     units = tuple(
         replace(unit, environment=variables, inherits=(asking.fileno(),)) if unit.name == "gateway" else unit
         for unit in router.units
@@ -84,12 +88,11 @@ def _is_part(path: Path) -> bool:
     return os.access(path, os.R_OK | os.X_OK) and str(path) not in tree.REPLACED
 
 
-def _owners(environment: Mapping[str, str]) -> tuple[socket.socket, str]:
-    """A socket that finds the accounts of connections, and the ids of those that may use the registry."""
+def owners(environment: Mapping[str, str]) -> tuple[socket.socket, list[int]]:
+    """A socket that finds the accounts of connections, and the ids of those that may use the lab's ports."""
     if (outside := rootless.accounts_outside()) is not None:
-        return outside, f"0,{rootless.user_outside()}"
-    invoker = environment.get("SUDO_UID", "")
-    return accounts.new_socket(), f"0,{invoker}" if invoker.isdecimal() and not rootless.inside() else "0"
+        return outside, [0, int(rootless.user_outside())]
+    return accounts.new_socket(), portguard.own_users({} if rootless.inside() else environment)
 
 
 def lead_out(state: State, topology: Topology) -> None:

@@ -1,1 +1,1 @@
-"""The machine below the lab: namespaces, cgroups, packages and accounts."""
+"""The machine below the lab: namespaces, cgroups and packages."""

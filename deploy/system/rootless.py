@@ -30,10 +30,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from componentbase import linux
+from componentbase import accounts, linux
 from deploy import ROOT
 from deploy.plan import folder
-from deploy.system import accounts
 
 LOCK = "rootless.lock"
 WHO = "HARDWAY_ROOTLESS"  # set inside the lab: the user's id outside
@@ -396,7 +395,7 @@ def _wait(pid: int) -> int:
 
 
 def accounts_outside() -> socket.socket | None:
-    """A socket for `deploy.system.accounts` with the machine's user ids, or None outside a lab."""
+    """A socket for `componentbase.accounts` with the machine's user ids, or None outside a lab."""
     return _made_outside[0].dup() if _made_outside else None
 
 

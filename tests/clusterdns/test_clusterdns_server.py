@@ -175,6 +175,9 @@ def test_an_answer_comes_from_the_address_that_was_asked() -> None:
     on_loop(test)
 
 
+QUERY = b"\x12\x34\x01\x00\x00\x01" + bytes(6)  # the header for one question
+
+
 @pytest.mark.parametrize(
     ("data", "reply"),
     [
@@ -184,8 +187,19 @@ def test_an_answer_comes_from_the_address_that_was_asked() -> None:
         (bytes(DNSRecord(DNSHeader(id=1, opcode=5)).pack()), "NOTIMP"),
         (bytes(DNSRecord(DNSHeader(id=1)).pack()), "FORMERR"),
         (bytes(DNSRecord.question("a.b").reply().pack()), None),
+        (QUERY + (b"\x3f" + b"a" * 63) * 4 + b"\0\0\1\0\1", "FORMERR"),
+        (QUERY + b"\x40" + b"a" * 64 + b"\0\0\1\0\1", "FORMERR"),
     ],
-    ids=["nothing", "a stump", "cut off", "another opcode", "no question", "an answer"],
+    ids=[
+        "nothing",
+        "a stump",
+        "cut off",
+        "another opcode",
+        "no question",
+        "an answer",
+        "long name",
+        "long label",
+    ],
 )
 def test_messages_nobody_should_send(data: bytes, reply: str | None) -> None:
     with pytest.raises(wire.BadQuery) as caught:

@@ -6,16 +6,18 @@ import asyncio
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 import httpx
 import pytest
 
+from componentbase.accounts import Accounts, Client
+from componentbase.portguard import Guard
 from deploy.console.faults import Refused
 from deploy.console.server import Console, changes
 from deploy.console.sources import Picture
 
-PORT, SECRET = 8443, "let-me-in"
+PORT, OWNER = 8443, 1000
 HERE = f"http://127.0.0.1:{PORT}"
 ORDER = {"fault": "kill", "target": "a/etcdlite", "seconds": 0}
 
@@ -47,15 +49,25 @@ class Fake:
         self.done.append(("looked",))
 
 
+@dataclass
+class Kernel:
+    """Says that one user has made every connection."""
+
+    user: int
+
+    def of(self, *_: object) -> Client:
+        return Client(self.user, 1)
+
+
 def ask(
-    fake: Fake, method: str, path: str, *, key: str = SECRET, base: str = HERE, **more: Any
+    fake: Fake, method: str, path: str, *, user: int = OWNER, base: str = HERE, **more: Any
 ) -> httpx.Response:
-    console = Console(fake, fake, PORT, SECRET)
+    console = Console(fake, fake, Guard(cast(Accounts, Kernel(user)), {OWNER}))
 
     async def asked() -> httpx.Response:
         transport = httpx.ASGITransport(console.app)
         async with httpx.AsyncClient(transport=transport, base_url=base) as client:
-            return await client.request(method, path, params={"key": key} if key else {}, **more)
+            return await client.request(method, path, **more)
 
     return asyncio.run(asked())
 
@@ -64,10 +76,7 @@ def test_the_page_and_its_files() -> None:
     page = ask(Fake(), "GET", "/")
     assert page.status_code == 200 and "Hardway console" in page.text
     assert "default-src 'self'" in page.headers["content-security-policy"]
-    cookie = page.headers["set-cookie"].lower()
-    assert (
-        f"hardway-console-{PORT}={SECRET}" in cookie and "httponly" in cookie and "samesite=strict" in cookie
-    )
+    assert "set-cookie" not in page.headers
     assert ask(Fake(), "GET", "/app.js").headers["content-type"].startswith("text/javascript")
     assert ask(Fake(), "GET", "/style.css").status_code == 200
 
@@ -80,7 +89,11 @@ def test_nothing_else_is_served(path: str) -> None:
 @pytest.mark.parametrize("method_path", ["GET /", "GET /stream", "POST /faults", "DELETE /faults/7"])
 @pytest.mark.parametrize(
     ("change", "status"),
-    [({"key": ""}, 403), ({"key": "wrong"}, 403), ({"base": "http://evil.example:8443"}, 421)],
+    [
+        ({"user": 1001}, 403),
+        ({"headers": {"Origin": "http://127.0.0.1:80"}}, 403),
+        ({"base": "http://evil.example:8443"}, 421),
+    ],
 )
 def test_who_is_not_let_in(method_path: str, change: dict[str, Any], status: int) -> None:
     fake = Fake()
@@ -89,9 +102,9 @@ def test_who_is_not_let_in(method_path: str, change: dict[str, Any], status: int
     assert not fake.done
 
 
-def test_the_cookie_is_enough() -> None:
-    answer = ask(Fake(), "GET", "/app.js", key="", headers={"Cookie": f"hardway-console-{PORT}={SECRET}"})
-    assert answer.status_code == 200
+def test_a_link_opens_only_the_page() -> None:
+    linked = {"Sec-Fetch-Site": "cross-site"}
+    assert [ask(Fake(), "GET", path, headers=linked).status_code for path in ("/", "/stream")] == [200, 403]
 
 
 def test_breaking_and_mending_show_at_once() -> None:

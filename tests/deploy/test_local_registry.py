@@ -18,13 +18,12 @@ import httpx
 import pytest
 import yaml
 
-from componentbase import programs
+from componentbase import accounts, portguard, programs
 from componentbase.http import server as http
 from deploy.outside import localregistry, plan, prepare, pulls
 from deploy.outside.distribution import Distribution
 from deploy.outside.localregistry import LocalRegistry, listen
 from deploy.plan import sizes
-from deploy.system import accounts
 from deploy.topology import TOPOLOGIES, TopologyError, parse
 from tests.deploy.archives import digest, oci
 from tests.ports import free_port
@@ -68,7 +67,7 @@ def test_the_account_of_a_connection_is_known_until_it_is_closed() -> None:
             with socket.create_connection(address) as client:
                 stack.enter_context(server.accept()[0])
                 ends = client.getsockname()[:2], address
-                assert found.of(*ends) == os.geteuid()
+                assert found.of(*ends) == (os.geteuid(), os.fstat(client.fileno()).st_ino)
             assert found.of(*ends) is None
             assert found.of(address, (address[0], 1)) is None, "a listening socket is no client"
 
@@ -113,7 +112,9 @@ async def running(
     opened: asyncio.Queue[bool] = asyncio.Queue()
     with tempfile.TemporaryDirectory() as run, accounts.new_socket() as asking:
         process = Distribution(Path(run), folder / "images", program)
-        registry = LocalRegistry(port, process, accounts.Accounts(asking), {owner}, folder / "report.json")
+        registry = LocalRegistry(
+            port, process, portguard.Guard(accounts.Accounts(asking), {owner}), folder / "report.json"
+        )
         async with (
             httpx.AsyncClient(trust_env=False, timeout=60, verify=False) as client,
             asyncio.TaskGroup() as group,
@@ -158,6 +159,20 @@ def test_other_accounts_and_pods_are_refused(tmp_path: Path) -> None:
             assert "only the owner of the cluster and root" in refused.json()["errors"][0]["message"]
             assert (await there.client.get(f"{there.lab}/")).status_code == 403
             assert there.problem == "", "they do not start the registry"
+
+    asyncio.run(run())
+
+
+def test_web_pages_and_tls_are_refused(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with running(tmp_path) as there:
+            assert await there.opened.get()
+            upload = f"{there.machine}/app/blobs/uploads/"
+            for foreign in ({"Host": "site.example:5000"}, {"Origin": "http://localhost:3000"}):
+                assert (await there.client.post(upload)).status_code == 202  # the connection could stay open
+                assert (await there.client.post(upload, headers=foreign)).status_code == 403
+            with pytest.raises(httpx.ConnectError, match="SSL"):
+                await there.client.get(upload.replace("http:", "https:"))
 
     asyncio.run(run())
 

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 
 from tests.console.webdriver import ENTER, TAB, Browser, chromium
@@ -121,10 +122,9 @@ def test_light_and_dark(page: Browser) -> None:
     assert page.run(colour) == first
 
 
-def test_without_the_key_nothing_is_shown(address: str) -> None:
-    with chromium() as stranger:
-        stranger.open(address.partition("?")[0])
-        assert "the key is missing" in stranger.text("body")
+def test_under_the_name_of_a_web_site_nothing_is_shown(address: str) -> None:
+    assert httpx.get(address, trust_env=False).status_code == 200
+    assert httpx.get(address, headers={"Host": "site.example"}, trust_env=False).status_code == 421
 
 
 def test_the_pictures_in_the_docs_are_there() -> None:

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from webui.heads import Door, Head, Malformed, forwarded, guarded, parse
+from webui import heads
+from webui.heads import MARK, Head, Malformed, forwarded, guarded, parse
 
-PORT, KEY = 8080, "let-me-in"
-DOOR = Door(PORT, KEY)
-COOKIE = f"other=1; {DOOR.cookie}={KEY}"
+OLD = {"User-Agent": "Mozilla/5.0"}
 
 
 def request(target: str = "/api", **headers: str) -> Head:
-    given = {"Host": f"127.0.0.1:{PORT}", "Cookie": COOKIE} | headers
+    given = {"Host": "127.0.0.1:8080", "Cookie": "other=1"} | headers
     return Head(f"GET {target} HTTP/1.1", tuple((name, value) for name, value in given.items() if value))
 
 
@@ -20,29 +19,20 @@ def request(target: str = "/api", **headers: str) -> Head:
     ("head", "refusal"),
     [
         (request(), ""),
-        (request(Host=f"localhost:{PORT}"), ""),
-        (request(Origin=f"http://127.0.0.1:{PORT}"), ""),
-        (request(f"/ui/?key={KEY}", Cookie=""), ""),
-        (request("/ui/?key=old"), ""),  # the cookie is good
-        (request(Host="example.org"), "address"),
-        (request(Host="127.0.0.1"), "address"),
-        (request(Host=""), "address"),
-        (request("http://example.org/"), "address"),
-        (request(Origin="http://example.org"), "other sites"),
-        (request(Origin="null"), "other sites"),
-        (request(Origin=f"http://127.0.0.1:{PORT + 1}"), "other sites"),
-        (request(**{"Sec-Fetch-Site": "same-origin"}), ""),
+        (request("//["), ""),
+        (request(Host="example.org"), "only to the names"),
+        (request("http://example.org/"), "only to the names"),
+        (request("/ui/", Origin="http://example.org"), "other sites"),
+        (request(**{"Sec-Fetch-Site": "same-origin"}, **OLD), ""),
         (request(**{"Sec-Fetch-Site": "same-site"}), "other sites"),  # a page on another port
         (request("/ui/", **{"Sec-Fetch-Site": "cross-site"}), ""),  # a link to the page
-        (request(Cookie=""), "key is missing"),
-        (request(Cookie=f"hardway-ui-1={KEY}"), "key is missing"),
-        (request(Cookie=f"{DOOR.cookie}=wrong"), "key is missing"),
-        (request(Cookie="ü=\x01"), "key is missing"),
-        (request("/ui/?key=wrong", Cookie=""), "key is missing"),
+        (request(**OLD), "other sites"),
+        (request("/ui/", **OLD), ""),
+        (request(Cookie=f'prefs={{"theme":"dark"}}; name=Ann Lee; ü=\x01; {MARK}', **OLD), ""),
     ],
 )
 def test_who_may_use_the_relay(head: Head, refusal: str) -> None:
-    found = DOOR.refusal(head)
+    found = heads.refusal(head)
     assert refusal in found and bool(found) == bool(refusal)
 
 

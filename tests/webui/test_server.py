@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import re
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -10,11 +11,11 @@ from pathlib import Path
 import httpx
 
 from kubeclient.transport import Target
+from tests import guards
 from tests.ports import free_port
 from webui import files
 from webui.server import Relay, Static, run
 
-KEY = "let-me-in"
 Answer = Callable[[bytes], bytes]
 
 
@@ -50,10 +51,10 @@ def relayed(answer: Answer, ask: Callable[[httpx.AsyncClient], Awaitable[None]])
 
             async def use(port: int) -> None:
                 base = f"http://127.0.0.1:{port}"
-                async with httpx.AsyncClient(base_url=base, params={"key": KEY}, timeout=60) as client:
+                async with httpx.AsyncClient(base_url=base, timeout=60) as client:
                     await ask(client)
 
-            await _served(lambda port: Relay(target, port, KEY), use)
+            await _served(lambda _: Relay(target, guards.of()), use)
 
     asyncio.run(everything())
     return got
@@ -70,32 +71,36 @@ def test_requests_go_to_the_api_as_the_user() -> None:
         assert answer.headers["content-security-policy"].startswith("sandbox")
 
     (got,) = relayed(ok, ask)
-    assert got.startswith(b"POST /api/v1/pods?") and got.endswith(b"x" * 300_000)
+    assert got.startswith(b"POST /api/v1/pods ") and got.endswith(b"x" * 300_000)
     assert b"Authorization: Bearer mine\r\n" in got
 
 
-def test_the_page_sets_the_cookie_that_opens_the_api() -> None:
+def test_the_page_has_no_secret_and_any_path_gets_an_answer() -> None:
     async def ask(client: httpx.AsyncClient) -> None:
         page = await client.get("/ui/")
-        assert "<title>Hardway" in page.text and "SameSite=Strict" in page.headers["set-cookie"]
-        client.params = httpx.QueryParams()
-        assert (await client.get("/api")).status_code == 201
-        client.cookies.clear()
-        assert (await client.get("/api")).status_code == 403
-        assert (await client.get("/ui/")).status_code == 403
+        assert "<title>Hardway" in page.text and page.headers["set-cookie"].startswith("hardway-page=1;")
+        assert (await client.get(f"{client.base_url}//[")).status_code == 201
 
     assert len(relayed(ok, ask)) == 1
+
+
+def test_another_account_gets_nothing() -> None:
+    async def use(port: int) -> None:
+        async with httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}", timeout=60) as client:
+            assert [(await client.get(path)).status_code for path in ("/ui/", "/api")] == [403, 403]
+
+    asyncio.run(_served(lambda _: Relay(Target("http://127.0.0.1:1"), guards.of(os.geteuid() + 1)), use))
 
 
 def test_an_api_that_does_not_answer_is_named_in_the_form_of_its_own_errors() -> None:
     async def use(port: int) -> None:
         async with httpx.AsyncClient(timeout=60) as client:
-            answer = await client.get(f"http://127.0.0.1:{port}/api?key={KEY}")
+            answer = await client.get(f"http://127.0.0.1:{port}/api")
         assert answer.status_code == 502 and answer.json()["kind"] == "Status"
         assert nowhere in answer.json()["message"]
 
     nowhere = f"http://127.0.0.1:{free_port()}"
-    asyncio.run(_served(lambda port: Relay(Target(nowhere), port, KEY), use))
+    asyncio.run(_served(lambda _: Relay(Target(nowhere), guards.of()), use))
 
 
 def test_the_server_in_the_cluster_sends_only_the_files_of_the_page() -> None:

@@ -124,8 +124,6 @@ function changeColours() {
   colours(next);
 }
 
-// The key in the first address is in a cookie by now. It should not stay in the history.
-if (location.search) history.replaceState(null, "", location.pathname + location.hash);
 colours(localStorage.getItem("theme") ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light"));
 at("menu").open = WIDE.matches;
 at("theme").addEventListener("click", changeColours);

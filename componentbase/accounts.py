@@ -10,6 +10,7 @@ import itertools
 import os
 import socket
 import struct
+from typing import NamedTuple
 
 NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
 ESTABLISHED = 1
@@ -22,6 +23,13 @@ ANSWER = struct.Struct("=xB62xII")  # of inet_diag_msg: state, user, inode
 ENDS = struct.Struct("!HH16s16s")  # ports and addresses
 
 Address = tuple[str, int]
+
+
+class Client(NamedTuple):
+    """The other end of a connection: its user id, and the inode of its socket."""
+
+    user: int
+    socket: int
 
 
 def new_socket() -> socket.socket:
@@ -38,8 +46,8 @@ class Accounts:
         # An earlier gateway may have left an answer in the same socket.
         self._numbers = itertools.count(int.from_bytes(os.urandom(3)))
 
-    def of(self, client: Address, server: Address) -> int | None:
-        """The user id of the client. None if it has closed its socket, which then seems to be root's.
+    def of(self, client: Address, server: Address) -> Client | None:
+        """The client of a connection. None if it has closed its socket, which then seems to be root's.
 
         Raises OSError.
         """
@@ -55,4 +63,4 @@ class Accounts:
         if HEADER.unpack_from(answer)[1] != SOCK_DIAG_BY_FAMILY:
             return None
         state, user, inode = ANSWER.unpack_from(answer, HEADER.size)
-        return int(user) if state == ESTABLISHED and inode else None
+        return Client(user, inode) if state == ESTABLISHED and inode else None
