@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Callable
 from typing import Any
 
@@ -9,7 +10,7 @@ from apimachinery.errors import StatusError
 from apimachinery.schema import table
 from apimachinery.schema.decode import META, decode
 from apimachinery.userfiles.nodes import Invalid, Node, below
-from apimachinery.userfiles.shapes import members, unknown, wrong
+from apimachinery.userfiles.shapes import members, suggestion, unknown, wrong
 
 TITLES = {
     "string": "text (put it in quotes)",
@@ -28,10 +29,14 @@ def check(obj: Node) -> None:
     The object has `apiVersion`, `kind` and `metadata`. Raises Invalid.
     """
     group, _, version = obj.value["apiVersion"].value.rpartition("/")
-    if name := table.load().definition_of(group, version, obj.value["kind"].value):
+    kind = obj.value["kind"].value
+    if name := table.load().definition_of(group, version, kind):
         _struct(name, obj, "")
-    else:
-        _struct(META, obj.value["metadata"], "metadata")
+        return
+    served = (each.gvk[2] for each in table.load().values() if each.gvk and each.gvk[:2] == (group, version))
+    if hint := suggestion(unicodedata.normalize("NFKC", kind), served):
+        raise Invalid("kind", f"{obj.value['apiVersion'].value} has no {kind}{hint}")
+    _struct(META, obj.value["metadata"], "metadata")
 
 
 def _struct(name: str, node: Node, where: str) -> None:

@@ -20,6 +20,7 @@ from apimachinery.yamldoc import MAX_DEPTH
 
 MAX_BYTES = 32 * 1024 * 1024
 NODE_WEIGHT = 10  # what a node counts for the limit of aliases, beside its text
+NEAR = 50  # lines before a syntax error in which its cause is looked for
 MERGE = "<<"
 # The longer marks come first: that of UTF-32 begins with that of UTF-16.
 _MARKS = (
@@ -31,8 +32,14 @@ _MARKS = (
 _UNDECODED = "\ufffd"
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ufffe\uffff]")
 _BREAK = re.compile("\r\n|[\n\r\x85\u2028\u2029]")
-# Characters that editors and web pages bring, and that look like those of YAML.
-_LOOK_ALIKES = {"\t": "a tab", "\xa0": "a no-break space", "“": "a curly quote", "‘": "a curly quote"}
+# What editors and web pages bring along, and what is hard to see.
+_STOWAWAYS = {
+    "\t": "a tab",
+    "\xa0": "a no-break space",
+    "\u201c": "a curly quote",
+    "\u2018": "a curly quote",
+    "```": "a code fence of Markdown",
+}
 
 
 class Invalid(ValueError):
@@ -141,8 +148,14 @@ def _not_yaml(error: yaml.YAMLError, text: str) -> Invalid:
     problem = f"not YAML: {error.problem}"
     if error.context_mark is not None and error.context_mark.line + 1 < line:
         problem += f" ({error.context} of line {error.context_mark.line + 1})"
-    if odd := next((name for char, name in _LOOK_ALIKES.items() if char in lines[line - 1]), ""):
-        problem += f"; the line has {odd}"
+    # The parser may stumble only in the next line that has content.
+    near = [at for at in range(line, max(line - NEAR, 0), -1) if lines[at - 1].partition("#")[0].strip(" ")][
+        :2
+    ]
+    odd = (
+        f"; line {at} has {name}" for at in near for sign, name in _STOWAWAYS.items() if sign in lines[at - 1]
+    )
+    problem += next(odd, "")
     return Invalid("", problem, line)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -61,7 +62,7 @@ def _one(lab: Lab, scenario: Scenario, seed: int) -> Result:
     for finding in verdict.findings:
         _say(finding)
     if verdict.violations:
-        print(f"  replay: hardway chaos run {scenario.name} --seed {seed}")
+        print(f"  replay: hardway chaos run {shlex.quote(scenario.file or scenario.name)} --seed {seed}")
     return Result(done, verdict, time.monotonic() - started)
 
 

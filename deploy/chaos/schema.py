@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -107,6 +107,7 @@ class Scenario:
     prepare: tuple[Step, ...] = ()
     work: Work = Work()
     seed: int = 1
+    file: str = field(default="", compare=False)  # as the user has named it
 
     @property
     def checks(self) -> tuple[str, ...]:
@@ -247,7 +248,7 @@ def shipped() -> list[Scenario]:
 def find(name: str) -> Scenario:
     """Find a shipped scenario by name, or read a file by path. Raises ScenarioError, OSError."""
     if name.lower().endswith((".yaml", ".yml", ".json")) or "/" in name:
-        return load(Path(name))
+        return replace(load(Path(name)), file=name)
     known = {scenario.name: scenario for scenario in shipped()}
     if name not in known:
         raise ScenarioError(f"no scenario is called {name!r} (there are {', '.join(known)})")

@@ -96,7 +96,7 @@ def test_a_file_says_which_it_is(tmp_path: Path) -> None:
     with pytest.raises(ScenarioError, match=r"07-other.yaml:1: not YAML"):
         schema.load(file)
     file.write_text("{name: good, title: t, length: 2s, faults: [{at: 0s, fault: kill, target: all}]}")
-    assert schema.load(file).name == "good"
+    assert (schema.find(str(file)).name, schema.find(str(file)).file) == ("good", str(file))
 
 
 def test_what_ships() -> None:

@@ -173,6 +173,7 @@ def test_a_key_must_be_known_and_there_once(kind: Kind, file: Path) -> None:
         ),
         ("addon", "image:", "imgae:", "F:9: spec.containers[0].imgae: unknown field; did you mean image?"),
         ("addon", "[a, b]", "[a, 9]", "F:10: spec.containers[0].args[1]: must be text (put it in quotes)"),
+        ("addon", "kind: Pod", "kind: pod", "F:2: kind: v1 has no pod; did you mean Pod?"),
         ("addon", "[a, b]", "a b", "F:10: spec.containers[0].args: must be a list, not 'a b'"),
         ("addon", "64Mi", "64MB", "F:11: spec.containers[0].resources.limits.memory: must be a quantity"),
         ("addon", "  name: web\n  l", "  name:\n  l", "F:4: metadata.name: has no value"),
@@ -182,6 +183,11 @@ def test_a_flaw_has_its_line_and_its_field(name: str, old: str, new: str, said: 
     kind = KINDS[name]
     assert old in kind.text
     assert kind.said(file, kind.text.replace(old, new, 1)).startswith(said)
+
+
+def test_what_came_along_from_a_web_page_is_named(file: Path) -> None:
+    assert KINDS["far"].said(file, f"```yaml\n{FAR}```\n").endswith("line 1 has a code fence of Markdown")
+    assert KINDS["far"].said(file, FAR.replace(" far", "\xa0far\n\n")).endswith("line 1 has a no-break space")
 
 
 def test_a_value_in_another_encoding_is_not_guessed(file: Path) -> None:
