@@ -332,6 +332,8 @@ GATES = {
 
 def _feature_gates(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     for name, value in tree.items():
+        if name == "KubeletInUserNamespace":
+            continue  # it makes the real kubelet ignore errors that this one does not have
         if name not in GATES:
             raise ConfigurationError(f"featureGates: unrecognized feature gate: {name}")
         if value is not GATES[name]:

@@ -10,14 +10,19 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any
 
-from apimachinery import yamldoc
+from apimachinery import errors, meta, yamldoc
+from apimachinery.kinds.pod.defaults import default_pod
+from apimachinery.kinds.pod.spec import validate_pod
+from apimachinery.kinds.pods import KINDS
+from apimachinery.schema.decode import decode
 from kubelet.pods.spec import known_containers
 
 CONFIG_HASH = "kubernetes.io/config.hash"
 CONFIG_SOURCE = "kubernetes.io/config.source"
 CONFIG_MIRROR = "kubernetes.io/config.mirror"
 ANYWHERE = {"effect": "NoExecute", "operator": "Exists"}
-API_VOLUMES = ("secret", "configMap", "projected", "persistentVolumeClaim", "ephemeral")
+API_VOLUMES = ("secret", "configMap", "serviceAccountToken", "persistentVolumeClaim", "ephemeral")
+(POD,) = KINDS
 
 Pod = dict[str, Any]
 
@@ -26,30 +31,42 @@ class ManifestError(Exception):
     """The file is not a valid static pod. The message gives the reason."""
 
 
-def static_pod(content: bytes, path: str, node: str) -> Pod:
-    """The pod of a manifest (YAML or JSON), bound to this node. Raises `ManifestError`."""
+def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
+    """The pod of a manifest (YAML or JSON), bound to this node, and warnings. Raises `ManifestError`.
+
+    It is decoded, defaulted and validated by the rules of the API. Unknown fields are dropped with a warning.
+    """
+    pod, warnings = _decoded(content)
+    metadata = pod.setdefault("metadata", {})
+    if not metadata.get("name"):
+        raise ManifestError("metadata.name is required")
+    digest = hashlib.md5(content + path.encode() + node.encode(), usedforsecurity=False).hexdigest()
+    metadata |= {
+        "name": f"{metadata['name']}-{node}",
+        "namespace": metadata.get("namespace") or "default",
+        "uid": digest,
+        "annotations": {**(metadata.get("annotations") or {}), CONFIG_HASH: digest, CONFIG_SOURCE: "file"},
+    }
+    default_pod(pod)
+    spec = pod["spec"]
+    spec |= {"nodeName": node, "tolerations": [*spec.get("tolerations", []), ANYWHERE]}
+    _refuse_api_objects(spec)
+    if causes := [*meta.validate_object_meta(pod, POD), *validate_pod(pod)]:
+        raise ManifestError(str(errors.invalid("", "Pod", metadata["name"], causes)))
+    return {**pod, "status": {}}, warnings
+
+
+def _decoded(content: bytes) -> tuple[Pod, list[str]]:
     try:
         document = yamldoc.load(content)
     except ValueError as error:
         raise ManifestError(f"not YAML: {error}") from error
     if not isinstance(document, dict) or (document.get("apiVersion"), document.get("kind")) != ("v1", "Pod"):
         raise ManifestError("expected a Pod of v1")
-    metadata, spec = dict(document.get("metadata") or {}), dict(document.get("spec") or {})
-    if not metadata.get("name"):
-        raise ManifestError("metadata.name is required")
-    if not spec.get("containers") or not all(c.get("name") for c in known_containers(spec)):
-        raise ManifestError("spec.containers is required, and a name for each")
-    _refuse_api_objects(spec)
-    digest = hashlib.md5(content + path.encode() + node.encode(), usedforsecurity=False).hexdigest()
-    annotations = {**(metadata.get("annotations") or {}), CONFIG_HASH: digest, CONFIG_SOURCE: "file"}
-    metadata |= {
-        "name": f"{metadata['name']}-{node}",
-        "namespace": metadata.get("namespace") or "default",
-        "uid": digest,
-        "annotations": annotations,
-    }
-    spec |= {"nodeName": node, "tolerations": [*spec.get("tolerations", []), ANYWHERE]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": {}}
+    try:
+        return decode(POD, document)
+    except errors.StatusError as error:
+        raise ManifestError(str(error)) from error
 
 
 def _refuse_api_objects(spec: Mapping[str, Any]) -> None:
@@ -57,13 +74,16 @@ def _refuse_api_objects(spec: Mapping[str, Any]) -> None:
     if spec.get("serviceAccountName") or spec.get("imagePullSecrets"):
         raise ManifestError("static pods may not refer to service accounts or secrets")
     for volume in spec.get("volumes", []):
-        kind = next((kind for kind in API_VOLUMES if kind in volume), None)
+        sources = (volume, *((volume.get("projected") or {}).get("sources") or ()))
+        kind = next((kind for kind in API_VOLUMES for source in sources if kind in source), None)
         if kind is not None:
             raise ManifestError(f"static pods may not refer to a {kind} (volume {volume.get('name')})")
     for container in known_containers(spec):
-        sources = [variable.get("valueFrom") or {} for variable in container.get("env", [])]
-        if container.get("envFrom") or any("KeyRef" in kind for source in sources for kind in source):
-            raise ManifestError(f"static pods may not refer to configMaps (container {container['name']})")
+        kinds = {kind for variable in container.get("env", []) for kind in variable.get("valueFrom") or {}}
+        if container.get("envFrom") or kinds & {"configMapKeyRef", "secretKeyRef"}:
+            raise ManifestError(
+                f"static pods may not refer to configMaps or secrets (container {container.get('name')})"
+            )
 
 
 def mirror_of(pod: Mapping[str, Any], node: Mapping[str, Any]) -> Pod:

@@ -16,6 +16,7 @@ from apimachinery.errors import StatusError
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base.folders import holds_nothing
+from kubelet.base.restarting import reason
 from kubelet.pods.static import CONFIG_MIRROR, ManifestError, is_static, mirror_of, mirrors, static_pod
 
 log = logging.getLogger(__name__)
@@ -47,7 +48,8 @@ class Manifests:
         self._started: set[str] = set()
         self._pods: dict[Name, Pod] = {}
         self._mirrors: dict[Name, Pod] = {}
-        self._said: dict[str, str] = {}
+        self._files: dict[Path, tuple[bytes | str, Pod | None]] = {}  # as last read
+        self._refused: dict[str, int] = {}  # uid -> passes since the API first refused its mirror
         self.mirrors_known = False
         self.scanned = not directory
 
@@ -72,7 +74,7 @@ class Manifests:
     async def once(self) -> None:
         """Read the directory once and correct the mirror pods."""
         if self._directory:
-            unused = not self._said and holds_nothing(self._directory)
+            unused = not self._files and holds_nothing(self._directory)
             self._take({} if unused else await asyncio.to_thread(self._read))
             self.scanned = True
         if self.mirrors_known and self._node_object():
@@ -81,23 +83,36 @@ class Manifests:
     def _read(self) -> dict[Name, Pod]:
         """The pods of all manifests. Invalid files are skipped and logged once. Blocking."""
         found: dict[Name, Pod] = {}
-        problems: dict[str, str] = {}
+        before, self._files = self._files, {}
         root = Path(self._directory)
         for path in sorted(root.iterdir()) if root.is_dir() else [root] if root.is_file() else []:
             if path.name.startswith(".") or not path.is_file():
                 continue
             try:
-                pod = static_pod(path.read_bytes(), path.name, self._node)
+                content: bytes | str = path.read_bytes()
+            except OSError as error:
+                content = str(error)
+            known = before.get(path)
+            self._files[path] = (
+                known if known and known[0] == content else (content, self._pod_in(path, content))
+            )
+            if (pod := self._files[path][1]) is not None:
                 found[_name(pod)] = pod
-            except (ManifestError, OSError) as error:
-                problems[str(path)] = str(error)
-            except Exception as error:  # one broken file must not hide the others
-                problems[str(path)] = f"not a pod: {type(error).__name__}: {error}"
-        for path_name, problem in problems.items():
-            if self._said.get(path_name) != problem:
-                log.error("manifest cannot be used: %s", problem, extra={"file": path_name})
-        self._said = problems
         return found
+
+    def _pod_in(self, path: Path, content: bytes | str) -> Pod | None:
+        """The pod of a file, or None. `content` is a text if the file cannot be read."""
+        try:
+            if isinstance(content, str):
+                raise ManifestError(content)
+            pod, warnings = static_pod(content, path.name, self._node)
+        except Exception as error:  # one broken file must not hide the others
+            problem = str(error) if isinstance(error, ManifestError) else reason(error)
+            log.error("manifest cannot be used: %s", problem, extra={"file": str(path)})
+            return None
+        for warning in warnings:
+            log.warning("manifest: %s", warning, extra={"file": str(path)})
+        return pod
 
     def _take(self, found: dict[Name, Pod]) -> None:
         """Start and stop static pods. A changed manifest ends the old pod and starts a new one.
@@ -110,6 +125,7 @@ class Manifests:
             uid = pod["metadata"]["uid"]
             if uid in self._started and uid not in uids:
                 self._started.remove(uid)
+                self._refused.pop(uid, None)
                 self._on_gone(pod)
         for pod in found.values():
             uid = pod["metadata"]["uid"]
@@ -135,11 +151,19 @@ class Manifests:
             log.warning("mirror not deleted: %s", error, extra={"pod": metadata["name"]})
 
     async def _create(self, pod: Pod) -> None:
+        """Create a mirror. One that the API refuses is tried less and less often."""
         metadata = pod["metadata"]
+        passes = self._refused.pop(metadata["uid"], 0)
+        if passes not in (0, 1, 2, 4, 8) and passes % 16:
+            self._refused[metadata["uid"]] = passes + 1
+            return
         try:
             await self._client.create(PODS, mirror_of(pod, self._node_object()), metadata["namespace"])
-        except (StatusError, ConnectionFailed) as error:
-            if not isinstance(error, StatusError) or error.code != 409:
+        except ConnectionFailed as error:
+            log.warning("mirror not created: %s", error, extra={"pod": metadata["name"]})
+        except StatusError as error:
+            if error.code != 409:
+                self._refused[metadata["uid"]] = passes + 1
                 log.warning("mirror not created: %s", error, extra={"pod": metadata["name"]})
 
 

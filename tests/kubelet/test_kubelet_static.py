@@ -34,6 +34,14 @@ PATH = "/api/v1/namespaces/kube-system/pods/web-worker-0"
         ("{apiVersion: v1, kind: Pod, metadata: {name: x}, spec: {}}", "containers"),
         (MANIFEST.replace("containers:", "serviceAccountName: x, containers:"), "service accounts"),
         (MANIFEST.replace("containers:", "volumes: [{name: v, secret: {}}], containers:"), "secret"),
+        (MANIFEST.replace("containers:", "restartPolicy: always, containers:"), "spec.restartPolicy: Unsupp"),
+        (MANIFEST.replace("name: web", "name: Web"), "metadata.name: Invalid value"),
+        (MANIFEST.replace("name: c", "name: c, command: sleep 9"), "cannot unmarshal string"),
+        (MANIFEST.replace("name: c", "name: c, command: [sleep, 9]"), "cannot unmarshal number"),
+        (
+            MANIFEST.replace("name: c", "name: c, resources: {limits: {memory: 64MB}}"),
+            "quantities must match",
+        ),
     ],
 )
 def test_what_is_no_static_pod(content: str, complaint: str) -> None:
@@ -42,11 +50,19 @@ def test_what_is_no_static_pod(content: str, complaint: str) -> None:
 
 
 def test_a_file_is_one_pod_for_ever_and_another_when_it_changes() -> None:
-    first = static_pod(MANIFEST.encode(), "web.yaml", "worker-0")
-    assert first == static_pod(MANIFEST.encode(), "web.yaml", "worker-0")
+    first, _ = static_pod(MANIFEST.encode(), "web.yaml", "worker-0")
+    assert (first, []) == static_pod(MANIFEST.encode(), "web.yaml", "worker-0")
     assert first["metadata"]["name"] == "web-worker-0"
-    changed = static_pod((MANIFEST + "#").encode(), "web.yaml", "worker-0")
+    changed, _ = static_pod((MANIFEST + "#").encode(), "web.yaml", "worker-0")
     assert changed["metadata"]["uid"] != first["metadata"]["uid"]
+
+
+def test_a_static_pod_is_decoded_and_defaulted_like_any_pod() -> None:
+    content = MANIFEST.replace("name: c", "name: c, env: , colour: red, resources: {limits: {cpu: 0.5}}")
+    pod, warnings = static_pod(content.encode(), "web.yaml", "worker-0")
+    (container,) = pod["spec"]["containers"]
+    assert "env" not in container and container["resources"]["requests"] == {"cpu": "500m"}
+    assert warnings == ['unknown field "spec.containers[0].colour"']
 
 
 def write(world: World, content: str) -> None:
