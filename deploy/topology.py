@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery.userfiles.nodes import Invalid, Node, reading
-from deploy.topologyfields import MACHINE, SHORT_NAME, TOPOLOGY, USUAL_PODS
+from deploy.topologyfields import MACHINE, SHORT_NAME, TOPOLOGY, UNITS, USUAL_PODS
 from pki.layout import ClusterNames
 
 OUTSIDE_VARIABLE = "HARDWAY_OUTSIDE"
@@ -46,6 +46,7 @@ class Host:
     address: str
     pod_cidr: str | None = None
     machine: str = ""
+    units: Mapping[str, UnitOverride] = field(default_factory=dict, hash=False)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -153,6 +154,11 @@ class Topology:
         """True if the daemons of the controllers are static pods."""
         return self.control_plane == "pods"
 
+    def change_of(self, host: Host, unit: str) -> UnitOverride:
+        """The changes to a unit on this host: the host's own on top of those for all hosts."""
+        general, own = (units.get(unit, UnitOverride()) for units in (self.units, host.units))
+        return UnitOverride(own.exec or general.exec, {**general.flags, **own.flags})
+
     def runs_pods(self, host: Host) -> bool:
         """True if the host is a node of the cluster: a worker, and with static pods also a controller."""
         return host.role == "worker" or (host.role == "controller" and self.has_static_pods)
@@ -241,7 +247,13 @@ def _host(where: str, given: Fields) -> Host:
     if not machine and not SHORT_NAME.fullmatch(name):
         raise Invalid(f"{where}.name", f"{name!r} must have at most 15 characters in a lab")
     address = given["address"] or _address_in(where, machine)
-    return Host(name, given["role"], str(address), None if cidr is None else str(cidr), machine)
+    units = _units(f"{where}.units", given["units"])
+    for unit in units:
+        if unit not in UNITS[given["role"]] and not (
+            given["role"] == "controller" and unit in UNITS["worker"]
+        ):
+            raise Invalid(f"{where}.units.{unit}", f"a {given['role']} has no such unit")
+    return Host(name, given["role"], str(address), None if cidr is None else str(cidr), machine, units)
 
 
 def _address_in(where: str, machine: str) -> ipaddress.IPv4Address:

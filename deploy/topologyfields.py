@@ -136,6 +136,9 @@ HOST = Record(
           "`ssh://`, user and port may be absent. With a name or an alias of ssh, add `address`."),
     Field("podCIDR", RANGE, None, optional=True, usually="assigned by the controller-manager",
           meaning="The addresses of this node's pods."),
+    Field("units", UNIT_CHANGES, {},
+          meaning="Changes to the units of this host alone, on top of those in `units`. "
+          "`{kubelet: {exec: /opt/bin/kubelet}}` runs the real kubelet here."),
 )
 NETWORK = Record(
     Field("router", Parsed("an address with a prefix", ipaddress.IPv4Interface), None,

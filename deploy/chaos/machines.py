@@ -91,8 +91,7 @@ def clock(lab: Lab, targets: tuple[Target, ...], values: Mapping[str, object], k
     seconds = float(str(values["seconds"]))
 
     def apply() -> None:
-        override = lab.topology.units.get(unit)
-        if unit in ("containerd", "haproxy") or (override is not None and override.exec is not None):
+        if unit in ("containerd", "haproxy") or lab.topology.change_of(lab.topology.host(host), unit).exec:
             raise FaultError(
                 f"clock: {target} is not one of Hardway's own daemons; its clock cannot be shifted"
             )

@@ -28,7 +28,7 @@ from deploy.systemd import systemctl
 from deploy.topology import Host
 
 # Files that every new machine has. The reader makes the others.
-GIVEN = ("/etc/hostname", "/etc/resolv.conf")
+GIVEN = ("/etc/hostname", "/etc/machine-id", "/etc/resolv.conf")
 
 
 class BareStart(Start):

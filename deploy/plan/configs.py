@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import json
+import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -39,10 +40,10 @@ CONTROL_PLANE_TAINT = {"key": "node-role.kubernetes.io/control-plane", "effect":
 # memory must.
 SHARED_DISK: Mapping[str, Any] = {
     "evictionHard": {
-        "memory.available": "100Mi",
         "nodefs.available": "0%",
         "nodefs.inodesFree": "0%",
         "imagefs.available": "0%",
+        "imagefs.inodesFree": "0%",
     },
     "imageGCHighThresholdPercent": 100,
 }
@@ -256,8 +257,17 @@ def _needs_tls_13(topology: Topology) -> bool:
     return changed is not None and changed.flags.get("tls-min-version") == "VersionTLS13"
 
 
-def kubelet_config(topology: Topology, machine: Machine, role: str = "worker") -> str:
-    """KubeletConfiguration (kubelet.config.k8s.io/v1beta1) of a worker, or of a controller that runs pods."""
+def _for_the_real_kubelet(machine: Machine) -> dict[str, Any]:
+    """The settings with which the real kubelet accepts a host: cgroup version 1, and limited rights."""
+    limited = {"oomScoreAdj": 0, "featureGates": {"KubeletInUserNamespace": True}}
+    return {"failCgroupV1": False, **(limited if machine.restrict_oom else {})}
+
+
+def kubelet_config(topology: Topology, machine: Machine, role: str = "worker", *, real: bool = False) -> str:
+    """KubeletConfiguration (kubelet.config.k8s.io/v1beta1) of a worker, or of a controller that runs pods.
+
+    With `real`, it is for a program that replaces our kubelet.
+    """
     return _yaml(
         {
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -281,6 +291,7 @@ def kubelet_config(topology: Topology, machine: Machine, role: str = "worker") -
             "resolvConf": "/etc/resolv.conf",
             "failSwapOn": False,
             **(SHARED_DISK if machine.shared else {}),
+            **({} if "evictionHard" in topology.kubelet else {"mergeDefaultEvictionSettings": True}),
             "staticPodPath": f"{ETC}/manifests",
             **({"seccompDefault": True} if machine.seccomp else {}),
             **(
@@ -289,6 +300,7 @@ def kubelet_config(topology: Topology, machine: Machine, role: str = "worker") -
                 else {"cgroupsPerQOS": False, "enforceNodeAllocatable": []}
             ),
             **({"registerWithTaints": [CONTROL_PLANE_TAINT]} if role == "controller" else {}),
+            **(_for_the_real_kubelet(machine) if real else {}),
             **topology.kubelet,
         }
     )
@@ -372,12 +384,15 @@ def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: 
         "/etc/resolv.conf": resolv_conf(topology, machine),
         HOST_ENV: host_environment(topology, host, machine, cgroup_root),
     }
+    if machine.shared:
+        files["/etc/machine-id"] = uuid.uuid5(uuid.NAMESPACE_DNS, f"{host.name}.{topology.name}").hex + "\n"
     if host.role == "controller":
         files[f"{ETC}/scheduler-config.yaml"] = scheduler_config()
         files[AUDIT_POLICY] = audit_policy()
         files[CLOUD_CONFIG] = cloud_config(topology)
     if topology.runs_pods(host):
-        files[f"{ETC}/kubelet-config.yaml"] = kubelet_config(topology, machine, host.role)
+        real = topology.change_of(host, "kubelet").exec is not None
+        files[f"{ETC}/kubelet-config.yaml"] = kubelet_config(topology, machine, host.role, real=real)
         files[f"{ETC}/kube-proxy-config.yaml"] = kube_proxy_config(topology)
         if topology.runtime != "embedded":
             files["/etc/containerd/config.toml"] = containerd_config(machine)

@@ -35,7 +35,7 @@ class Step:
 HOSTS = Step(
     lab=2,
     name="hosts and network",
-    files=("/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/etc/hardway/host.env"),
+    files=("/etc/hostname", "/etc/machine-id", "/etc/hosts", "/etc/resolv.conf", "/etc/hardway/host.env"),
 )
 CERTIFICATES = Step(
     lab=3,

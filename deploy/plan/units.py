@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from deploy.topology import API_PORT, Host, Topology, TopologyError
+from deploy.topology import API_PORT, Host, Topology, TopologyError, UnitOverride
 from deploy.topologyfields import UNITS
 
 ETC = "/etc/kubernetes"
@@ -273,10 +273,7 @@ def _haproxy(topology: Topology, host: Host) -> Unit:
     return Unit(name="haproxy", program="haproxy", arguments=("-db", "-f", "/etc/haproxy/haproxy.cfg"))
 
 
-def _override(unit: Unit, topology: Topology) -> Unit:
-    override = topology.units.get(unit.name)
-    if override is None:
-        return unit
+def _override(unit: Unit, override: UnitOverride) -> Unit:
     merged = {**unit.flags, **override.flags}
     unit = replace(unit, flags={flag: value for flag, value in merged.items() if value is not None})
     if override.exec is None:
@@ -312,7 +309,7 @@ def static_units(topology: Topology, host: Host) -> tuple[Unit, ...]:
     if not topology.has_static_pods or host.role != "controller":
         return ()
     for name in UNITS["controller"]:
-        if name in topology.units and topology.units[name].exec is not None:
+        if topology.change_of(host, name).exec is not None:
             raise TopologyError(f"units.{name}.exec: not with `controlPlane: pods`, whose pods run an image")
     return _built(topology, host, UNITS["controller"], "")
 
@@ -333,7 +330,7 @@ def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: st
         "overlay": _overlay,
         "haproxy": _haproxy,
     }
-    return tuple(_override(builders[name](topology, host), topology) for name in names)
+    return tuple(_override(builders[name](topology, host), topology.change_of(host, name)) for name in names)
 
 
 def packages_of(units: Iterable[Unit]) -> tuple[str, ...]:

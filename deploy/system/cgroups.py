@@ -129,6 +129,8 @@ def make(hierarchies: Hierarchies, path: str, *, controllers: bool = True) -> No
             directory.mkdir(exist_ok=True)
             if hierarchies.version == 1:
                 _copy_cpuset(directory)
+    for root in hierarchies.others:  # the real kubelet wants its root in these too
+        (root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
 
 
 def join(hierarchies: Hierarchies, path: str) -> None:

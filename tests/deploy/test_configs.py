@@ -15,7 +15,7 @@ import yaml
 from deploy.plan import configs
 from deploy.plan.configs import Machine, files_for
 from deploy.plan.units import ADDONS, units_for
-from deploy.topology import TOPOLOGIES, UnitOverride, load
+from deploy.topology import TOPOLOGIES, UnitOverride, load, parse
 from pki import layout
 
 LAB = load(TOPOLOGIES / "lab.yaml")
@@ -102,3 +102,27 @@ def test_the_balancer_checks_with_a_version_of_tls_that_the_apiservers_accept(
 ) -> None:
     changed = replace(LAB, units={"apiserver": UnitOverride(flags={"tls-min-version": least})})
     assert ("ssl-max-ver TLSv1.2" in configs.haproxy_config(changed, LAB.host("balancer"))) is limited
+
+
+def test_one_worker_can_run_the_real_kubelet() -> None:
+    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    document["units"] = {"kubelet": {"flags": {"v": 1}}}
+    document["hosts"][4]["units"] = {"kubelet": {"exec": "/opt/bin/kubelet", "flags": {"max-pods": 9}}}
+    topology = parse(document)
+    found = {}
+    for host in topology.nodes[:2]:
+        (unit,) = (each for each in units_for(topology, host, cgroup_root="/x") if each.name == "kubelet")
+        config = yaml.safe_load(files_for(topology, host, MACHINE)["/etc/kubernetes/kubelet-config.yaml"])
+        found[host.name] = (
+            unit.program,
+            unit.flags["v"],
+            unit.flags.get("max-pods"),
+            config.get("failCgroupV1"),
+        )
+    assert found == {"worker-0": (None, "1", None, None), "worker-1": ("/opt/bin/kubelet", "1", "9", False)}
+
+
+def test_each_host_of_a_lab_has_its_own_machine_id() -> None:
+    ids = {files_for(LAB, host, MACHINE)["/etc/machine-id"] for host in LAB.hosts}
+    assert len(ids) == len(LAB.hosts) and {len(each) for each in ids} == {33}
+    assert "/etc/machine-id" not in files_for(LAB, LAB.hosts[0], replace(MACHINE, shared=False))

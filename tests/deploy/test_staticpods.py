@@ -76,7 +76,7 @@ def test_kubelets_accept_the_manifests_and_the_pods_do_what_the_units_do() -> No
     assert len(found) == len(units) == 7
     for name, unit in units.items():
         path = staticpods.manifest_path(name)
-        pod = static_pod(yaml.safe_dump(found[path]).encode(), Path(path).name, HOST.name)
+        pod, _ = static_pod(yaml.safe_dump(found[path]).encode(), Path(path).name, HOST.name)
         [container] = pod["spec"]["containers"]
         assert container["command"][2:] == [unit.package, *unit.argv]
         assert (pod["spec"]["hostNetwork"], pod["spec"]["priorityClassName"]) == (
@@ -134,7 +134,7 @@ def test_a_new_certificate_replaces_the_pod(tmp_path: Path) -> None:
     path = staticpods.manifest_path("apiserver")
     place = tmp_path / path.lstrip("/")
     staticpods.restart(tmp_path, ["apiserver"], "abc")
-    pods = [static_pod(content, "x.yaml", "n") for content in (wanted[path][0], place.read_bytes())]
+    pods = [static_pod(content, "x.yaml", "n")[0] for content in (wanted[path][0], place.read_bytes())]
     assert pods[0]["metadata"]["uid"] != pods[1]["metadata"]["uid"]
     assert pods[0]["spec"] == pods[1]["spec"]
 

@@ -93,7 +93,9 @@ def test_a_static_pod_runs_is_shown_and_follows_its_file(play: Callable[..., Non
         )
         assert world.living() == first
         write(world, MANIFEST.replace("1}", "2}"))
-        wanted = static_pod(MANIFEST.replace("1}", "2}").encode(), "web.yaml", "worker-0")["metadata"]["uid"]
+        wanted = static_pod(MANIFEST.replace("1}", "2}").encode(), "web.yaml", "worker-0")[0]["metadata"][
+            "uid"
+        ]
         await world.api.until(
             lambda: ready(world) and mirror(world)["metadata"]["annotations"][CONFIG_MIRROR] == wanted
         )

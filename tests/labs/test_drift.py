@@ -158,5 +158,5 @@ def test_configurations_in_the_labs_are_those_of_the_bring_up() -> None:
             for path, content in CONFIGURATION.findall(lab.path.read_text()):
                 assert content in planned[path], f"{lab.path.name}: {path}"
                 written.add(path)
-    given = {"/etc/hostname", "/etc/resolv.conf"}
+    given = {"/etc/hostname", "/etc/machine-id", "/etc/resolv.conf"}
     assert written == set(planned) - given - COMPUTED

@@ -65,7 +65,13 @@ def test_a_part_of_the_steps_plans_a_part_of_the_files(tmp_path: Path) -> None:
     units = UNITS[host.role]
     assert everything == {*Plan(LAB, state).files(host, MACHINE), *units}
     assert planned(2) == set()
-    assert planned(3) == {"/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/etc/hardway/host.env"}
+    assert planned(3) == {
+        "/etc/hostname",
+        "/etc/machine-id",
+        "/etc/hosts",
+        "/etc/resolv.conf",
+        "/etc/hardway/host.env",
+    }
     assert "etcdlite" not in planned(6) and "etcdlite" in planned(7)
     assert planned(7) < planned(8) <= everything
 
