@@ -1,11 +1,12 @@
 """Metrics in the Prometheus format, in one registry per process.
 
 If a metric with the name exists, the factories return it. So a module may declare its metrics when it is
-imported, and be imported again.
+imported, and be imported again. A daemon that is forked from a process with all daemons calls `keep_own`.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 
 from prometheus_client import (
@@ -26,10 +27,26 @@ LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2
 disable_created_metrics()  # type: ignore[no-untyped-call]
 
 _known: dict[str, Counter | Gauge | Histogram] = {}
+_declared_by: dict[str, set[str]] = {}  # the top-level packages that have asked for each metric
+SHARED = frozenset({"apimachinery", "componentbase", "kubeclient", "pki"})
+
+
+def _find(name: str) -> Counter | Gauge | Histogram | None:
+    """The metric of this name, if it exists. Notes the package that has called the factory."""
+    module: str = sys._getframe(2).f_globals.get("__name__", "")
+    _declared_by.setdefault(name, set()).add(module.partition(".")[0])
+    return _known.get(name)
+
+
+def keep_own(package: str) -> None:
+    """Stop serving the metrics that only other daemons have declared."""
+    own = SHARED | {package.partition(".")[0]}
+    for name in [name for name in _known if not _declared_by[name] & own]:
+        REGISTRY.unregister(_known.pop(name))
 
 
 def counter(name: str, help: str, labels: Sequence[str] = ()) -> Counter:
-    metric = _known.get(name)
+    metric = _find(name)
     if metric is None:
         metric = _known[name] = Counter(name, help, labels)
     assert isinstance(metric, Counter)
@@ -37,7 +54,7 @@ def counter(name: str, help: str, labels: Sequence[str] = ()) -> Counter:
 
 
 def gauge(name: str, help: str, labels: Sequence[str] = ()) -> Gauge:
-    metric = _known.get(name)
+    metric = _find(name)
     if metric is None:
         metric = _known[name] = Gauge(name, help, labels)
     assert isinstance(metric, Gauge)
@@ -47,7 +64,7 @@ def gauge(name: str, help: str, labels: Sequence[str] = ()) -> Gauge:
 def histogram(
     name: str, help: str, labels: Sequence[str] = (), buckets: Sequence[float] = LATENCY_BUCKETS
 ) -> Histogram:
-    metric = _known.get(name)
+    metric = _find(name)
     if metric is None:
         metric = _known[name] = Histogram(name, help, labels, buckets=tuple(buckets))
     assert isinstance(metric, Histogram)

@@ -20,6 +20,7 @@ from kubeclient.events import EventRecorder
 from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
+from kubelet.base import meters
 from kubelet.base.restarting import kept
 from kubelet.config.file import KubeletConfig
 from kubelet.cri.pb import api_pb2 as pb
@@ -47,6 +48,7 @@ from kubelet.pods.static import is_mirror, is_static
 from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.runtime.logfiles import LogFiles
+from kubelet.runtime.rates import Rates
 from kubelet.runtime.relist import Relister
 from kubelet.sync.executor import Executor, Place
 from kubelet.sync.hooks import Ask, act
@@ -141,6 +143,7 @@ class Kubelet:
         self.volumes = self._volumes()
         self.ranges = UserRanges(self.volumes.root, self.spec.max_pods, config.users_per_pod)
         self.cache = RuntimeCache(runtime, clock, self._changed, self._message_file)
+        self.rates = Rates(clock.now())
         self.manifests = self._manifests()
         self.statuses = self._statuses()
         self.probes = self.probes_type(runtime, clock, tasks, self._changed, self._warn, self.ask)
@@ -480,7 +483,8 @@ class Kubelet:
         if before is not None:
             figures = cgroups.widest(figures, cgroups.of_pod(before["spec"], self.node_facts.rules))
         groups[cgroup_parent(root, pod["metadata"]["uid"], qos_class(pod["spec"]))] = figures
-        await asyncio.to_thread(_apply_all, groups)
+        with meters.CGROUP_SECONDS.labels("create" if before is None else "update").time():
+            await asyncio.to_thread(_apply_all, groups)
 
     def _pod_changed(self, pod: Mapping[str, Any]) -> None:
         if is_mirror(pod):

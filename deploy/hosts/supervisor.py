@@ -29,7 +29,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, NoReturn
 
-from componentbase import forks, linux
+from componentbase import forks, linux, metrics
 from deploy import systemd
 from deploy.access.control import ASKS_FOR_A_SOCKET
 from deploy.hosts.restarts import Life, Phase
@@ -103,6 +103,7 @@ def run_warm(unit: Unit) -> int:
     sys.argv = [f"python -m {unit.package}", *unit.argv]
     linux.set_process_name(unit.name)
     module = importlib.import_module(f"{unit.package}.app")
+    metrics.keep_own(unit.package)
     result = module.main(list(unit.argv))
     return int(result or 0)
 

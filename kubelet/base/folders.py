@@ -1,4 +1,4 @@
-"""A quick look at folders that are read every second, and are empty on most nodes."""
+"""Looks into folders: whether they are empty, and how much they hold."""
 
 from __future__ import annotations
 
@@ -13,3 +13,15 @@ def holds_nothing(folder: str | Path) -> bool:
             return next(entries, None) is None
     except OSError as error:
         return isinstance(error, FileNotFoundError)
+
+
+def tree_size(root: Path) -> int:
+    """The bytes on disk at and below `root`. Files that disappear meanwhile are ignored. Blocking."""
+    total = 0
+    for directory, _, names in os.walk(root):
+        for name in names:
+            try:
+                total += os.lstat(f"{directory}/{name}").st_blocks * 512
+            except OSError:
+                continue
+    return total

@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
+from kubelet.base import meters
 from kubelet.cri.pb import api_pb2 as pb
 
 Kind = TypeVar("Kind")
@@ -41,7 +42,7 @@ class TimedOut(Unavailable):
 def telling(kind: type[Kind]) -> type[Kind]:
     """A class decorator that converts OSError and RuntimeError of all public methods into `RuntimeFailure`.
 
-    Such errors occur if disk space, threads or processes run out.
+    Such errors occur if disk space, threads or processes run out. It also counts and times the calls.
     """
     for name, method in list(vars(kind).items()):
         if not name.startswith("_") and inspect.iscoroutinefunction(method):
@@ -50,12 +51,19 @@ def telling(kind: type[Kind]) -> type[Kind]:
 
 
 def _telling(method: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+    operation = method.__name__.replace("sandboxes", "sandbox").replace("sandbox", "podsandbox")  # as in CRI
+
     @functools.wraps(method)
     async def call(*args: Any, **named: Any) -> Any:
+        meters.RUNTIME_CALLS.labels(operation).inc()
         try:
-            return await method(*args, **named)
-        except (OSError, RuntimeError) as error:  # RuntimeError: a thread cannot be started
-            raise RuntimeFailure(f"{method.__name__}: {error}") from error
+            with meters.RUNTIME_SECONDS.labels(operation).time():
+                return await method(*args, **named)
+        except Exception as error:
+            meters.RUNTIME_ERRORS.labels(operation).inc()
+            if isinstance(error, (OSError, RuntimeError)):  # RuntimeError: a thread cannot be started
+                raise RuntimeFailure(f"{method.__name__}: {error}") from error
+            raise
 
     return call
 

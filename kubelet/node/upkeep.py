@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from componentbase.clock import Clock
+from kubelet.base.folders import tree_size
 from kubelet.config.thresholds import DISK
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime, RuntimeFailure
@@ -245,15 +245,3 @@ def empty_dirs(pod_dir: Path, pod: Pod) -> dict[str, int]:
         for volume in pod["spec"].get("volumes", [])
         if "emptyDir" in volume and (volume["emptyDir"] or {}).get("medium", "") != "Memory"
     }
-
-
-def tree_size(root: Path) -> int:
-    """The bytes on disk at and below `root`. Files that disappear meanwhile are ignored. Blocking."""
-    total = 0
-    for directory, _, names in os.walk(root):
-        for name in names:
-            try:
-                total += os.lstat(f"{directory}/{name}").st_blocks * 512
-            except OSError:
-                continue
-    return total

@@ -58,3 +58,11 @@ def mount_points_in(spec: Mapping[str, Any], volume: str) -> set[str]:
                 nearest = (path for path in inner if not any(other in path.parents for other in inner))
                 found |= {str(path.relative_to(outer)) for path in nearest}
     return {path for path in found if ".." not in PurePosixPath(path).parts and not path.startswith("..")}
+
+
+def container_type(spec: Mapping[str, Any], name: str) -> str:
+    """The label `container_type` of metrics."""
+    kind = field_path(spec, name).removeprefix("spec.").partition("{")[0]
+    return {"initContainers": "init_container", "ephemeralContainers": "ephemeral_container"}.get(
+        kind, "container"
+    )

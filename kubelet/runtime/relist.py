@@ -11,6 +11,7 @@ from typing import Protocol
 
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from kubelet.base import meters
 from kubelet.cri.port import Announcing, Runtime, RuntimeFailure, Unimplemented
 
 log = logging.getLogger(__name__)
@@ -39,7 +40,11 @@ class Relister:
 
     async def once(self) -> None:
         """Relist if that is due. Raises `RuntimeFailure`."""
-        if not self._may_skip():
+        if self._may_skip():
+            return
+        if self._cache.relisted_at is not None:
+            meters.RELIST_INTERVAL.observe(self._clock.monotonic() - self._cache.relisted_at)
+        with meters.RELIST_SECONDS.time():
             await self._cache.relist()
 
     def _may_skip(self) -> bool:

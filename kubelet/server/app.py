@@ -37,12 +37,13 @@ from kubelet.runtime.logs import LogError, LogOptions, parse_time, read_log
 from kubelet.server import nodelogs
 from kubelet.server.auth import Denied, Guard
 from kubelet.server.cadvisor import cadvisor_metrics
+from kubelet.server.gauges import kubelet_metrics
 from kubelet.server.stats import resource_metrics, summary
 from kubelet.server.upgrade import Refused, Streams
 
 log = logging.getLogger(__name__)
 
-DEBUGGING = ("run", "exec", "attach", "portForward", "containerLogs", "logs", "debug")
+DEBUGGING = ("run", "exec", "attach", "portForward", "containerLogs", "logs", "debug", "runningpods")
 """The paths that `enableDebuggingHandlers` enables."""
 
 STREAMS = ("exec", "attach", "portForward")
@@ -87,6 +88,8 @@ class Server:
         self._guard = Guard(
             kubelet.client, kubelet.settings.config, kubelet.settings.node_name, kubelet.clock
         )
+        self.health = Health()
+        self.health.add("syncloop", lambda: _check_relist(kubelet))
         self._streams = Streams(kubelet.runtime, tasks)
         pages = Pages("kubelet", kubelet.settings.flags, PATHS)
         self._pages: Callable[[Any, Any, Any], Awaitable[None]] = WithPages(self._unknown, pages)
@@ -119,7 +122,9 @@ class Server:
         if first in DEBUGGING and not config.debugging_handlers:
             await respond(send, 405, "Debug endpoints are disabled.\n")
         elif first == "healthz":
-            await respond(send, 200, "ok")
+            await respond(
+                send, *await self.health.answer(request.scope["path"], request.scope["query_string"])
+            )
         elif first == "logs" and config.system_log_handler:
             await self._node_logs(request, receive, send)
         elif request.segments == ["debug", "flags", "v"] and config.debug_flags_handler:
@@ -127,20 +132,31 @@ class Server:
         elif first == "pods":
             items = [self._shown(uid) for uid in sorted(self._kubelet.workers.uids())]
             await respond_json(send, {"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items})
-        elif first == "metrics" and len(request.segments) == 1:
-            await respond(send, 200, metrics.render(), metrics.CONTENT_TYPE)
-        elif request.segments == ["metrics", "resource"]:
-            await respond(send, 200, await resource_metrics(self._kubelet), metrics.CONTENT_TYPE)
-        elif request.segments == ["metrics", "cadvisor"]:
-            await respond(send, 200, await cadvisor_metrics(self._kubelet), metrics.CONTENT_TYPE)
+        elif first == "runningpods":
+            await respond_json(send, running_pods(self._kubelet))
+        elif (
+            first == "metrics" and (found := await self._metrics("/".join(request.segments[1:]))) is not None
+        ):
+            await respond(send, 200, found, metrics.CONTENT_TYPE)
         elif request.segments == ["stats", "summary"]:
-            await respond_json(send, await summary(self._kubelet, volumes=True))
+            await respond_json(
+                send, await summary(self._kubelet, whole=not request.flag("only_cpu_and_memory"))
+            )
         elif first == "containerLogs" and len(request.segments) == 4:
             await self._logs(request, receive, send)
         elif first in ("exec", "attach", "run", "portForward"):
             await self._stream(request, send)
         else:
             await self._pages(request.scope, receive, send)
+
+    async def _metrics(self, name: str) -> str | bytes | None:
+        """The metrics at `/metrics/<name>`; None if there are no such."""
+        if name == "probes":
+            return metrics.render(self._kubelet.probes.meters.registry)
+        if name == "slis":
+            return (await self.health.answer("/metrics/slis"))[1]
+        source = {"": kubelet_metrics, "resource": resource_metrics, "cadvisor": cadvisor_metrics}.get(name)
+        return await source(self._kubelet) if source else None
 
     async def _unknown(self, _scope: Any, _receive: Any, send: Any) -> None:
         await respond(send, 404, "404 page not found")
@@ -279,6 +295,21 @@ class Server:
         return any(c["name"] == request.segments[-1] and c.get("tty") for c in known_containers(spec))
 
 
+def running_pods(kubelet: Kubelet) -> dict[str, Any]:
+    """The pods that run, as the runtime knows them."""
+    views = (kubelet.cache.view(uid) for uid in sorted(kubelet.cache.uids()))
+    items = [
+        {
+            "metadata": {"name": view.name, "namespace": view.namespace, "uid": view.uid},
+            "spec": {"containers": [{"name": c.name, "image": c.image} for c in view.containers if c.alive]},
+            "status": {},
+        }
+        for view in views
+        if view.alive
+    ]
+    return {"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items}
+
+
 def log_options(request: Request, now: float) -> LogOptions:
     """Parse PodLogOptions from a query. Raises `Refused`."""
     try:
@@ -349,12 +380,10 @@ def _check_relist(kubelet: Kubelet) -> None:
 async def run_servers(kubelet: Kubelet) -> None:
     """Serve until cancelled. Raises OSError if an address is in use or a certificate is invalid."""
     config = kubelet.settings.config
-    health = Health()
-    health.add("syncloop", lambda: _check_relist(kubelet))
     async with Background("kubelet-server") as tasks, asyncio.TaskGroup() as group:
-        if config.healthz_port:
-            group.create_task(serve(health, host=config.healthz_bind_address, port=config.healthz_port))
         app = Server(kubelet, tasks)
+        if config.healthz_port:
+            group.create_task(serve(app.health, host=config.healthz_bind_address, port=config.healthz_port))
         if not config.enable_server:
             log.info("enableServer is false: the kubelet's server is not started")
         elif config.server_tls_bootstrap:

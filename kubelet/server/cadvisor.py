@@ -1,18 +1,20 @@
 """`/metrics/cadvisor`: the usage and pressure of the node, its pods and its containers, by cgroup.
 
-Names and labels are those of cAdvisor, which the real kubelet contains. Only what the runtime and the cgroups
-report is here: no file systems, network interfaces or CPU throttling.
+Names and labels are those of cAdvisor, which the real kubelet contains. Without cgroups, there is only what
+the runtime reports. The counters of a pod's network have the labels of the pod.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.linux import pressure
+from kubelet.linux import accounts, pressure
 from kubelet.server.stats import by_pod, group_paths
 
 if TYPE_CHECKING:
@@ -30,85 +32,101 @@ class Group:
     image: str = ""
     id: str = ""
     started: float = 0.0
-    usage: pb.ContainerStats = field(default_factory=pb.ContainerStats)
+    account: Mapping[str, float] = field(default_factory=dict)
     pressure: pressure.Pressure = field(default_factory=dict)
+    interfaces: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    disks: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
 
-    def labels(self, more: str = "") -> str:
-        """The labels in alphabetical order. `more` is one that follows `container`."""
-        return (
-            f'container="{self.container}",{more}id="{self.path}",image="{self.image}",name="{self.id}",'
-            f'namespace="{self.namespace}",pod="{self.pod}"'
+    def labels(self, more: Mapping[str, str]) -> str:
+        """The labels, with those in `more`, in alphabetical order."""
+        own = {"container": self.container, "id": self.path, "image": self.image, "name": self.id}
+        every = {**own, "namespace": self.namespace, "pod": self.pod, **more}
+        return ",".join(
+            f"{name}={json.dumps(value, ensure_ascii=False)}" for name, value in sorted(every.items())
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Family:
-    """One metric. `value` returns None for a cgroup that does not have it."""
-
-    kind: str
-    text: str
-    value: Callable[[Group], float | None]
-    label: str = ""
+Samples = Callable[[Group], Iterable[tuple[Mapping[str, str], float]]]
+"""The values that a cgroup has for one metric, each with its further labels."""
 
 
-def _memory(name: str) -> Callable[[Group], float | None]:
-    def value(group: Group) -> float | None:
-        memory = group.usage.memory
-        return getattr(memory, name).value if memory.HasField(name) else None
-
-    return value
+def _counted(name: str, **labels: str) -> Samples:
+    return lambda group: [(labels, group.account[name])] if name in group.account else []
 
 
-def _waited(resource: str, kind: str) -> Callable[[Group], float | None]:
-    def value(group: Group) -> float | None:
-        found = group.pressure.get(resource)
-        return found[kind]["total"] / 1e6 if found is not None else None
-
-    return value
+def _throttled(name: str) -> Samples:
+    return lambda group: _counted(name)(group) if "quota" in group.account else []
 
 
-def _cpu(group: Group) -> float | None:
-    cpu = group.usage.cpu
-    return cpu.usage_core_nano_seconds.value / 1e9 if cpu.HasField("usage_core_nano_seconds") else None
+def _memory_limit(group: Group) -> Iterable[tuple[Mapping[str, str], float]]:
+    return [({}, group.account.get("limit", 0))] if "shares" in group.account else []
 
 
+def _of_interfaces(name: str) -> Samples:
+    return lambda group: [({"interface": each}, counts[name]) for each, counts in group.interfaces.items()]
+
+
+def _of_disks(name: str) -> Samples:
+    return lambda group: [({"device": each}, counts.get(name, 0)) for each, counts in group.disks.items()]
+
+
+def _waited(resource: str, kind: str) -> Samples:
+    return lambda group: (
+        [({}, group.pressure[resource][kind]["total"] / 1e6)] if resource in group.pressure else []
+    )
+
+
+_NETWORK = {"bytes": "Bytes", "packets": "Packets", "errors": "Errors", "packets_dropped": "Dropped"}
 _STALLED = "Total time duration no tasks in the container could make progress due to {} congestion."
 _WAITING = "Total time duration tasks in the container have waited due to {} congestion."
-FAMILIES = {
-    "container_cpu_usage_seconds_total": Family(
-        "counter", "Cumulative cpu time consumed in seconds.", _cpu, 'cpu="total",'
-    ),
-    "container_memory_rss": Family("gauge", "Size of RSS in bytes.", _memory("rss_bytes")),
-    "container_memory_usage_bytes": Family(
-        "gauge", "Current memory usage in bytes, including all memory.", _memory("usage_bytes")
-    ),
-    "container_memory_working_set_bytes": Family(
-        "gauge", "Current working set in bytes.", _memory("working_set_bytes")
-    ),
+FAMILIES: Mapping[str, tuple[str, Samples]] = {
+    "cpu_usage_seconds_total": ("CPU time used.", _counted("cpu", cpu="total")),
+    "cpu_cfs_periods_total": ("Periods of the CPU limit.", _throttled("periods")),
+    "cpu_cfs_throttled_periods_total": ("Periods with throttling.", _throttled("throttled_periods")),
+    "cpu_cfs_throttled_seconds_total": ("Time of throttling.", _throttled("throttled")),
+    "fs_usage_bytes": ("Bytes in the writable layer.", _counted("layer")),
     **{
-        f"container_pressure_{resource}_{name}_seconds_total": Family(
-            "counter", text.format(title), _waited(resource, kind)
-        )
+        f"fs_{way}s{suffix}_total": (f"{what} of {way}s.", _of_disks(way[0] + unit))
+        for way in ("read", "write")
+        for suffix, what, unit in (("", "Number", "ios"), ("_bytes", "Bytes", "bytes"))
+    },
+    "last_seen": ("When the cgroup was last seen.", _counted("seen")),
+    "memory_cache": ("Bytes of page cache.", _counted("cache")),
+    "memory_rss": ("Bytes of anonymous memory.", _counted("rss")),
+    "memory_swap": ("Bytes of swap.", _counted("swap")),
+    "memory_usage_bytes": ("Bytes of memory, with all caches.", _counted("usage")),
+    "memory_working_set_bytes": ("Bytes of memory, without inactive caches.", _counted("working_set")),
+    **{
+        f"network_{way}_{name}_total": (f"{kind} of an interface, {way}.", _of_interfaces(short + kind))
+        for way, short in (("receive", "rx"), ("transmit", "tx"))
+        for name, kind in _NETWORK.items()
+    },
+    "oom_events_total": ("Processes killed for lack of memory.", _counted("oom_kills")),
+    **{
+        f"pressure_{resource}_{name}_seconds_total": (text.format(title), _waited(resource, kind))
         for resource, title in (("cpu", "CPU"), ("io", "IO"), ("memory", "memory"))
         for name, kind, text in (("stalled", "full", _STALLED), ("waiting", "some", _WAITING))
     },
-    "container_start_time_seconds": Family(
-        "gauge",
-        "Start time of the container since unix epoch in seconds.",
-        lambda group: group.started or None,
-    ),
+    "spec_cpu_period": ("The period of the CPU limit, in microseconds.", _counted("period")),
+    "spec_cpu_quota": ("The CPU limit, in microseconds of each period.", _counted("quota")),
+    "spec_cpu_shares": ("The CPU shares.", _counted("shares")),
+    "spec_memory_limit_bytes": ("The memory limit; 0 if there is none.", _memory_limit),
+    "start_time_seconds": ("When the container started.", lambda g: [({}, g.started)] if g.started else []),
+    "threads": ("Threads that exist.", _counted("threads")),
 }
+"""The metrics, without `container_` in front."""
 
 
 def exposition(groups: Iterable[Group], cores: int, memory: int) -> str:
     """Format the metrics. Pure."""
     known = list(groups)
     lines: list[str] = []
-    for name, family in FAMILIES.items():
-        found = [(group, value) for group in known if (value := family.value(group)) is not None]
-        if found:
-            lines += [f"# HELP {name} {family.text}", f"# TYPE {name} {family.kind}"]
-            lines += [f"{name}{{{group.labels(family.label)}}} {value}" for group, value in found]
+    for short, (text, samples) in FAMILIES.items():
+        name, kind = f"container_{short}", "counter" if short.endswith("_total") else "gauge"
+        if found := [
+            f"{name}{{{group.labels(more)}}} {value}" for group in known for more, value in samples(group)
+        ]:
+            lines += [f"# HELP {name} {text}", f"# TYPE {name} {kind}", *found]
     for name, text, value in (
         ("machine_cpu_cores", "Number of logical CPU cores.", cores),
         ("machine_memory_bytes", "Amount of memory installed on the machine.", memory),
@@ -118,7 +136,7 @@ def exposition(groups: Iterable[Group], cores: int, memory: int) -> str:
 
 
 def _groups(kubelet: Kubelet, stats: Iterable[pb.ContainerStats]) -> Iterator[Group]:
-    """The cgroups of the node, its pods and their containers, without pressure."""
+    """The cgroups of the node, its pods and their containers, with what the runtime reports."""
     pods = by_pod(stats)
     paths = group_paths(kubelet, pods)
     yield Group(paths[""])
@@ -130,12 +148,45 @@ def _groups(kubelet: Kubelet, stats: Iterable[pb.ContainerStats]) -> Iterator[Gr
             about = next((each for each in view.containers if each.id == usage.attributes.id), None)
             if about is not None and about.id in paths:
                 names = (view.namespace, view.name, about.name, about.image, about.id)
-                yield Group(paths[about.id], *names, about.started_at, usage)
+                yield Group(paths[about.id], *names, about.started_at, _reported(usage))
+
+
+def _reported(usage: pb.ContainerStats) -> dict[str, float]:
+    """The runtime's figures for a container, with the names of an account."""
+    found = {
+        field.name.removesuffix("_bytes"): v.value
+        for field, v in usage.memory.ListFields()
+        if field.message_type
+    }
+    return found | {
+        "cpu": usage.cpu.usage_core_nano_seconds.value / 1e9,
+        "layer": usage.writable_layer.used_bytes.value,
+    }
+
+
+def _measured(group: Group, root: str, now: float) -> Group:
+    """A cgroup with what the kernel knows about it. Blocking."""
+    if not group.pod:
+        account, interfaces = accounts.of_node(root), accounts.network()
+    else:
+        account = accounts.of_group(group.path)
+        interfaces = {} if group.container else accounts.network_of_pod(group.path)
+    disks = accounts.disks(group.path) if group.container else {}
+    return replace(
+        group,
+        account={**group.account, **account, "seen": int(now)},
+        pressure=pressure.read(group.path),
+        interfaces=interfaces,
+        disks={
+            f"/dev/{Path('/sys/dev/block', number).resolve().name}": each for number, each in disks.items()
+        },
+    )
 
 
 async def cadvisor_metrics(kubelet: Kubelet) -> str:
     """The metrics in the Prometheus format. Raises `RuntimeFailure`."""
     groups = list(_groups(kubelet, await kubelet.runtime.container_stats()))
-    pressures = await asyncio.to_thread(lambda: [pressure.read(group.path) for group in groups])
-    found = [replace(group, pressure=each) for group, each in zip(groups, pressures, strict=True)]
-    return exposition(found, kubelet.machine.cpus, kubelet.machine.memory)
+    root, now, machine = kubelet.node_facts.cgroup_root, kubelet.clock.now(), kubelet.machine
+    return await asyncio.to_thread(
+        lambda: exposition([_measured(group, root, now) for group in groups], machine.cpus, machine.memory)
+    )

@@ -11,14 +11,16 @@ from typing import TYPE_CHECKING
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from componentbase.csi.pb.csi_pb2 import VolumeUsage
+from kubelet.base.folders import tree_size
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import RuntimeFailure
-from kubelet.linux import pressure
+from kubelet.linux import accounts, pressure
 from kubelet.linux.pressure import Pressure, with_pressure
 from kubelet.node.machine import free
 from kubelet.pods import observed
+from kubelet.pods.config import log_directory
 from kubelet.pods.resources import cgroup_parent, qos_class
+from kubelet.volumes import host
 from kubelet.volumes.manager import Usage
 
 if TYPE_CHECKING:
@@ -41,32 +43,94 @@ RESOURCE_METRICS = {
 }
 
 
-async def summary(kubelet: Kubelet, *, volumes: bool = False) -> Object:
-    """The Summary object (stats v1alpha1) with CPU, memory and the node's disk. Raises `RuntimeFailure`.
+async def summary(kubelet: Kubelet, *, whole: bool = False) -> Object:
+    """The Summary object (stats v1alpha1) with CPU and memory. Raises `RuntimeFailure`.
 
-    With `volumes`, CSI drivers are asked for the usage of each volume, and the pressure of the cgroups is
-    added.
+    With `whole`, it also has networks, volumes, file systems, processes and the pressure of the cgroups.
     """
-    now = kubelet.clock.now()
     pods = by_pod(await kubelet.runtime.container_stats())
-    left = free(kubelet.settings.root)
-    used = kubelet.machine.memory - left.memory
-    node = {
+    paths = group_paths(kubelet, pods) if whole else {}
+    found = await asyncio.to_thread(lambda: {key: pressure.read(path) for key, path in paths.items()})
+    node = await asyncio.to_thread(_node, kubelet)
+    told = [_pod(kubelet, uid, stats, found) for uid, stats in pods.items()]
+    if whole:
+        images = Path(await kubelet.runtime.image_filesystem() or kubelet.settings.root)
+        node |= await asyncio.to_thread(_node_details, kubelet, images, node["cpu"]["time"])
+        await asyncio.gather(*(_add_details(kubelet, each, pods, paths, node) for each in told))
+    return {"node": with_pressure(node, found.get("", {})), "pods": told}
+
+
+def _node(kubelet: Kubelet) -> Object:
+    """The CPU and memory of the node. Blocking."""
+    now, account = kubelet.clock.now(), accounts.of_node(kubelet.node_facts.cgroup_root)
+    names = {"usage": "usageBytes", "working_set": "workingSetBytes", "rss": "rssBytes"}
+    memory = {shown: int(account[name]) for name, shown in names.items() if name in account}
+    return {
         "nodeName": kubelet.settings.node_name,
-        "cpu": {"time": o.format_time(now), "usageCoreNanoSeconds": _busy_nanoseconds()},
-        "memory": {"time": o.format_time(now), "availableBytes": left.memory, "workingSetBytes": used},
-        "fs": {
+        "startTime": o.format_time(kubelet.rates.since),
+        "cpu": _cpu(kubelet, "", now, int(account["cpu"] * 1e9)),
+        "memory": {
             "time": o.format_time(now),
-            "availableBytes": left.disk,
-            "capacityBytes": kubelet.machine.disk,
+            "availableBytes": free(kubelet.settings.root).memory,
+            **memory,
         },
     }
-    paths = group_paths(kubelet, pods) if volumes else {}
-    found = await asyncio.to_thread(lambda: {key: pressure.read(path) for key, path in paths.items()})
-    told = [_pod(uid, stats, found) for uid, stats in pods.items()]
+
+
+def _cpu(kubelet: Kubelet, key: str, now: float, used: int, started: float = 0.0) -> Object:
+    rate = kubelet.rates.of(key, now, used, started)
+    return {
+        "time": o.format_time(now),
+        "usageCoreNanoSeconds": used,
+        **({} if rate is None else {"usageNanoCores": rate}),
+    }
+
+
+def _node_details(kubelet: Kubelet, images: Path, now: str) -> Object:
+    """The network, file systems and processes of the node. Blocking."""
+    left, of_images = free(kubelet.settings.root), {"time": now, **host.usage(images)}
+    return {
+        "network": _network(accounts.network(), now),
+        "fs": {"time": now, **host.usage(kubelet.settings.root)},
+        "runtime": {"imageFs": of_images, "containerFs": of_images},
+        "rlimit": {"time": now, "maxpid": left.max_pids, "curproc": left.pids},
+    }
+
+
+def _network(interfaces: Mapping[str, Mapping[str, int]], now: str) -> Object:
+    """The counters of each interface. Those of eth0 are also at the top."""
+    names = ("rxBytes", "rxErrors", "txBytes", "txErrors")
+    every = {name: {"name": name, **{n: counts[n] for n in names}} for name, counts in interfaces.items()}
+    return {"time": now, "name": "", **every.get("eth0", {}), "interfaces": list(every.values())}
+
+
+async def _add_details(
+    kubelet: Kubelet,
+    told: Object,
+    pods: Mapping[str, list[pb.ContainerStats]],
+    paths: Mapping[str, str],
+    node: Object,
+) -> None:
+    """Add the network, the volumes and the use of disks to the entry of a pod."""
+    reference, now = told["podRef"], node["cpu"]["time"]
+    if (pod := kubelet.workers.pod(uid := reference["uid"])) is None or uid not in paths:
+        return
+    if interfaces := await asyncio.to_thread(accounts.network_of_pod, paths[uid]):
+        told["network"] = _network(interfaces, now)
+    volumes = await kubelet.volumes.usage(pod)
     if volumes:
-        told = list(await asyncio.gather(*(_with_volumes(kubelet, each) for each in told)))
-    return {"node": with_pressure(node, found.get("", {})), "pods": told}
+        told["volume"] = [_volume(each, reference["namespace"], now) for each in volumes]
+    used = sum(each.figures["usedBytes"] for each in volumes if each.on_disk)
+    for container, stats in zip(told["containers"], pods[uid], strict=True):
+        logs = Path(log_directory(pod, kubelet.node_facts.log_root), container["name"])
+        container["rootfs"] = _part_of(node["runtime"]["imageFs"], stats.writable_layer.used_bytes.value)
+        container["logs"] = _part_of(node["fs"], await asyncio.to_thread(tree_size, logs))
+        used += container["rootfs"]["usedBytes"] + container["logs"]["usedBytes"]
+    told["ephemeral-storage"] = _part_of(node["fs"], used)
+
+
+def _part_of(file_system: Object, used: int) -> Object:
+    return {**{k: v for k, v in file_system.items() if k != "inodesUsed"}, "usedBytes": used}
 
 
 def group_paths(kubelet: Kubelet, pods: Mapping[str, Iterable[pb.ContainerStats]]) -> dict[str, str]:
@@ -80,23 +144,9 @@ def group_paths(kubelet: Kubelet, pods: Mapping[str, Iterable[pb.ContainerStats]
     return paths
 
 
-async def _with_volumes(kubelet: Kubelet, told: Object) -> Object:
-    pod = kubelet.workers.pod(told["podRef"]["uid"])
-    found = await kubelet.volumes.usage(pod) if pod is not None else []
-    now, namespace = o.format_time(kubelet.clock.now()), told["podRef"]["namespace"]
-    return {**told, "volume": [_volume(each, namespace, now) for each in found]} if found else told
-
-
 def _volume(usage: Usage, namespace: str, now: str) -> Object:
-    out: Object = {"name": usage.volume, "time": now}
-    if usage.claim:
-        out["pvcRef"] = {"name": usage.claim, "namespace": namespace}
-    for each in usage.figures.usage:
-        if each.unit == VolumeUsage.BYTES:
-            out |= {"capacityBytes": each.total, "usedBytes": each.used, "availableBytes": each.available}
-        elif each.unit == VolumeUsage.INODES:
-            out |= {"inodes": each.total, "inodesUsed": each.used, "inodesFree": each.available}
-    return out
+    claim = {"pvcRef": {"name": usage.claim, "namespace": namespace}} if usage.claim else {}
+    return {"name": usage.volume, "time": now, **claim, **usage.figures}
 
 
 def by_pod(found: Iterable[pb.ContainerStats]) -> dict[str, list[pb.ContainerStats]]:
@@ -120,37 +170,51 @@ def living(found: Iterable[pb.ContainerStats]) -> Iterator[tuple[str, pb.Contain
     return ((uid, stats) for (uid, _), stats in latest.items())
 
 
-def _pod(uid: str, found: list[pb.ContainerStats], pressures: Mapping[str, Pressure]) -> Object:
+def _pod(
+    kubelet: Kubelet, uid: str, found: list[pb.ContainerStats], pressures: Mapping[str, Pressure]
+) -> Object:
     labels = found[0].attributes.labels
     reference = {
         "name": labels.get(observed.POD_NAME, ""),
         "namespace": labels.get(observed.POD_NAMESPACE, ""),
         "uid": uid,
     }
-    containers = [with_pressure(_container(stats), pressures.get(stats.attributes.id, {})) for stats in found]
-    cpu = sum(c["cpu"]["usageCoreNanoSeconds"] for c in containers)
-    memory = sum(c["memory"]["workingSetBytes"] for c in containers)
-    latest = max(c["cpu"]["time"] for c in containers)
+    started = {each.id: each.started_at for each in kubelet.cache.view(uid).containers}
+    containers = [
+        with_pressure(
+            _container(kubelet, each, started.get(each.attributes.id, 0.0)),
+            pressures.get(each.attributes.id, {}),
+        )
+        for each in found
+    ]
+    latest = max(each["cpu"]["time"] for each in containers)
+
+    def total(part: str, *names: str) -> Object:
+        known = (name for name in names if all(name in each[part] for each in containers))
+        return {"time": latest, **{name: sum(each[part][name] for each in containers) for name in known}}
+
     usage = {
         "podRef": reference,
+        "startTime": min(each["startTime"] for each in containers),
         "containers": containers,
-        "cpu": {"time": latest, "usageCoreNanoSeconds": cpu},
-        "memory": {"time": latest, "workingSetBytes": memory},
+        "cpu": total("cpu", "usageCoreNanoSeconds", "usageNanoCores"),
+        "memory": total(
+            "memory", "workingSetBytes", "usageBytes", "rssBytes", "pageFaults", "majorPageFaults"
+        ),
     }
     return with_pressure(usage, pressures.get(uid, {}))
 
 
-def _container(stats: pb.ContainerStats) -> Object:
+def _container(kubelet: Kubelet, stats: pb.ContainerStats, started: float) -> Object:
+    now, used = stats.cpu.timestamp / 1e9, int(stats.cpu.usage_core_nano_seconds.value)
+    memory = {
+        field.json_name: value.value for field, value in stats.memory.ListFields() if field.message_type
+    }
     return {
         "name": stats.attributes.labels.get(observed.CONTAINER_NAME, stats.attributes.metadata.name),
-        "cpu": {
-            "time": o.format_time(stats.cpu.timestamp / 1e9),
-            "usageCoreNanoSeconds": int(stats.cpu.usage_core_nano_seconds.value),
-        },
-        "memory": {
-            "time": o.format_time(stats.memory.timestamp / 1e9),
-            "workingSetBytes": int(stats.memory.working_set_bytes.value),
-        },
+        "startTime": o.format_time(started or now),
+        "cpu": _cpu(kubelet, stats.attributes.id, now, used, started),
+        "memory": {"time": o.format_time(stats.memory.timestamp / 1e9), "workingSetBytes": 0, **memory},
     }
 
 
@@ -203,9 +267,3 @@ def exposition(found: Object, started: Mapping[tuple[str, str], float]) -> str:
 
 def _millis(moment: str) -> int:
     return int(datetime.fromisoformat(moment).timestamp() * 1000)
-
-
-def _busy_nanoseconds() -> int:
-    """The CPU time since boot without idle time, from the first line of /proc/stat (in 1/100 seconds)."""
-    fields = [int(word) for word in Path("/proc/stat").read_text().split("\n", 1)[0].split()[1:]]
-    return (sum(fields[:8]) - fields[3] - fields[4]) * 10_000_000

@@ -13,6 +13,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from prometheus_client import CollectorRegistry, Counter, Histogram
+
 from componentbase.clock import Clock
 from componentbase.tasks import Background
 from kubelet.base.restarting import reason
@@ -27,6 +29,8 @@ log = logging.getLogger(__name__)
 
 STARTUP, LIVENESS, READINESS = "startupProbe", "livenessProbe", "readinessProbe"
 KINDS = (STARTUP, LIVENESS, READINESS)
+NAMES = {STARTUP: "Startup", LIVENESS: "Liveness", READINESS: "Readiness"}
+RESULTS = {True: "successful", False: "failed", None: "unknown"}
 EAGER = 10.0  # seconds from the first readiness probe, in which a refused one is repeated
 EAGER_PAUSE = 0.1  # seconds between such attempts at first; later, an eighth of the time since the first
 Key = tuple[str, str]  # container id, kind of probe
@@ -86,6 +90,38 @@ Warn = Callable[[Mapping[str, Any], str, str, str], None]
 """Records a Warning event, from the pod, the container's name, a reason and a message."""
 
 
+class ProbeMeters:
+    """The metrics of `/metrics/probes`. The series of a probe end with its container."""
+
+    def __init__(self) -> None:
+        self.registry = CollectorRegistry()
+        about = ("container", "namespace", "pod", "probe_type")
+        self._results = Counter(
+            "prober_probe_total",
+            "Probes by their result.",
+            (*about, "pod_uid", "result"),
+            registry=self.registry,
+        )
+        self._seconds = Histogram(
+            "prober_probe_duration_seconds", "The time of a probe.", about, registry=self.registry
+        )
+        self._labels: dict[Key, tuple[str, ...]] = {}
+
+    def begin(self, key: Key, pod: Mapping[str, Any], container: str) -> None:
+        metadata = pod["metadata"]
+        self._labels[key] = container, metadata["namespace"], metadata["name"], NAMES[key[1]], metadata["uid"]
+
+    def count(self, key: Key, ok: bool | None, seconds: float) -> None:
+        self._results.labels(*self._labels[key], RESULTS[ok]).inc()
+        self._seconds.labels(*self._labels[key][:-1]).observe(seconds)
+
+    def end(self, key: Key) -> None:
+        labels = self._labels.pop(key)
+        self._seconds.remove(*labels[:-1])
+        for result in RESULTS.values():
+            self._results.remove(*labels, result)
+
+
 class Probes:
     """Runs one task for each probe of each running container. Verdicts are stored by container id."""
 
@@ -104,6 +140,7 @@ class Probes:
         self._background = tasks
         self._on_change = on_change
         self._warn = warn
+        self.meters = ProbeMeters()
         self._tallies: dict[Key, Tally] = {}
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
 
@@ -156,6 +193,7 @@ class Probes:
     ) -> None:
         self._tallies[key] = tally_for(container[key[1]])
         self._tallies[key].verdict = _earlier_verdict(pod, *key)
+        self.meters.begin(key, pod, container["name"])
         work = self._probe(key, pod, container, current, ip)
         self._tasks[key] = (
             pod["metadata"]["uid"],
@@ -166,6 +204,7 @@ class Probes:
         _, task = self._tasks.pop(key)
         task.cancel()
         self._tallies.pop(key, None)
+        self.meters.end(key)
 
     async def _probe(
         self, key: Key, pod: Mapping[str, Any], container: Mapping[str, Any], current: ContainerView, ip: str
@@ -189,7 +228,9 @@ class Probes:
             await self._clock.sleep(min(period, 1.0))
         began = self._clock.monotonic()
         while True:
+            asked = self._clock.monotonic()
             outcome = await ask()
+            self.meters.count(key, outcome.ok, self._clock.monotonic() - asked)
             self._count(tally, outcome, pod, container, kind)
             if kind == STARTUP and tally.verdict:
                 return
@@ -219,7 +260,7 @@ class Probes:
     def _count(
         self, tally: Tally, outcome: Outcome, pod: Mapping[str, Any], container: Mapping[str, Any], kind: str
     ) -> None:
-        name = {STARTUP: "Startup", LIVENESS: "Liveness", READINESS: "Readiness"}[kind]
+        name = NAMES[kind]
         if outcome.ok is None:
             log.info(
                 "probe could not be carried out",

@@ -81,6 +81,8 @@ class Work:
     resize_refused: tuple[str, str] | None = None
     resizing: bool = False  # from the allocation of a resize until all of it is applied
     resize_error: str = ""
+    starting_since: float | None = None  # monotonic; None once the metrics have the pod's start
+    counted: set[str] = field(default_factory=set)  # ids of the ended containers that the metrics have
     refreshing: bool = False  # a task refreshes the volumes
     stale: bool = False  # the volumes must be refreshed (again)
     volumes_said: str = ""

@@ -20,13 +20,14 @@ from apimachinery import objects as o
 from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from componentbase.tasks import Background
+from kubelet.base import meters
 from kubelet.base.restarting import kept
 from kubelet.cri.port import RuntimeFailure
 from kubelet.node import shutdown
 from kubelet.pods.observed import EXITED, PodView, fingerprint
 from kubelet.pods.plan import Backoff, KillContainer, PodActions, StartContainer, compute_pod_actions
 from kubelet.pods.restarts import RESTART_ALL, marked
-from kubelet.pods.spec import about_container, find_container
+from kubelet.pods.spec import about_container, container_type, find_container
 from kubelet.pods.status import OVER, Facts, Status, Waiting, held_back, pod_ips, pod_status
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.sync.executor import Executor, StartFailure, cause
@@ -122,6 +123,7 @@ class PodWorkers:
             work.failed = status["reason"], status.get("message", "")
         if not view.empty or phase != "Pending":
             work.admitted = True
+            work.counted = {each.id for each in view.containers if each.state == EXITED}
             self._resizer.recover(work, view)
 
     def remove(self, pod: Pod) -> None:
@@ -197,7 +199,9 @@ class PodWorkers:
         """
         try:
             await self._executor.settled(uid)
-            return await self._step(uid, work)
+            kind = "kill" if work.terminating else "sync" if work.admitted else "create"
+            with meters.STEP_SECONDS.labels(kind).time():
+                return await self._step(uid, work)
         except Exception as error:
             pause, text = work.retry.next(), cause(error)
             log.warning("pod sync failed: %s", text, extra={"pod": o.key(work.pod), "retry": f"{pause:.1f}s"})
@@ -228,7 +232,10 @@ class PodWorkers:
         """Admit the pod, or reject it for good."""
         refusal = self._lifecycle.refusal(work.pod)
         work.admitted = refusal is None
-        if refusal is not None:
+        if refusal is None:
+            work.starting_since = self._clock.monotonic()
+        else:
+            meters.REJECTIONS.labels(refusal[0]).inc()
             work.failed = refusal[0], f"Pod was rejected: {refusal[1]}"
             self._events.event(work.pod, "Warning", *refusal)
 
@@ -282,7 +289,18 @@ class PodWorkers:
         last_chance = status.get("reason") == shutdown.REASON  # the machine may be off before the pod ends
         if not work.gone:
             self._statuses.set(work.pod, status if last_chance else held_back(status, before, view))
+        self._count(work, view, status)
         return status
+
+    def _count(self, work: Work, view: PodView, status: Status) -> None:
+        """Add the pod's start and the ends of its containers to the metrics, each once."""
+        if work.starting_since is not None and status["phase"] != "Pending":
+            meters.START_SECONDS.observe(self._clock.monotonic() - work.starting_since)
+            work.starting_since = None
+        ended = {each.id: each for each in view.containers if each.state == EXITED}
+        for each in map(ended.__getitem__, ended.keys() - work.counted):
+            meters.ENDS.labels(container_type(work.pod["spec"], each.name), each.exit_code, each.reason).inc()
+        work.counted = set(ended)
 
     async def _converge(self, uid: str, work: Work, view: PodView) -> float:
         """Plan and execute until nothing is left to do. Returns the seconds until something will be."""
@@ -363,9 +381,11 @@ class PodWorkers:
         await to_their_ends(self._kill(work, view, kill) for kill in plan.kill)
         if plan.create_sandbox:
             await self._resizer.prepare(work.pod)
+            meters.SANDBOXES.inc()
             try:
                 await self._executor.create_sandbox(work.pod, plan.attempt)
             except StartFailure:
+                meters.SANDBOX_ERRORS.inc()
                 work.hold(SANDBOX, "", self._clock.now())
                 return
             work.held.pop(SANDBOX, None)
@@ -386,10 +406,12 @@ class PodWorkers:
     async def _start(
         self, work: Work, view: PodView, start: StartContainer, volumes: Mapping[str, Path]
     ) -> None:
-        made_from = _made_from(work.pod, start.name)
+        made_from, kind = _made_from(work.pod, start.name), container_type(work.pod["spec"], start.name)
+        meters.STARTS.labels(kind).inc()
         try:
             await self._executor.start_container(work.pod, start.name, start.attempt, view, volumes)
         except StartFailure as failure:
+            meters.START_ERRORS.labels(failure.waiting.reason, kind).inc()
             work.waiting[start.name] = failure.waiting
             work.hold(start.name, made_from, self._clock.now(), failure.retry)
             if failure.waiting.reason not in ("RunContainerError", "PostStartHookError"):

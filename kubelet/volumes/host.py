@@ -15,6 +15,7 @@ from typing import Any
 from componentbase import linux
 from componentbase.mounted import mounted_below, unmount
 from kubelet.base.beneath import by_descriptor, opened
+from kubelet.base.folders import tree_size
 from kubelet.linux.atomic import give
 from kubelet.objects.payload import VolumeError
 
@@ -153,3 +154,19 @@ def remove_tree(root: Path) -> None:
     if mounted_below(root):
         raise OSError(f"{root}: something is still mounted below")
     shutil.rmtree(root)
+
+
+def usage(path: Path, *, walk: bool = False) -> dict[str, int]:
+    """The figures of the file system at `path`; none if it is gone. With `walk`, only its own files count."""
+    try:
+        found = os.statvfs(path)
+    except OSError:
+        return {}
+    return {
+        "capacityBytes": found.f_blocks * found.f_frsize,
+        "availableBytes": found.f_bavail * found.f_frsize,
+        "usedBytes": tree_size(path) if walk else (found.f_blocks - found.f_bfree) * found.f_frsize,
+        "inodes": found.f_files,
+        "inodesFree": found.f_ffree,
+        **({} if walk else {"inodesUsed": found.f_files - found.f_ffree}),
+    }

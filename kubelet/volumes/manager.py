@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import threading
+import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
-from componentbase.csi.pb import csi_pb2 as pb
+from kubelet.base import meters
 from kubelet.linux import atomic
 from kubelet.objects.payload import CONTENT_KINDS, Material, TokenWish, VolumeError, files, needs
 from kubelet.pods.environment import Sources
@@ -36,16 +38,22 @@ OWN_DIRECTORIES = {
 }
 """The volumes that live in the pod's directory, with the names that Kubernetes gives them there."""
 SUPPORTED = (*OWN_DIRECTORIES, "hostPath", "persistentVolumeClaim", "ephemeral", "csi")
+CSI, HOST_PATH, LOCAL = "kubernetes.io/csi", "kubernetes.io/host-path", "kubernetes.io/local-volume"
 SUB_PATHS = "volume-subpaths"
 """The directory of a pod for subPath mounts. Each belongs to one container."""
 
 
 class Usage(NamedTuple):
-    """The usage of a pod's volume. `claim` is the name of its claim, "" for an inline volume."""
+    """The usage of a pod's volume. `claim` is the name of its claim, "" for an inline volume.
+
+    `figures` have the names of the Summary, such as `usedBytes`.
+    """
 
     volume: str
     claim: str
-    figures: pb.NodeGetVolumeStatsResponse
+    figures: Mapping[str, int]
+    on_disk: bool = False
+    """True if it counts as ephemeral storage of the pod."""
 
 
 class Objects(Protocol):
@@ -67,6 +75,7 @@ class _Held:
     """The volumes of one pod that are set up, by name."""
 
     places: dict[str, Path] = field(default_factory=dict)
+    plugins: dict[str, str] = field(default_factory=dict)
     lock: threading.Lock = field(default_factory=threading.Lock)
     removed: bool = False
 
@@ -126,7 +135,13 @@ class VolumeManager:
         held = self._held.setdefault(pod["metadata"]["uid"], _Held())
 
         async def set_up(volume: Mapping[str, Any]) -> None:
-            held.places[volume["name"]] = await self._set_up(pod, volume, held, in_use)
+            name, began, status, plugin = volume["name"], time.perf_counter(), "fail-unknown", "n/a"
+            try:
+                held.places[name], plugin = await self._set_up(pod, volume, held, in_use)
+                held.plugins[name], status = plugin, "success"
+            finally:
+                timer = meters.VOLUME_SECONDS.labels("false", "volume_mount", status, plugin)
+                timer.observe(time.perf_counter() - began)
 
         wanted = [volume for volume in used_volumes(pod["spec"]) if "image" not in volume]
         await _for_each([volume for volume in wanted if volume["name"] not in held.places], set_up)
@@ -144,20 +159,23 @@ class VolumeManager:
 
         await _for_each([v for v in pod["spec"].get("volumes") or () if v["name"] in held.places], renew)
 
-    async def _set_up(self, pod: Pod, volume: Mapping[str, Any], held: _Held, in_use: bool) -> Path:
+    async def _set_up(
+        self, pod: Pod, volume: Mapping[str, Any], held: _Held, in_use: bool
+    ) -> tuple[Path, str]:
+        """Set up one volume. Returns its path and its plugin."""
         kind = _kind(volume)
         if kind == "hostPath":
-            return await asyncio.to_thread(host.check_host_path, volume["hostPath"])
+            return await asyncio.to_thread(host.check_host_path, volume["hostPath"]), HOST_PATH
         if kind in ("persistentVolumeClaim", "ephemeral"):
             return await self._claimed(pod, volume)
         if kind == "csi":
-            return await self._mount(pod, model.inline(pod, volume))
+            return await self._mount(pod, model.inline(pod, volume)), CSI
         place = self._place(pod, volume)
         if not (in_use and await asyncio.to_thread(atomic.is_written, place)):
             await held.change(self._maker(pod, volume, place))
             if kind in CONTENT_KINDS:
                 await self._write(pod, volume, held)
-        return place
+        return place, f"kubernetes.io/{OWN_DIRECTORIES[kind]}"
 
     def _place(self, pod: Pod, volume: Mapping[str, Any]) -> Path:
         volumes = self.pod_dir(pod["metadata"]["uid"]) / "volumes"
@@ -186,8 +204,8 @@ class VolumeManager:
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
         await held.change(lambda: atomic.write(place, content, group=group, mount_points=nested))
 
-    async def _claimed(self, pod: Pod, volume: Mapping[str, Any]) -> Path:
-        """The directory of a bound claim's volume."""
+    async def _claimed(self, pod: Pod, volume: Mapping[str, Any]) -> tuple[Path, str]:
+        """The directory and the plugin of a bound claim's volume."""
         namespace = pod["metadata"].get("namespace", "default")
         claim = await self._objects.claim(namespace, claims.claim_name(pod, volume))
         name = claims.bound_volume(pod, volume, claim)
@@ -199,11 +217,11 @@ class VolumeManager:
             read_only = bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
             modes = persistent["spec"].get("accessModes") or []
             label = selinux.mount_label(pod["spec"], volume["name"], modes, self._file_context)
-            return await self._mount(pod, model.persistent(persistent, read_only=read_only, label=label))
+            return await self._mount(pod, model.persistent(persistent, read_only=read_only, label=label)), CSI
         if found.kind == "hostPath":
-            return await asyncio.to_thread(host.check_host_path, found.source)
+            return await asyncio.to_thread(host.check_host_path, found.source), HOST_PATH
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
-        return await asyncio.to_thread(host.check_local, found.source, group)
+        return await asyncio.to_thread(host.check_local, found.source, group), LOCAL
 
     async def _mount(self, pod: Pod, volume: model.CsiVolume) -> Path:
         if self._csi is None:
@@ -230,17 +248,27 @@ class VolumeManager:
             {wish: await self._objects.token(pod, wish) for wish in wanted.tokens},
         )
 
-    async def usage(self, pod: Pod) -> list[Usage]:
-        """The usage of the pod's CSI volumes, as far as their drivers report it."""
-        found = await self._csi.usage(pod) if self._csi is not None else {}
-        out, namespace = [], pod["metadata"].get("namespace", "default")
-        for volume in (pod["spec"].get("volumes") or []) if found else ():
-            name, held = claims.claim_name(pod, volume), volume["name"]
-            if name:
-                claim = await self._objects.claim(namespace, name)
-                held = ((claim or {}).get("spec") or {}).get("volumeName")
-            if held in found:
-                out.append(Usage(volume["name"], name, found[held]))
+    def plugins(self) -> list[str]:
+        """The plugin of each volume that is set up, as Kubernetes names it."""
+        return [plugin for held in self._held.values() for plugin in held.plugins.values()]
+
+    async def usage(self, pod: Pod, *, only_claims: bool = False) -> list[Usage]:
+        """The usage of the pod's volumes. As in Kubernetes, a hostPath has none."""
+        held = self._held.get(pod["metadata"]["uid"], _Held())
+        drivers = await self._csi.usage(pod) if self._csi and CSI in held.plugins.values() else {}
+        out = []
+        for volume in pod["spec"].get("volumes") or ():
+            name, claim = volume["name"], claims.claim_name(pod, volume)
+            if name not in held.places or held.plugins[name] == HOST_PATH or (only_claims and not claim):
+                continue
+            place, own = held.places[name], _kind(volume) in OWN_DIRECTORIES
+            if held.plugins[name] == CSI:
+                figures = drivers.get(place.parent.name)
+            else:
+                own = own and not await asyncio.to_thread(os.path.ismount, place)
+                figures = await asyncio.to_thread(host.usage, place, walk=own)
+            if figures:
+                out.append(Usage(name, claim, figures, own))
         return out
 
     async def tear_down(self, uid: str) -> None:

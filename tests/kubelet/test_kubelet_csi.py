@@ -279,7 +279,7 @@ def test_usage_is_in_the_summary(play_csi: Callable[..., None]) -> None:
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
         await world.until_ready("p")
         assert world.kubelet is not None
-        (found,) = (await summary(world.kubelet, volumes=True))["pods"]
+        (found,) = (await summary(world.kubelet, whole=True))["pods"]
         (volume,) = found["volume"]
         del volume["time"]
         assert volume == {

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from kubelet.cri.pb import api_pb2 as pb
 from kubelet.linux import pressure
 from kubelet.linux.pressure import parse, read, with_pressure
 from kubelet.server.cadvisor import Group, cadvisor_metrics, exposition
@@ -48,8 +47,7 @@ def test_it_is_added_to_usage_by_resource() -> None:
 
 
 def test_metrics_have_cadvisors_names_and_labels() -> None:
-    usage = pb.ContainerStats()
-    usage.cpu.usage_core_nano_seconds.value = 1_500_000_000
+    usage = {"cpu": 1.5}
     found = {"cpu": {"some": WAITED, "full": STALLED}}
     container = Group("/kubepods/podu/1", "ns", "p", "c", "busybox", "1", 7.0, usage, found)
     lines = exposition([Group("/"), container], 2, 1024).splitlines()
@@ -77,7 +75,7 @@ def test_node_pods_and_containers_have_it(play: Callable[..., None], monkeypatch
         await world.pod("p")
         await world.until_ready("p")
         assert world.kubelet is not None
-        told = await summary(world.kubelet, volumes=True)
+        told = await summary(world.kubelet, whole=True)
         (pod,) = told["pods"]
         (container,) = pod["containers"]
         assert [each["io"]["psi"]["some"] for each in (told["node"], pod, container)] == [WAITED] * 3

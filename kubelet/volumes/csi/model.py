@@ -190,3 +190,14 @@ def access_mode(volume: CsiVolume, *, finer: bool) -> Mode.Mode:
         return Mode.SINGLE_NODE_WRITER
     alone = asked == "ReadWriteOncePod"
     return Mode.SINGLE_NODE_SINGLE_WRITER if alone else Mode.SINGLE_NODE_MULTI_WRITER
+
+
+def figures(answer: pb.NodeGetVolumeStatsResponse) -> dict[str, int]:
+    """The usage that a driver reports, with the names of the Summary."""
+    out: dict[str, int] = {}
+    for each in answer.usage:
+        if each.unit == pb.VolumeUsage.BYTES:
+            out |= {"capacityBytes": each.total, "usedBytes": each.used, "availableBytes": each.available}
+        elif each.unit == pb.VolumeUsage.INODES:
+            out |= {"inodes": each.total, "inodesUsed": each.used, "inodesFree": each.available}
+    return out

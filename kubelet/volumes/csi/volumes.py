@@ -271,12 +271,16 @@ class CsiVolumes:
 
     # -- usage -----------------------------------------------------------------------------------------------
 
-    async def usage(self, pod: Pod) -> dict[str, pb.NodeGetVolumeStatsResponse]:
+    async def usage(self, pod: Pod) -> dict[str, dict[str, int]]:
         """The usage of a pod's volumes, by the record's name. Volumes without an answer are left out."""
         uid = pod["metadata"]["uid"]
         records = [record for _, record in await asyncio.to_thread(self.records.of_pods, uid)]
         answers = await asyncio.gather(*(self._usage(uid, record) for record in records))
-        return {record.name: each for record, each in zip(records, answers, strict=True) if each is not None}
+        return {
+            record.name: model.figures(each)
+            for record, each in zip(records, answers, strict=True)
+            if each is not None
+        }
 
     async def _usage(self, uid: str, record: Record) -> pb.NodeGetVolumeStatsResponse | None:
         try:

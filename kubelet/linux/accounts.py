@@ -1,0 +1,162 @@
+"""What the kernel has counted for a cgroup, a network namespace and a whole node. Blocking.
+
+An `Account` has the same names and units (seconds, bytes) for both cgroup versions. A figure that the kernel
+does not have is left out.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Mapping
+from pathlib import Path
+
+from kubelet.linux import cgroups
+
+PROC = Path("/proc")
+NO_LIMIT = 1 << 62  # version 1 shows the absence of a limit as a huge number
+Account = dict[str, float]
+
+# name: controller, file, key in the file ("" if it holds one number), unit
+_VERSION_1 = {
+    "cpu": ("cpuacct", "cpuacct.usage", "", 1e-9),
+    "periods": ("cpu", "cpu.stat", "nr_periods", 1),
+    "throttled_periods": ("cpu", "cpu.stat", "nr_throttled", 1),
+    "throttled": ("cpu", "cpu.stat", "throttled_time", 1e-9),
+    "shares": ("cpu", "cpu.shares", "", 1),
+    "quota": ("cpu", "cpu.cfs_quota_us", "", 1),
+    "period": ("cpu", "cpu.cfs_period_us", "", 1),
+    "usage": ("memory", "memory.usage_in_bytes", "", 1),
+    "limit": ("memory", "memory.limit_in_bytes", "", 1),
+    "rss": ("memory", "memory.stat", "total_rss", 1),
+    "cache": ("memory", "memory.stat", "total_cache", 1),
+    "swap": ("memory", "memory.stat", "total_swap", 1),
+    "inactive": ("memory", "memory.stat", "total_inactive_file", 1),
+    "oom_kills": ("memory", "memory.oom_control", "oom_kill", 1),
+    "threads": ("pids", "pids.current", "", 1),
+}
+_VERSION_2 = {
+    "cpu": ("", "cpu.stat", "usage_usec", 1e-6),
+    "periods": ("", "cpu.stat", "nr_periods", 1),
+    "throttled_periods": ("", "cpu.stat", "nr_throttled", 1),
+    "throttled": ("", "cpu.stat", "throttled_usec", 1e-6),
+    "weight": ("", "cpu.weight", "", 1),
+    "usage": ("", "memory.current", "", 1),
+    "limit": ("", "memory.max", "", 1),
+    "rss": ("", "memory.stat", "anon", 1),
+    "cache": ("", "memory.stat", "file", 1),
+    "swap": ("", "memory.swap.current", "", 1),
+    "inactive": ("", "memory.stat", "inactive_file", 1),
+    "oom_kills": ("", "memory.events", "oom_kill", 1),
+    "threads": ("", "pids.current", "", 1),
+}
+_COLUMNS = {"Bytes": 0, "Packets": 1, "Errors": 2, "Dropped": 3}  # of /proc/net/dev, for each direction
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text(errors="replace")
+    except OSError:  # the cgroup or process is gone, or the controller is off
+        return ""
+
+
+def _numbers(text: str) -> dict[str, int]:
+    """The numbers of a file by the word in front of them; "" is the key of one that stands alone."""
+    rows = (["", *line.split()][-2:] for line in text.splitlines())
+    return {row[0]: int(row[-1]) for row in rows if row[-1].isdigit()}
+
+
+def of_group(path: str, mount: Path = cgroups.MOUNT) -> Account:
+    """The account of a cgroup. It is empty if there is no such cgroup."""
+    unified, path = cgroups.version(mount) == 2, path.strip("/")
+    table = _VERSION_2 if unified else _VERSION_1
+    files = {
+        name: _numbers(_text(mount / name[0] / path / name[1]))
+        for name in {row[:2] for row in table.values()}
+    }
+    found: Account = {
+        name: files[controller, file][key] * unit
+        for name, (controller, file, key, unit) in table.items()
+        if files[controller, file].get(key, NO_LIMIT) < NO_LIMIT
+    }
+    if unified:
+        pairs = zip(("quota", "period"), _text(mount / path / "cpu.max").split(), strict=False)
+        found |= {name: int(word) for name, word in pairs if word.isdigit()}
+    if "weight" in found:
+        found["shares"] = 2 + (found.pop("weight") - 1) * 262_142 // 9999
+    if "usage" in found:
+        found["working_set"] = max(0.0, found["usage"] - found.pop("inactive", 0))
+    return found
+
+
+def disks(path: str, mount: Path = cgroups.MOUNT) -> dict[str, Account]:
+    """The bytes and operations that a cgroup has read and written, by the number of the device."""
+    found: dict[str, Account] = {}
+    if cgroups.version(mount) == 2:
+        for device, *fields in map(str.split, _text(mount / path.strip("/") / "io.stat").splitlines()):
+            found[device] = {k: int(v) for k, _, v in (each.partition("=") for each in fields) if v.isdigit()}
+        return found
+    for file, unit in (("io_service_bytes", "bytes"), ("io_serviced", "ios")):
+        text = _text(mount / "blkio" / path.strip("/") / f"blkio.throttle.{file}_recursive")
+        for device, *rest in map(str.split, text.splitlines()):
+            if len(rest) == 2 and rest[0] in ("Read", "Write"):
+                found.setdefault(device, {})[rest[0][0].lower() + unit] = int(rest[1])
+    return found
+
+
+def network(process: str = "self") -> dict[str, dict[str, int]]:
+    """The counters of the interfaces that a process sees, without loopback and the pods' ends on a node."""
+    found = {}
+    for line in _text(PROC / process / "net/dev").splitlines()[2:]:
+        name, _, rest = line.strip().partition(":")
+        if name != "lo" and not name.startswith("veth"):
+            counts = rest.split()
+            ways = (("rx", 0), ("tx", 8))
+            found[name] = {
+                way + kind: int(counts[at + more]) for way, more in ways for kind, at in _COLUMNS.items()
+            }
+    return found
+
+
+def network_of_pod(path: str, mount: Path = cgroups.MOUNT) -> dict[str, dict[str, int]]:
+    """The counters of the network namespace in which the processes below a pod's cgroup are."""
+    folder = mount / ("" if cgroups.version(mount) == 2 else "memory") / path.strip("/")
+    processes = (pid for file in folder.glob("*/cgroup.procs") for pid in _text(file).split())
+    return next(filter(None, map(network, processes)), {})
+
+
+def of_node(root: str, mount: Path = cgroups.MOUNT) -> Account:
+    """The CPU time and memory of the node whose pods are below the cgroup `root`.
+
+    A host of a lab shares its machine. It is that cgroup, which has the kubelet too. Without cgroups, it is
+    the processes of its PID namespace. Any other node is the whole machine.
+    """
+    if root.strip("/"):
+        if f":{root.rstrip('/')}/" in _text(PROC / "self/cgroup") and "working_set" in (
+            own := of_group(root, mount)
+        ):
+            return own
+        if not of_group(root, mount):
+            return _of_processes()
+    ticks = [int(word) for word in _text(PROC / "stat").split("\n", 1)[0].split()[1:9]]
+    memory = _kibibytes(PROC / "meminfo")
+    return {
+        "cpu": (sum(ticks) - ticks[3] - ticks[4]) / os.sysconf("SC_CLK_TCK"),  # without idle and iowait
+        "usage": memory["MemTotal"] - memory["MemFree"],
+        "working_set": memory["MemTotal"] - memory["MemAvailable"],
+    }
+
+
+def _of_processes() -> Account:
+    """The sum over all visible processes. Parents have the CPU time of those that have ended."""
+    total: Counter[str] = Counter()
+    for folder in PROC.glob("[0-9]*"):
+        total["ticks"] += sum(map(int, _text(folder / "stat").rpartition(")")[2].split()[11:15]))
+        total["memory"] += _kibibytes(folder / "smaps_rollup").get("Pss", 0)
+    return {"cpu": total["ticks"] / os.sysconf("SC_CLK_TCK"), "working_set": total["memory"]}
+
+
+def _kibibytes(file: Path) -> Mapping[str, int]:
+    """The lines `Name: 1 kB` of a file, in bytes."""
+    rows = (line.split() for line in _text(file).splitlines())
+    return {row[0].rstrip(":"): int(row[1]) * 1024 for row in rows if row[-1:] == ["kB"]}

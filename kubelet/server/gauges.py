@@ -1,0 +1,75 @@
+"""`/metrics`: the counters of the process, and gauges that are computed for each request."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from prometheus_client import CollectorRegistry, Gauge
+
+from componentbase import metrics, version
+from kubelet.pods.spec import used_volumes
+from kubelet.pods.static import is_static
+
+if TYPE_CHECKING:
+    from kubelet.agent import Kubelet
+
+Sample = tuple[str, str, Mapping[str, str], float]
+"""A name, its help text, labels and a value."""
+
+VOLUME_FIGURES = {
+    "available_bytes": "availableBytes",
+    "capacity_bytes": "capacityBytes",
+    "used_bytes": "usedBytes",
+    "inodes": "inodes",
+    "inodes_free": "inodesFree",
+    "inodes_used": "inodesUsed",
+}
+
+
+def _of_pods(kubelet: Kubelet) -> Iterator[Sample]:
+    views, pods = [kubelet.cache.view(uid) for uid in kubelet.cache.uids()], kubelet.workers.pods()
+    yield "kubelet_node_name", "The node's name.", {"node": kubelet.settings.node_name}, 1
+    yield "kubernetes_build_info", "The version.", {"git_version": version.GIT_VERSION}, 1
+    yield "kubelet_running_pods", "Pods with a ready sandbox.", {}, sum(bool(view.sandbox) for view in views)
+    states = Counter(each.state for view in views for each in view.containers)
+    for state in {"running", *states}:
+        yield "kubelet_running_containers", "Containers by state.", {"container_state": state}, states[state]
+    for static in (False, True):
+        count = sum(is_static(pod) is static for pod in pods)
+        yield "kubelet_active_pods", "Admitted pods that have not ended.", {"static": "true" * static}, count
+    plugins = Counter(kubelet.volumes.plugins())
+    missing = sum(len(used_volumes(pod["spec"])) for pod in pods) - plugins.total()
+    for state, counts in (("actual", plugins), ("desired", plugins + Counter({"n/a": missing}))):
+        for plugin, count in counts.items():
+            labels = {"plugin_name": plugin, "state": f"{state}_state_of_world"}
+            yield "volume_manager_total_volumes", "Volumes that are set up, and wanted.", labels, count
+
+
+async def _of_claims(kubelet: Kubelet) -> list[Sample]:
+    pods = kubelet.workers.pods()
+    found = await asyncio.gather(*(kubelet.volumes.usage(pod, only_claims=True) for pod in pods))
+    return [
+        (
+            f"kubelet_volume_stats_{name}",
+            "A figure of the volume of a claim.",
+            {"namespace": pod["metadata"]["namespace"], "persistentvolumeclaim": usage.claim},
+            usage.figures[figure],
+        )
+        for pod, usages in zip(pods, found, strict=True)
+        for usage in usages
+        for name, figure in VOLUME_FIGURES.items()
+        if figure in usage.figures
+    ]
+
+
+async def kubelet_metrics(kubelet: Kubelet) -> bytes:
+    """All metrics in the Prometheus format."""
+    registry, gauges = CollectorRegistry(), dict[str, Gauge]()
+    for name, text, labels, value in [*await _of_claims(kubelet), *_of_pods(kubelet)]:
+        if name not in gauges:
+            gauges[name] = Gauge(name, text, tuple(labels), registry=registry)
+        (gauges[name].labels(**labels) if labels else gauges[name]).set(value)
+    return metrics.render() + metrics.render(registry)

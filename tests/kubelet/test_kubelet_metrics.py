@@ -1,0 +1,142 @@
+"""The metrics of a kubelet, as Prometheus reads them, and the kernel's files behind them."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from componentbase import metrics
+from kubelet.linux import accounts
+from kubelet.runtime.rates import Rates
+from kubelet.server.app import running_pods
+from kubelet.server.cadvisor import Group, exposition
+from kubelet.server.gauges import kubelet_metrics
+from kubelet.server.stats import summary
+from tests.kubelet.builders import container
+from tests.kubelet.world import World
+
+FILES = {
+    1: {
+        "cpuacct/g/cpuacct.usage": "2500000000",
+        "cpu/g/cpu.stat": "nr_periods 9\nnr_throttled 3\nthrottled_time 500000000",
+        "cpu/g/cpu.shares": "2",
+        "cpu/g/cpu.cfs_quota_us": "50000",
+        "cpu/g/cpu.cfs_period_us": "100000",
+        "memory/g/memory.usage_in_bytes": "900",
+        "memory/g/memory.limit_in_bytes": "9223372036854771712",
+        "memory/g/memory.stat": "rss 1\ntotal_rss 400\ntotal_cache 500\ntotal_inactive_file 200",
+        "blkio/g/blkio.throttle.io_service_bytes_recursive": "8:0 Read 7\n8:0 Write 8\n8:0 Sync 1\nTotal 15",
+    },
+    2: {
+        "cgroup.controllers": "cpu memory io",
+        "g/cpu.stat": "usage_usec 2500000\nnr_periods 9\nnr_throttled 3\nthrottled_usec 500000",
+        "g/cpu.weight": "1",
+        "g/cpu.max": "50000 100000",
+        "g/memory.current": "900",
+        "g/memory.max": "max",
+        "g/memory.stat": "anon 400\nfile 500\ninactive_file 200",
+        "g/io.stat": "8:0 rbytes=7 wbytes=8",
+    },
+}
+
+
+def value(text: str | bytes, name: str, **labels: str) -> float:
+    """The sum of the samples that have these labels."""
+    families = text_string_to_metric_families(text if isinstance(text, str) else text.decode())
+    samples = (each for family in families for each in family.samples if each.name == name)
+    return sum(each.value for each in samples if labels.items() <= each.labels.items())
+
+
+@pytest.mark.parametrize("version", FILES)
+def test_both_cgroup_versions_give_the_same_account(tmp_path: Path, version: int) -> None:
+    for name, text in FILES[version].items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    account, disks = accounts.of_group("/g", tmp_path), accounts.disks("/g", tmp_path)
+    cpu = {"cpu": 2.5, "periods": 9, "throttled_periods": 3, "throttled": 0.5}
+    memory = {"usage": 900, "rss": 400, "cache": 500, "working_set": 700}
+    assert account == pytest.approx({**cpu, **memory, "shares": 2, "quota": 50000, "period": 100000})
+    assert disks == {"8:0": {"rbytes": 7, "wbytes": 8}}
+    assert accounts.of_group("/gone", tmp_path) == {}
+    text = exposition([Group("/g", image='odd"\\', account=account, disks=disks)], 2, 1024)
+    assert value(text, "container_cpu_cfs_throttled_periods_total", image='odd"\\') == 3
+    assert value(text, "container_fs_writes_bytes_total", device="8:0") == 8
+
+
+def test_a_host_without_cgroups_is_its_processes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(accounts, "PROC", tmp_path)
+    for pid in ("1", "7"):
+        (tmp_path / pid).mkdir()
+        (tmp_path / pid / "stat").write_text(f"{pid} (a) b) S 0 0 0 0 0 0 0 0 0 0 10 20 30 40 20 0\n")
+        (tmp_path / pid / "smaps_rollup").write_text("00-ff ---p 0 [rollup]\nRss: 9 kB\nPss: 2 kB\n")
+    assert accounts.of_node("/lab/worker-0", tmp_path / "cgroup") == {"cpu": 2.0, "working_set": 4096}
+
+
+def test_a_rate_is_taken_between_two_samples() -> None:
+    rates = Rates(100.0)
+    assert [rates.of("node", now, used) for now, used in ((100, 50), (110, 150), (111, 999))] == [
+        None,
+        10,
+        10,
+    ]
+    assert rates.of("container", 110.0, 80, started=90.0) == 4
+
+
+def test_a_kubelet_reports_its_pods_probes_and_volumes(play: Callable[..., None]) -> None:
+    async def scenario(world: World) -> None:
+        ended = {"container_type": "init_container", "exit_code": "0"}
+        before = value(metrics.render(), "kubelet_terminated_containers_total", **ended)
+        (world.root / "disk").mkdir()
+        bound = {"status": {"phase": "Bound"}}
+        volume = {"local": {"path": str(world.root / "disk")}, "claimRef": {"uid": "u"}}
+        await world.api.write(
+            "/api/v1/persistentvolumes/pv", {"metadata": {"name": "pv"}, "spec": volume, **bound}
+        )
+        claim = {"metadata": {"name": "data", "uid": "u"}, "spec": {"volumeName": "pv"}, **bound}
+        await world.api.write("/api/v1/namespaces/default/persistentvolumeclaims/data", claim)
+        main = container(
+            readinessProbe={"exec": {"command": ["true"]}}, volumeMounts=[{"name": "v", "mountPath": "/v"}]
+        )
+        await world.pod(
+            "p",
+            initContainers=[container("init", command=["exit", "0"])],
+            containers=[main],
+            volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}],
+        )
+        await world.until_ready("p")
+        kubelet = world.kubelet
+        assert kubelet is not None
+        text = await kubelet_metrics(kubelet)
+        assert value(text, "kubelet_running_pods") == 1
+        assert value(text, "kubelet_running_containers", container_state="running") == 1
+        assert value(text, "kubelet_terminated_containers_total", **ended) == before + 1
+        assert value(text, "kubelet_volume_stats_capacity_bytes", persistentvolumeclaim="data") > 0
+        probes = kubelet.probes.meters.registry
+        assert value(metrics.render(probes), "prober_probe_total", pod="p", result="successful") == 1
+        (told,) = (await summary(kubelet, whole=True))["pods"]
+        assert told["cpu"]["usageNanoCores"] == pytest.approx(1e9, rel=0.01)
+        assert {"volume", "ephemeral-storage"} <= set(told) and {"rootfs", "logs"} <= set(
+            told["containers"][0]
+        )
+        assert [pod["metadata"]["name"] for pod in running_pods(kubelet)["items"]] == ["p"]
+        await world.api.delete_pod("p")
+        await world.api.until(lambda: world.api.pod("p") is None)
+        assert value(metrics.render(probes), "prober_probe_total") == 0
+
+    play(scenario)
+
+
+def test_a_forked_daemon_serves_only_its_own_metrics() -> None:
+    program = """
+import kubelet.base.meters, scheduler.loop
+from componentbase import metrics
+metrics.keep_own("kubelet")
+print(metrics.render().decode())
+"""
+    text = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
+    assert "kubelet_started_pods_total" in text and "scheduler_" not in text
