@@ -92,14 +92,14 @@ robustness: $(TESTS) ## Test the store under faults for 36 minutes; every sixth 
 	@$(BIN)/python -m tests.robustness --minutes 36
 
 verify: $(CHECKS) ## Check formatting, lint, types and import contracts
-	@$(BIN)/ruff format --check .
-	@$(BIN)/ruff check .
-	@$(BIN)/mypy
-	@$(BIN)/lint-imports
+	@$(AS_OWNER) $(BIN)/ruff format --check .
+	@$(AS_OWNER) $(BIN)/ruff check .
+	@$(AS_OWNER) $(BIN)/mypy
+	@$(AS_OWNER) $(BIN)/lint-imports
 
 fix: $(CHECKS) ## Apply formatting and the linter's safe fixes
-	@$(BIN)/ruff check --fix .
-	@$(BIN)/ruff format .
+	@$(AS_OWNER) $(BIN)/ruff check --fix .
+	@$(AS_OWNER) $(BIN)/ruff format .
 
 bench: $(TESTS) ## Run the benchmarks, and compare with the real components
 	@$(BIN)/python -m bench
@@ -120,7 +120,7 @@ clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## End the cluster, and
 	fi
 
 generate: $(READY) ## Generate code again (protobuf, API schema)
-	@$(BIN)/python hatch_build.py
+	@$(AS_OWNER) $(BIN)/python hatch_build.py
 
 $(READY): pyproject.toml requirements.lock hatch_build.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
 	@# The second of two at once waits, and finds nothing to do.

@@ -14,11 +14,13 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, settings
 
-from deploy.system import packages
+from deploy.system import invoker, packages
 from tests import blocking, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.environ["PATH"] = packages.search_path(os.environ["PATH"])  # with unpacked programs, haproxy and nft
+SUDOER = invoker.sudoer()
+os.environ.pop("SUDO_UID", None)  # or tests would use the real home of that user
 
 PARTS = {
     "slow": "needs no cluster, and takes more than 2 s",
@@ -107,3 +109,14 @@ def _free_loop(_blocking_calls: list[str]) -> Iterator[None]:
     places = sorted(set(_blocking_calls))
     _blocking_calls.clear()
     assert not places, "the event loop was blocked"
+
+
+def pytest_unconfigure(config: pytest.Config) -> None:
+    """After `sudo make test`, the user can still run tests and remove the checkout."""
+    if SUDOER is None or hasattr(config, "workerinput"):
+        return
+    for cache in (config.rootpath / ".pytest_cache", config.rootpath / ".hypothesis"):
+        invoker.give([cache, *cache.rglob("*")], SUDOER)
+    for top in config.rootpath.iterdir():
+        if top.name != ".state":
+            invoker.give_back(top, SUDOER, "*" if top.name == ".venv" else "__pycache__")

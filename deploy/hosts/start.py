@@ -228,6 +228,7 @@ def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchie
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         listener.bind(os.fspath(path))
         path.chmod(0o600)
+        os.chown(path, state.run.stat().st_uid, -1)  # the user of the cluster, who may not be root
         shared = 0 if plan.own_network else linux.CLONE_NEWNET
         table = os.open(mounts.OWN, os.O_RDONLY | os.O_CLOEXEC)  # it stays that of the machine
         linux.unshare(namespaces.HOST_NAMESPACES & ~shared)
