@@ -5,6 +5,7 @@ The add-on manager that leads reads the folder of its own host. So each change g
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -36,6 +37,8 @@ class Folders:
 
     def _root(self, host: str) -> Path:
         """The host's file tree: the running one, or what the host will find at its start."""
+        if os.geteuid() != 0:  # the user of the cluster, who only reads
+            return self.state.host(host)
         try:
             return Path(f"/proc/{Control(host, self.state.socket(host)).pid()}/root")
         except HostDown:

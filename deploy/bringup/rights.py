@@ -19,10 +19,11 @@ from typing import NoReturn
 from deploy import ROOT
 from deploy.plan import folder
 from deploy.plan.state import State
+from deploy.plan.units import ADDONS
 from deploy.system import debs, invoker, rootless
 
 # What the user of a cluster gets below its state folder.
-SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*")
+SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*", f"hosts/*{ADDONS}/**/*")
 PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH")
 
 

@@ -12,7 +12,7 @@ import platform
 import re
 import subprocess
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -47,21 +47,11 @@ def _common() -> list[Entry]:
     ]
 
 
-def _programs(tree: Path, places: Mapping[str, str]) -> list[Entry]:
-    """Programs of unpacked packages, with their libraries. `places`: path in the image -> path in `tree`."""
-    entries = [Entry(place, source=tree / path) for place, path in places.items()]
-    own = sorted(folder for top in ("lib", "usr/lib") for folder in (tree / top).glob("*-linux-*"))
-    for library in python.libraries([tree / path for path in places.values()], needed_from=own):
-        inside = library.relative_to(tree) if library.is_relative_to(tree) else library
-        entries.append(Entry(str(inside), source=library.resolve()))
-    return entries
-
-
 def _nginx(spare: Path) -> Image:
     tree = debs.unpacked("nginx", "nginx-common", spare=spare)
     included = ("mime.types", "fastcgi_params", "scgi_params", "uwsgi_params")
     entries = [
-        *_programs(tree, {"usr/lib/nginx/nginx": "usr/sbin/nginx"}),
+        *python.unpacked_entries(tree, {"usr/lib/nginx/nginx": "usr/sbin/nginx"}),
         *(Entry(f"etc/nginx/{name}", 0o644, source=tree / "etc/nginx" / name) for name in included),
         Entry("usr/sbin/nginx", source=NGINX / "nginx.sh"),
         Entry("etc/nginx/nginx.conf", 0o644, source=NGINX / "nginx.conf"),
@@ -87,7 +77,9 @@ def _nginx(spare: Path) -> Image:
 def _toolbox(spare: Path) -> Image:
     tree = debs.unpacked("bind9-dnsutils", "netcat-openbsd", spare=spare)
     nc = "bin/nc.openbsd" if (tree / "bin/nc.openbsd").exists() else "usr/bin/nc.openbsd"
-    programs = _programs(tree, {"bin/dig": "usr/bin/dig", "bin/nslookup": "usr/bin/nslookup", "bin/nc": nc})
+    programs = python.unpacked_entries(
+        tree, {"bin/dig": "usr/bin/dig", "bin/nslookup": "usr/bin/nslookup", "bin/nc": nc}
+    )
     return replace(standard.busybox_image(), entries=[*programs, *_common()], command=("bash",))
 
 

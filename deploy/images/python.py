@@ -20,13 +20,14 @@ import subprocess
 import sys
 import sysconfig
 import zipfile
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from importlib import metadata
 from pathlib import Path
 
 from deploy.images import elf
 from deploy.images.oci import Entry, Image
+from deploy.system import offers
 
 HOME = "/usr/lib/hardway"
 VERSION = f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -299,16 +300,28 @@ def compiled(entries: Iterable[Entry]) -> Iterator[Entry]:
                 yield Entry(path, 0o644, content=bytecode(entry.source))
 
 
+def unpacked_entries(tree: Path, places: Mapping[str, str]) -> list[Entry]:
+    """Programs of unpacked packages, with their libraries. `places`: path in the image -> path in `tree`."""
+    entries = [Entry(place, source=tree / path) for place, path in places.items()]
+    own = sorted(folder for top in ("lib", "usr/lib") for folder in (tree / top).glob("*-linux-*"))
+    for library in libraries([tree / path for path in places.values()], needed_from=own):
+        inside = library.relative_to(tree) if library.is_relative_to(tree) else library
+        entries.append(Entry(str(inside), source=library.resolve()))
+    return entries
+
+
 def program_entries(names: Iterable[str]) -> list[Entry]:
-    """Programs of this machine, with their libraries. Raises PackingError if one is not installed."""
-    found = []
+    """Programs of this machine, installed or unpacked, with their libraries. Raises PackingError."""
+    found, unpacked = {}, []
     for name in names:
-        place = shutil.which(name, path=SEARCH)
-        if place is None:
-            raise PackingError(f"program {name} is not installed")
-        found.append(Path(place).resolve())
-    entries = [Entry(f"/bin/{name}", 0o755, source=path) for name, path in zip(names, found, strict=True)]
-    return [*entries, *_library_entries(found, set())]
+        if place := shutil.which(name, path=SEARCH):
+            found[name] = Path(place).resolve()
+        elif origin := offers.origin(name):
+            unpacked += unpacked_entries(origin[0], {f"bin/{name}": origin[1]})
+        else:
+            raise PackingError(f"program {name} is absent: run `hardway install-packages`")
+    entries = [Entry(f"/bin/{name}", 0o755, source=path) for name, path in found.items()]
+    return [*entries, *_library_entries(list(found.values()), set()), *unpacked]
 
 
 def fingerprint(packages: Sequence[str], root: Path) -> str:

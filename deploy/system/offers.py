@@ -40,6 +40,13 @@ def is_ours(program: Path) -> bool:
     return has_any(program.parent) and program.name in (program.parent / RECORD).read_text().split()
 
 
+def origin(name: str) -> tuple[Path, str] | None:
+    """The tree that has an unpacked program, and the program's path in it."""
+    trees = (tree for place in debs.folders() for tree in sorted(place.glob("tree-*")))
+    places = ((tree, f"{part}/{name}") for tree in trees for part in PROGRAMS)
+    return next((each for each in places if os.access(each[0] / each[1], os.X_OK)), None)
+
+
 def offer(tree: Path) -> Path:
     """Make the programs of a tree callable, and return their folder. Files of others stay. Raises OSError."""
     folder = folder_for(tree.parent)

@@ -147,6 +147,7 @@ def test_a_service_and_the_packages_of_a_user_are_unpacked_and_run_with_their_li
     assert packages.provide() == 0
     assert packages.which("tool") == str(python.with_name("tool"))
     assert packages.says("tool", "a b") == "a b libtool.so.1\n"
+    assert (origin := offers.origin("tool")) and origin[1] == "usr/sbin/tool"
     assert python.read_text() == "the user's"
 
 

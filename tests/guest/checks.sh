@@ -53,7 +53,7 @@ rootless() {
     echo 'nameserver 127.0.0.53' | sudo tee /run/systemd/resolve/stub-resolv.conf > /dev/null
     sudo ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
     if check "up without root names the missing module" says "no br_netfilter" $own up --controllers 1 --workers 1; then
-        check "the router sees the name server" $own exec router -- grep -rs 127.0.0.53 /run/hardway/resolv /etc/resolv.conf
+        check "the lab sees the name server" $own exec router -- grep 127.0.0.53 /etc/resolv.conf
         check "smoke without root" $own smoke
     fi
     check "sudo ends a cluster without root" says "ended [0-9]+ hosts" sudo $own down
@@ -70,6 +70,7 @@ readme() {
     check "no unit crashes" fails says "times in a row" $hardway status
     check "status, as the user" says "leader.*KiB" without_sudo make status
     check "logs, as the user" without_sudo $hardway logs worker-0 kubelet
+    check "add-ons, as the user" says 20-cluster-dns without_sudo $hardway addons list
     check "doctor, as the user" without_sudo $hardway doctor
     check "doctor, with sudo" says "ok +cgroups +version 2" sudo $hardway doctor
     check "a command that needs root says so" says "needs root" fails without_sudo $hardway down
