@@ -33,10 +33,6 @@ NOT_SERVED_PARTS = (
         "(EventRateLimit, ImagePolicyWebhook, PodNodeSelector, PodTolerationRestriction, ...)",
         "a flag that names one is an error",
     ),
-    (
-        "Tables, PartialObjectMetadata, reviews and errors in protobuf",
-        "the answer is JSON, or a 406 if the client does not accept JSON",
-    ),
 )
 # Requests that Kubernetes 1.36 answers differently.
 DIFFERENT = (
@@ -69,10 +65,9 @@ def _head() -> Iterator[str]:
     yield f"The API level is {GIT_VERSION}. Verbs are those of authorization; *all* means {verbs}."
     yield "Custom resources (`apiextensions.k8s.io/v1`) add groups while the server runs."
     yield ""
-    yield "Bodies are JSON, YAML or `application/vnd.kubernetes.protobuf`. A client that accepts both JSON"
-    yield "and protobuf, as Go clients do, gets JSON, because objects are stored in it. Custom resources"
-    yield "have no protobuf form (406, 415), as with kube-apiserver. Protobuf fields that are newer than the"
-    yield "API level are ignored."
+    yield "Bodies are JSON, YAML or `application/vnd.kubernetes.protobuf`. Answers have the form that the"
+    yield "client prefers. As with kube-apiserver, Tables and whole custom resources have no protobuf form,"
+    yield "and watches no YAML. Protobuf fields that are newer than the API level are ignored."
     yield ""
 
 

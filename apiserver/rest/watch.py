@@ -69,18 +69,18 @@ class Watcher:
 
     async def start(self) -> AsyncIterator[bytes]:
         """Wait for the state that the watch starts from (raises StatusError), then return the stream."""
-        options, cache = self._options, self._cache
+        options = self._options
         wants_state = options.send_initial_events or (
             options.send_initial_events is None and options.resource_version in ("", "0")
         )
         if wants_state or not options.resource_version:
             await self._reader.reach(options.resource_version)
-            await self._reader.settled(self._kind)
-            self._after = self._cacher.shown_by(cache)
+            self._after = self._cacher.shown_by(await self._reader.settled(self._kind))
         else:
             self._after = parse_version(options.resource_version)  # list_options has validated it
             await self._cacher.wait_for(self._after, FRESH_TIMEOUT)
         self._reader.check_readable(self._kind, self._namespace, options)
+        cache = self._cache = self._cacher.of(self._kind)  # a changed definition may have replaced it
         self._generation = cache.generation
         if wants_state:
             self.position = cache.end
