@@ -291,6 +291,13 @@ class InformerFactory:
         self._client = client
         self._informers: dict[tuple[Any, ...], Informer] = {}
         self._group: asyncio.TaskGroup | None = None
+        self._whole: InformerFactory | None = None
+
+    def part(self) -> InformerFactory:
+        """A factory that hands out the informers of this one, and waits only for those it was asked for."""
+        part = InformerFactory(self._client)
+        part._whole = self
+        return part
 
     def informer(
         self,
@@ -303,7 +310,11 @@ class InformerFactory:
         """The shared informer. If `run` has already begun, a new one starts at once."""
         identity = (gvr, namespace, label_selector, field_selector)
         informer = self._informers.get(identity)
-        if informer is None:
+        if informer is None and self._whole is not None:
+            informer = self._informers[identity] = self._whole.informer(
+                gvr, namespace=namespace, label_selector=label_selector, field_selector=field_selector
+            )
+        elif informer is None:
             informer = self._informers[identity] = Informer(
                 self._client,
                 gvr,

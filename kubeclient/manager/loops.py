@@ -10,7 +10,7 @@ import abc
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import ClassVar, Generic, Protocol, TypeVar
 
 from apimachinery import errors
@@ -25,7 +25,7 @@ from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.workqueue import FailureLimiter, WorkQueue
 
 SETTLE_RETRY = 0.25  # seconds until the next look at a key whose writes the store does not show yet
-SYNC_TIMEOUT = 120.0  # seconds for the first lists; then the process logs what is missing and starts over
+SYNC_TIMEOUT = 60.0  # seconds between warnings about a controller that still waits for its first lists
 
 OptionsT = TypeVar("OptionsT")
 T = TypeVar("T")
@@ -220,18 +220,24 @@ async def run_controllers(
         return recorders.setdefault(component, EventRecorder(client, component))
 
     ctx = Context(client, informers, RealClock(), options, recorder, accounts or {})
-    controllers = [build(ctx) for build in builders]
+    parts = [informers.part() for _ in builders]
+    controllers = [build(replace(ctx, informers=own)) for build, own in zip(builders, parts, strict=True)]
     async with asyncio.TaskGroup() as group:
         group.create_task(informers.run(), name="informers")
         for component, each in recorders.items():
             group.create_task(each.run(), name=f"events/{component}")
-        await informers.wait_synced(SYNC_TIMEOUT)
-        log.info("informers synced, starting", extra={"controllers": len(controllers)})
-        for controller in controllers:
-            group.create_task(_named(controller), name=controller.name)
+        log.info("starting", extra={"controllers": len(controllers)})
+        for controller, own in zip(controllers, parts, strict=True):
+            group.create_task(_named(controller, own), name=controller.name)
 
 
-async def _named(controller: Runnable) -> None:
+async def _named(controller: Runnable, informers: InformerFactory) -> None:
+    """Run a controller once its own informers have synced. A resource that fails does not hold the others."""
+    while not informers.synced:
+        try:
+            await informers.wait_synced(SYNC_TIMEOUT)
+        except TimeoutError as error:
+            log.warning("not started yet: %s", error, extra={"controller": controller.name})
     try:
         await controller.run()
     except Exception:
