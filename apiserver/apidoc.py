@@ -7,15 +7,16 @@ python -m apiserver.apidoc --write  write docs/api.md
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from apimachinery.scheme import ALL_VERBS, Kind
 from apiserver.admission import plugins
 from apiserver.kinds import SCHEME
-from apiserver.options import BETA
+from apiserver.options import BETA, GATES
 from apiserver.rest.discovery import SUBRESOURCE_KINDS
 from apiserver.rest.reviews import EXTRAS
+from componentbase import nodegates
 from componentbase.version import GIT_VERSION
 
 PATH = Path(__file__).resolve().parents[1] / "docs" / "api.md"
@@ -53,7 +54,7 @@ DIFFERENT = (
 
 def document() -> str:
     """The whole page."""
-    parts = (_head(), _served(), _reviews(), _admission(), _missing(), _different())
+    parts = (_head(), _served(), _reviews(), _admission(), _gates(), _missing(), _different())
     return "\n".join(line for part in parts for line in part) + "\n"
 
 
@@ -124,6 +125,26 @@ def _admission() -> Iterator[str]:
     for plugin in plugins.ORDER:
         off = " (off unless enabled)" if plugin.__name__ in plugins.DEFAULT_OFF else ""
         yield f"- {plugin.__name__}{off}"
+    yield ""
+
+
+def _gates() -> Iterator[str]:
+    def listed(names: Iterable[str]) -> str:
+        return ", ".join(f"`{name}`" for name in sorted(names))
+
+    yield from (
+        "## Feature gates",
+        "",
+        "No gate can be switched. A flag or file may name one with its value.",
+        "",
+    )
+    for value, word in ((True, "on"), (False, "off")):
+        if names := [name for name in GATES if GATES[name] is value]:
+            yield f"- API server, {word}: {listed(names)}"
+    yield f"- Kubelet, on: {listed(nodegates.WORKING)}"
+    yield from ("", "Kubernetes has these by default, and the kubelet does not:", "")
+    for name, effect in nodegates.ABSENT.items():
+        yield f"- `{name}`: {effect}"
     yield ""
 
 

@@ -62,14 +62,16 @@ class Lab:
 
 
 @contextlib.contextmanager
-def standing(controllers: int = 3, workers: int = 3) -> Iterator[Lab]:
-    """A lab that is not started yet. At the end, everything that runs of it is stopped."""
+def standing(controllers: int = 3, workers: int = 3, units: dict[str, object] | None = None) -> Iterator[Lab]:
+    """A lab that is not started yet, with changed `units` by host. At the end, all of it is stopped."""
     with tempfile.TemporaryDirectory(prefix="hardway-bench-") as folder:
         document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
         document["name"], document["outside"] = "bench", OUTSIDE
         counts = {"controller": controllers, "worker": workers, "balancer": 1}
         by_role = {role: [host for host in document["hosts"] if host["role"] == role] for role in counts}
         document["hosts"] = [host for role, count in counts.items() for host in by_role[role][:count]]
+        for host in document["hosts"]:
+            host["units"] = (units or {}).get(host["name"], {})
         lab = Lab(parse(document), State("bench", Path(folder) / "state"), Path(folder) / "bench.yaml")
         lab.file.write_text(yaml.safe_dump(document))
         try:

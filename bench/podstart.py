@@ -46,10 +46,10 @@ class Figures:
     cpu: Costs
 
 
-def pod(name: str) -> Object:
+def pod(name: str, node: str = NODE) -> Object:
     """A pod for the measured node, with one container that sleeps."""
     container = {"name": "main", "image": IMAGE, "command": COMMAND}
-    spec = {"nodeSelector": {"kubernetes.io/hostname": NODE}, "terminationGracePeriodSeconds": 0}
+    spec = {"nodeSelector": {"kubernetes.io/hostname": node}, "terminationGracePeriodSeconds": 0}
     metadata = {"name": name, "namespace": SPACE}
     return {
         "apiVersion": "v1",
@@ -77,7 +77,7 @@ async def until(client: RestClient, enough: Callable[[dict[str, Object]], bool],
                     return
 
 
-async def started(client: RestClient, count: int) -> float:
+async def started(client: RestClient, count: int, node: str = NODE) -> float:
     """Start `count` pods. Returns the seconds until a watch shows all of them Ready."""
     version = (await client.list(PODS, SPACE))["metadata"]["resourceVersion"]
     began = time.perf_counter()
@@ -86,7 +86,7 @@ async def started(client: RestClient, count: int) -> float:
             until(client, lambda seen: sum(map(is_ready, seen.values())) == count, version)
         )
         for number in range(count):
-            group.create_task(client.create(PODS, pod(f"p{number}")))
+            group.create_task(client.create(PODS, pod(f"p{number}", node)))
         await all_ready
         return time.perf_counter() - began
 
@@ -104,7 +104,7 @@ async def emptied(client: RestClient, shims: Callable[[], int], left: int) -> No
 
 
 @contextlib.asynccontextmanager
-async def _namespace(client: RestClient) -> AsyncIterator[None]:
+async def namespace(client: RestClient) -> AsyncIterator[None]:
     await client.create(NAMESPACES, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SPACE}})
     try:
         async with asyncio.timeout(LIMIT):
@@ -143,7 +143,7 @@ def _per_pod(rounds: list[Costs]) -> Costs:
 
 async def through_the_cluster(topology: Topology, state: State, kubeconfig: Path) -> Figures:
     """Times from create to Ready, through API server, scheduler and kubelet."""
-    async with RestClient.from_kubeconfig(kubeconfig) as client, _namespace(client):
+    async with RestClient.from_kubeconfig(kubeconfig) as client, namespace(client):
 
         def shims() -> int:
             found = processes(topology, state)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import yamldoc
+from componentbase import nodegates
 from kubelet.config.fields import FIXED, MOOT, USED, flag, number, seconds, text
 from kubelet.config.periods import Period, periods
 from kubelet.config.thresholds import DEFAULT_HARD, SIGNALS, amount
@@ -312,31 +313,13 @@ def _user_namespaces(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
             raise ConfigurationError("userNamespaces.idsPerPod: must be a multiple of 65536")
 
 
-GATES = {
-    **dict.fromkeys(
-        (
-            *("ComponentFlagz", "ComponentStatusz"),
-            *("ContainerRestartRules", "GracefulNodeShutdown", "GracefulNodeShutdownBasedOnPodPriority"),
-            *("ImageVolume", "InPlacePodLevelResourcesVerticalScaling", "InPlacePodVerticalScaling"),
-            *("KubeletCrashLoopBackOffMax", "NodeLogQuery", "NodeSwap"),
-            *("PodLevelResources", "RecursiveReadOnlyMounts", "RotateKubeletServerCertificate"),
-            *("SidecarContainers", "SupplementalGroupsPolicy", "UserNamespacesSupport"),
-        ),
-        True,
-    ),
-    **dict.fromkeys(("CPUManager", "DynamicResourceAllocation", "MemoryManager", "MemoryQoS"), False),
-    **dict.fromkeys(("KubeletEnsureSecretPulledImages", "QOSReserved", "TopologyManager"), False),
-}
-"""The feature gates and their only supported value."""
-
-
 def _feature_gates(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     for name, value in tree.items():
         if name == "KubeletInUserNamespace":
             continue  # it makes the real kubelet ignore errors that this one does not have
-        if name not in GATES:
+        if name not in nodegates.VALUES:
             raise ConfigurationError(f"featureGates: unrecognized feature gate: {name}")
-        if value is not GATES[name]:
+        if value is not nodegates.VALUES[name]:
             raise ConfigurationError(f"featureGates.{name}: {value!r} is not supported")
 
 

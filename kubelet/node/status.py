@@ -9,6 +9,7 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.objects import Object
+from componentbase import nodegates
 from kubelet.config.thresholds import DEFAULT_HARD, amount
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Abilities
@@ -243,6 +244,7 @@ def node_status(
         "images": image_list(images, spec.max_images),
         "runtimeHandlers": handler_list(able),
         "features": {"supplementalGroupsPolicy": able.supplemental_groups_policy},
+        "declaredFeatures": list(nodegates.DECLARED),
         "conditions": made,
     }
 

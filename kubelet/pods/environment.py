@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from kubelet.pods import envfile
 from kubelet.pods.expand import expand
 from kubelet.pods.resources import milli, whole
 from kubelet.pods.spec import known_containers
@@ -31,6 +32,8 @@ class Sources:
     pod_ips: tuple[str, ...] = ()
     host_ips: tuple[str, ...] = ()
     allocatable: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[tuple[str, str], str | None] = field(default_factory=dict)
+    """The texts for `fileKeyRef`, by volume and path."""
 
 
 def references(spec: Mapping[str, Any]) -> tuple[set[str], set[str]]:
@@ -144,7 +147,27 @@ def _value(
         return _key(origin["configMapKeyRef"], sources.configmaps, "configmap", pod, secret=False)
     if "secretKeyRef" in origin:
         return _key(origin["secretKeyRef"], sources.secrets, "secret", pod, secret=True)
+    if "fileKeyRef" in origin:
+        return _file_key(origin["fileKeyRef"], sources)
     raise ConfigError(f"env {variable['name']}: valueFrom {sorted(origin)} is not supported")
+
+
+def file_references(container: Mapping[str, Any]) -> set[tuple[str, str]]:
+    """The volume and path of each file that a container's variables come from."""
+    found = ((variable.get("valueFrom") or {}).get("fileKeyRef") for variable in container.get("env") or ())
+    return {(each["volumeName"], each["path"]) for each in found if each}
+
+
+def _file_key(reference: Mapping[str, Any], sources: Sources) -> str | None:
+    key, text = reference["key"], sources.files.get((reference["volumeName"], reference["path"]))
+    where = f'"{reference["path"]}" of volume "{reference["volumeName"]}"'
+    try:
+        value = envfile.value_of(text or "", key)
+    except ValueError as error:
+        raise ConfigError(f"couldn't parse env file {where}: {error}") from error
+    if value is None and not reference.get("optional"):
+        raise ConfigError(f'environment variable key "{key}" not found in file {where}')
+    return value
 
 
 def _key(

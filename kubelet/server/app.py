@@ -132,6 +132,8 @@ class Server:
         elif first == "pods":
             items = [self._shown(uid) for uid in sorted(self._kubelet.workers.uids())]
             await respond_json(send, {"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items})
+        elif first == "checkpoint":
+            await respond(send, 501, "checkpoints of containers (ContainerCheckpoint) are not supported\n")
         elif first == "runningpods":
             await respond_json(send, running_pods(self._kubelet))
         elif (

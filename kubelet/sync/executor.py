@@ -25,7 +25,7 @@ from kubelet.pods.config import (
     hosts_file,
     sandbox_config,
 )
-from kubelet.pods.environment import ConfigError, Sources, environment, references
+from kubelet.pods.environment import ConfigError, Sources, environment, file_references, references
 from kubelet.pods.observed import PodView
 from kubelet.pods.spec import about_container, find_container
 from kubelet.pods.status import Waiting, pod_ips
@@ -37,7 +37,7 @@ from kubelet.sync.stopping import Stopper
 from kubelet.sync.work import Pod, Recorder
 from kubelet.volumes.claims import read_only
 from kubelet.volumes.manager import SUB_PATHS
-from kubelet.volumes.mounts import Given, bind_sub_path, mounts
+from kubelet.volumes.mounts import Given, bind_sub_path, mounts, read_in_volume
 
 log = logging.getLogger(__name__)
 
@@ -274,7 +274,7 @@ class Executor:
     ) -> pb.ContainerConfig:
         """The container's configuration, with the files that it names. Raises `ConfigError`."""
         try:
-            env = environment(pod, container, await self._env_sources(pod, view))
+            env = environment(pod, container, await self._env_sources(pod, container, view, given))
             places = await self._volume_mounts(pod, container, given, env)
             places += await self._managed_files(pod, container, attempt, view, places)
             _map_users(places, users_of(config))
@@ -303,9 +303,11 @@ class Executor:
 
         return await asyncio.to_thread(mounts, container, given, env, bind)
 
-    async def _env_sources(self, pod: Pod, view: PodView) -> Sources:
+    async def _env_sources(
+        self, pod: Pod, container: Mapping[str, Any], view: PodView, given: Given
+    ) -> Sources:
         namespace = pod["metadata"].get("namespace", "default")
-        configmaps, secrets = references(pod["spec"])
+        configmaps, secrets = references({"containers": [container]})
         facts = self._sources(pod)
         return Sources(
             configmaps={name: await self._objects.configmap(namespace, name) for name in configmaps},
@@ -314,6 +316,10 @@ class Executor:
             pod_ips=pod_ips(pod["spec"], view, facts.host_ips),
             host_ips=facts.host_ips,
             allocatable=facts.allocatable,
+            files={
+                (volume, path): await asyncio.to_thread(read_in_volume, given.places[volume], path)
+                for volume, path in file_references(container)
+            },
         )
 
     async def _managed_files(

@@ -28,6 +28,8 @@ _PROPAGATION = {
     "Bidirectional": pb.PROPAGATION_BIDIRECTIONAL,
 }
 
+LARGEST_ENV_FILE = 4 << 20  # bytes; the kernel accepts less as the environment of a process
+
 Bind = Callable[[Path, str, str], Path]
 """Binds a subPath to a path of its own. The arguments are the volume's directory, the subPath and a name."""
 
@@ -125,3 +127,22 @@ def _prepare(place: Path, directory: bool) -> None:
         place.rmdir() if place.is_dir() else place.unlink()
     place.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
     place.mkdir(exist_ok=True) if directory else place.touch()
+
+
+def read_in_volume(volume: Path, path: str) -> str | None:
+    """A container's env file; None if there is none. Blocking; raises `ConfigError`, OSError."""
+    with beneath.opened(volume, os.O_PATH | os.O_CLOEXEC) as root:
+        try:
+            found = beneath.reach(root, path)
+        except FileNotFoundError:
+            return None
+    try:
+        if not stat.S_ISREG(os.fstat(found).st_mode):  # opening a pipe would never end
+            raise ConfigError(f'env file "{path}" is no regular file')
+        with Path(beneath.by_descriptor(found)).open("rb") as file:
+            content = file.read(LARGEST_ENV_FILE + 1)
+    finally:
+        os.close(found)
+    if len(content) > LARGEST_ENV_FILE:
+        raise ConfigError(f'env file "{path}" has more than {LARGEST_ENV_FILE} bytes')
+    return content.decode("utf-8-sig", "replace")

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import base64
+import os
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.pods import config, resources, security
+from kubelet.pods import config, envfile, resources, security
 from kubelet.pods.config import NodeFacts
 from kubelet.pods.environment import ConfigError, Sources, environment
 from kubelet.pods.expand import expand
+from kubelet.volumes.mounts import read_in_volume
 from tests.kubelet.builders import container, pod
 
 NODE = NodeFacts(
@@ -243,3 +246,34 @@ def test_root_is_forbidden_where_the_pod_says_so() -> None:
             security.security_context(made, container(), image)
     allowed = security.security_context(made, container(), pb.Image(uid=pb.Int64Value(value=1000)))
     assert allowed.run_as_user.value == 1000
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("KEY='a b'", "a b"),
+        ("# note\r\n\r\n  X='KEY=1' # more\r\nKEY='$(A) \\ \"#'\r\nKEY='second'", '$(A) \\ "#'),
+        ("X='one\nKEY=two'\nKEY='three\nfour'\n", "three\nfour"),
+        ("KEY=''", ""),
+        ("KEYS='1'\n# KEY='2'", None),
+    ],
+)
+def test_values_of_an_env_file(text: str, expected: str | None) -> None:
+    assert envfile.value_of(text, "KEY") == expected
+
+
+@pytest.mark.parametrize("line", ["KEY=plain", 'KEY="double"', "KEY='open", "KEY", "KEY='a'b", "='a'"])
+def test_a_wrong_line_of_an_env_file_is_named(line: str) -> None:
+    with pytest.raises(ValueError, match="line 2 is not"):
+        envfile.value_of(f"A='1'\n{line}\n", "KEY")
+
+
+def test_an_env_file_must_be_a_file_inside_its_volume(tmp_path: Path) -> None:
+    (tmp_path / "env").write_text("A='1'")
+    (tmp_path / "link").symlink_to("../outside")
+    os.mkfifo(tmp_path / "pipe")
+    assert (read_in_volume(tmp_path, "env"), read_in_volume(tmp_path, "none")) == ("A='1'", None)
+    with pytest.raises(OSError, match="leads outside"):
+        read_in_volume(tmp_path, "link")
+    with pytest.raises(ConfigError, match="no regular file"):
+        read_in_volume(tmp_path, "pipe")

@@ -1,0 +1,88 @@
+"""Whatever validation accepts, the kubelet can read: it plans the pod, or refuses it with a message."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import defaultdict
+from pathlib import Path
+
+import pytest
+
+from apimachinery.objects import Object
+from kubelet.cri.fake import ABLE
+from kubelet.cri.pb import api_pb2 as pb
+from kubelet.linux import cgroups
+from kubelet.node import eviction
+from kubelet.objects import payload, watched
+from kubelet.pods import config, hostports, isolation, resize, resources, spec, sysctls
+from kubelet.pods.environment import ConfigError, Sources, environment
+from kubelet.pods.plan import compute_pod_actions
+from kubelet.pods.restarts import marked
+from kubelet.pods.status import Facts, pod_status
+from kubelet.volumes import claims
+from kubelet.volumes.mounts import Given, mounts
+from tests.kubelet.builders import EXITED, NOW, RUNNING, sandbox, seen, view
+from tests.kubelet.validpods import valid_pod
+
+NODE = config.NodeFacts("n", ("10.240.0.20",), ("10.32.0.10",))
+ROOM = {"cpu": "2", "memory": "1Gi", "pods": "110"}
+OBJECTS = {name: {"data": {"a": "YQ=="}} for name in "acv"}
+SOURCES = Sources(OBJECTS, OBJECTS, allocatable=ROOM)
+
+
+def admit(pod: Object) -> None:
+    isolation.refusal(pod["spec"], ABLE, isolation.Guards())
+    sysctls.forbidden_sysctl(pod["spec"], ())
+    resources.insufficient(pod, [pod], ROOM)
+    hostports.conflict(pod, [pod])
+    eviction.storage_excess(pod, {}, {})
+    watched.referred(pod)
+    cgroups.of_pod(pod["spec"])
+
+
+def configure(pod: Object) -> None:
+    volumes = pod["spec"].get("volumes") or ()
+    for volume in volumes:
+        claims.claim_name(pod, volume)
+        spec.mount_points_in(pod["spec"], volume["name"])
+        if any(kind in volume for kind in payload.CONTENT_KINDS):
+            with contextlib.suppress(payload.VolumeError, ConfigError):
+                payload.files(pod, volume, payload.Material(SOURCES, defaultdict(str)))
+    with contextlib.suppress(ConfigError):
+        config.sandbox_config(pod, NODE, 0)
+        config.hosts_file(pod, NODE, ["10.200.0.2"], "")
+    given = Given(
+        {each["name"]: Path("/v") for each in spec.used_volumes(pod["spec"])},
+        {},
+        claims.read_only(pod["spec"]),
+    )
+    for each in spec.known_containers(pod["spec"]):
+        with contextlib.suppress(ConfigError):
+            places = mounts(each, given, {"a": "b"}, lambda volume, *_: volume)
+            config.container_config(pod, each, attempt=0, env={}, mounts=places, image=pb.Image(), node=NODE)
+        with contextlib.suppress(ConfigError):
+            environment(pod, each, SOURCES)
+
+
+def plan(pod: Object) -> None:
+    names = [each["name"] for each in spec.known_containers(pod["spec"])]
+    states = [view(sandbox(), *(seen(name, state, code=1) for name in names)) for state in (RUNNING, EXITED)]
+    for state in (view(), view(sandbox()), *states):
+        compute_pod_actions(pod, marked(pod["spec"], state), now=NOW, backoffs={}, probed={})
+        for finished in (False, True):
+            assert pod_status(pod, state, Facts(NOW, NODE.ips, finished=finished))["phase"]
+    sizes = resize.sizes(pod["spec"])
+    assert resize.same_sizes(resize.sizes(resize.with_sizes(pod, sizes)["spec"]), sizes)
+
+
+@pytest.mark.parametrize(
+    "seeds", [range(25), pytest.param(range(25, 500), marks=pytest.mark.slow)], ids=["few", "many"]
+)
+def test_the_kubelet_can_read_every_valid_pod(seeds: range) -> None:
+    for seed in seeds:
+        pod = valid_pod(seed)
+        try:
+            for step in (admit, configure, plan):
+                step(pod)
+        except Exception as error:
+            raise AssertionError(f"seed {seed}: {pod['spec']}") from error
