@@ -19,7 +19,7 @@ PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase cont
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
 PLAIN := $(addprefix test-,serial e2e chaos rootless embedded world machines etcd browser released)
-PARTS := test-slow test-random $(PLAIN) test-labs
+PARTS := test-slow test-random test-http $(PLAIN) test-labs
 
 # Tests and measurements need nothing of the world, so their clusters have no way out.
 labs robustness bench: export HARDWAY_OUTSIDE := none
@@ -71,6 +71,11 @@ GUEST ?= /var/tmp/hardway-guest
 test-guest: ## Follow the README on a stock Debian 13 in qemu, as a user with sudo
 	@tests/guest/guest.sh build $(GUEST)
 	@tests/guest/guest.sh run $(GUEST) tests/guest/checks.sh
+
+# The API's tests over a socket, in both versions of HTTP.
+test-http: $(TESTS)
+	@HARDWAY_HTTP=1.1 $(PYTEST) $(TWO) --part quick tests/apiserver
+	@HARDWAY_HTTP=2 $(PYTEST) $(TWO) --part quick tests/apiserver
 
 test-labs: $(TESTS)
 	@$(PYTEST) --part labs

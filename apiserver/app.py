@@ -452,6 +452,7 @@ def _tls(values: Any) -> ssl.SSLContext:
         *_serving_pair(values),
         authorities or None,
         report_unverified=bool(authorities),  # the answer is then a 401 instead of a failed handshake
+        http2=True,
     )
     if values.tls_min_version == "VersionTLS13":
         context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -510,6 +511,7 @@ async def _serve(server: Server, values: Any, context: ssl.SSLContext) -> None:
                 port=values.secure_port,
                 ssl_context=context,
                 shutdown_grace=SHUTDOWN_GRACE,
+                max_streams=values.http2_max_streams_per_connection,
                 on_listening=listening,
             ),
             name="listener",

@@ -175,6 +175,7 @@ def _serving(out: Flags) -> None:
     out.string("advertise-address", "", "The address at which other hosts reach this server.")
     out.string("bind-address", "0.0.0.0", "Address to listen on.")
     out.integer("secure-port", 6443, "Port to listen on.")
+    out.integer("http2-max-streams-per-connection", 0, "Maximum of requests on one connection; 0 means 1000.")
     out.string(
         "cert-dir",
         "/var/run/kubernetes",

@@ -39,8 +39,9 @@ def server_context(
     require_client: bool = False,
     *,
     report_unverified: bool = False,
+    http2: bool = False,
 ) -> ssl.SSLContext:
-    """A context for a listener.
+    """A context for a listener. With `http2`, it prefers that to HTTP/1.1.
 
     With `client_ca`, clients are asked for a certificate. They may connect without one, unless
     `require_client` is set.
@@ -55,6 +56,8 @@ def server_context(
         raise ValueError("a certificate cannot be required and its failure only be reported")
     context = LenientContext(ssl.PROTOCOL_TLS_SERVER)
     _harden(context)
+    if http2:
+        context.set_alpn_protocols(["h2", "http/1.1"])
     _load_chain(context, cert, key)
     if client_ca is not None:
         _load_ca(context, client_ca)

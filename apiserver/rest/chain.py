@@ -35,6 +35,7 @@ from apiserver.request.message import (
     warning_header,
 )
 from apiserver.rest.audit import Audit, AuditAnswer, AuditRequest
+from apiserver.rest.compression import Compress
 from apiserver.rest.impersonation import Impersonation
 from apiserver.rest.meters import Meters
 from apiserver.rest.render import failed
@@ -69,6 +70,7 @@ def chain(
     """The steps in the order of the request. The answer passes them in the opposite order."""
     return [
         Middleware(Describe),
+        Middleware(Compress),
         Middleware(AddHeaders),
         Middleware(Measure),
         Middleware(AuditAnswer, audit),

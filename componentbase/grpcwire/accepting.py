@@ -46,6 +46,11 @@ class ServerConnection(ServerEnd[Stream]):
         else:
             self._accept(_Accepted(self, id, self.limits.max_message), request)
 
+    def _end_local(self, stream: Stream) -> None:
+        """After the status, the rest of the request is not wanted (RFC 9113, section 8.1)."""
+        super()._end_local(stream)
+        self.reset(stream, ErrorCode.NO_ERROR)
+
     def respond(self, stream: Stream, message: bytes) -> None:
         """Answer a unary call with OK."""
         self.respond_headers(stream)

@@ -1,5 +1,8 @@
 r"""Serve an ASGI application over HTTP/1.1 and TLS, with three additions to uvicorn.
 
+If the TLS context offers HTTP/2 and the client takes it, `componentbase.http2.asgi` serves the connection
+instead. It has the same additions, except for upgrades.
+
 Every request's scope has the client's certificate, which is read once per connection:
 
     scope["extensions"]["tls"] = {"peer_cert_der": bytes | None}
@@ -27,6 +30,7 @@ import socket
 import ssl
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from email.utils import formatdate
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
@@ -38,6 +42,7 @@ from uvicorn.server import ServerState
 
 from componentbase import tlsutil
 from componentbase.http.stream import RawStream
+from componentbase.http2 import asgi
 
 if TYPE_CHECKING:
     from uvicorn._types import ASGI3Application, ASGIReceiveCallable, ASGISendCallable, Scope
@@ -225,16 +230,38 @@ def listen(host: str, port: int) -> socket.socket:
     return sock
 
 
-class Connections:
-    """HTTP/1.1 for connections that another server accepts."""
+class _ByAlpn(asyncio.Protocol):
+    """Passes a connection to the protocol that its TLS handshake has chosen."""
 
-    def __init__(self, app: Any, keep_alive: int = KEEP_ALIVE) -> None:
-        self._config, self._state = _config(app, keep_alive), _DatedState()
+    def __init__(self, connections: Connections) -> None:
+        self._connections = connections
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        chosen = transport.get_extra_info("ssl_object").selected_alpn_protocol()
+        protocol = self._connections.http2() if chosen == "h2" else self._connections.protocol()
+        transport.set_protocol(protocol)
+        protocol.connection_made(transport)
+
+
+class Connections:
+    """The connections of one server. Another server may accept them."""
+
+    def __init__(self, app: Any, keep_alive: int = KEEP_ALIVE, max_streams: int = 0) -> None:
+        self._config = _config(app, keep_alive)
+        self._state = state = _DatedState()
+        limits = replace(asgi.LIMITS, max_streams=max_streams) if max_streams > 0 else asgi.LIMITS
+        self._site = asgi.Site(
+            app, state.connections, state.tasks, lambda: state.default_headers, keep_alive, limits
+        )
 
     def protocol(self) -> asyncio.Protocol:
-        """A protocol for one new connection."""
+        """A protocol for one new connection of HTTP/1.1."""
         loop = asyncio.get_running_loop()
         return Protocol(config=self._config, server_state=self._state, app_state={}, _loop=loop)
+
+    def http2(self) -> asyncio.Protocol:
+        """A protocol for one new connection of HTTP/2."""
+        return asgi.Protocol(self._site)
 
     async def run(self) -> None:
         """Wait until cancelled. The connections need no task."""
@@ -254,20 +281,21 @@ async def serve(
     ssl_context: ssl.SSLContext | None = None,
     shutdown_grace: float = 5.0,
     keep_alive: int = KEEP_ALIVE,
+    max_streams: int = 0,
     on_listening: Callable[[int], None] | None = None,
 ) -> None:
     """Serve `app` until cancelled, on `host`:`port` or on a bound socket.
 
     When cancelled, it stops listening, closes idle connections, gives requests `shutdown_grace` seconds, and
     then cancels them. `on_listening` is called with the port once connections are accepted. Raises OSError if
-    the address is in use.
+    the address is in use. `max_streams` limits the requests on one connection of HTTP/2; 0 is the default.
 
     ASGI lifespan events are not sent: each daemon opens and closes its own resources.
     """
     sock = sock if sock is not None else listen(host, port)
-    connections = Connections(app, keep_alive)
+    connections = Connections(app, keep_alive, max_streams)
     server = await asyncio.get_running_loop().create_server(
-        connections.protocol,
+        partial(_ByAlpn, connections) if ssl_context else connections.protocol,
         sock=sock,
         backlog=2048,
         ssl=ssl_context,
@@ -319,18 +347,19 @@ def _date_header(second: int) -> list[tuple[bytes, bytes]]:
 async def _drain(state: ServerState, grace: float) -> None:
     for connection in list(state.connections):
         connection.shutdown()
-    running = list(state.tasks)
-    if running:
-        _, late = await asyncio.wait(running, timeout=grace)
-        for task in late:
-            task.cancel()
-        if late:
-            await asyncio.wait(late, timeout=grace)
-    # Closing takes a few turns of the loop. Over TLS it also takes a response of the client.
-    for _ in range(_CLOSING_TURNS):
-        if not state.connections:
-            break
-        await asyncio.sleep(0.01)
+    loop = asyncio.get_running_loop()
+    end, turns = loop.time() + grace, _CLOSING_TURNS
+    # Closing takes a few turns of the loop. Over TLS it also takes a response of the client. Until a client
+    # of HTTP/2 has heard of the shutdown, it may start more requests.
+    while state.tasks or (state.connections and turns):
+        if not state.tasks:
+            turns -= 1
+            await asyncio.sleep(0.01)
+        elif late := (await asyncio.wait(state.tasks, timeout=max(end - loop.time(), 0)))[1]:
+            for task in late:
+                task.cancel()
+            if (await asyncio.wait(late, timeout=grace))[1]:
+                break
     for connection in list(state.connections):
         connection.transport.abort()
     await asyncio.sleep(0)

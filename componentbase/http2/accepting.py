@@ -84,11 +84,6 @@ class ServerEnd(Connection[S]):
         if not ended:
             self.out.append(frames.rst_stream(id, ErrorCode.NO_ERROR))
 
-    def _end_local(self, stream: S) -> None:
-        """After the response, the rest of the request is not wanted (section 8.1)."""
-        super()._end_local(stream)
-        self.reset(stream, ErrorCode.NO_ERROR)
-
     def drain(self, *, final: bool) -> None:
         """Announce the shutdown (section 6.8).
 

@@ -1,7 +1,8 @@
 """One whole apiserver in the test's event loop, reached through httpx without a socket.
 
 It uses the store in memory. With HARDWAY_ETCD_SERVERS it uses those members and deletes their content
-(`python -m tests.apiserver.on_etcd` starts one and runs all tests with it).
+(`python -m tests.apiserver.on_etcd` starts one and runs all tests with it). With HARDWAY_HTTP=1.1 or 2 the
+requests go over a socket, in that version of HTTP.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from apiserver.storage import codec, transform
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import PREFIX, Store
 from apiserver.storage.memory import MemoryStore
+from componentbase.http.server import Connections
 from etcdlite.client import EtcdClient
 
 FLAGS = (
@@ -36,6 +38,7 @@ FLAGS = (
     "--allow-privileged=true",
 )
 READY_SECONDS = 20.0
+HTTP = os.environ.get("HARDWAY_HTTP", "")
 MEMBERS = [url for url in os.environ.get("HARDWAY_ETCD_SERVERS", "").split(",") if url]
 
 
@@ -145,11 +148,31 @@ async def _served(
     store: Store, flags: Sequence[str], signer: ExternalSigner | None
 ) -> AsyncIterator[Harness]:
     server = Server(options.parse([*FLAGS, *flags]), store, ByHeader(), signer)
-    transport = httpx.ASGITransport(server.app)
-    async with server.running(), httpx.AsyncClient(transport=transport, base_url="https://test") as client:
+    async with server.running(), client_of(server.app, HTTP) as client:
         async with asyncio.timeout(READY_SECONDS):
             await server.bootstrap.finished.wait()
         yield Harness(server, store, client)
+
+
+@contextlib.asynccontextmanager
+async def client_of(app: Any, version: str) -> AsyncIterator[httpx.AsyncClient]:
+    """A client that reaches `app` by this version of HTTP, or without a socket if none is given."""
+    if not version:
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="https://test") as client:
+            yield client
+        return
+    connections = Connections(app)
+    protocol = {"1.1": connections.protocol, "2": connections.http2}[version]
+    listener = await asyncio.get_running_loop().create_server(protocol, "127.0.0.1", 0)
+    url = f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
+    unlimited = httpx.Limits(max_connections=None)
+    transport = httpx.AsyncHTTPTransport(False, http1=version != "2", http2=version == "2", limits=unlimited)
+    try:
+        async with httpx.AsyncClient(transport=transport, base_url=url, timeout=None) as client:
+            yield client
+    finally:
+        listener.close()
+        await connections.end(0.1)
 
 
 def run(test: Callable[[Harness], Coroutine[Any, Any, None]], *flags: str) -> None:

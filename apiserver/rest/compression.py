@@ -1,0 +1,84 @@
+"""Compresses large answers by Kubernetes' rule: gzip at its fastest level, above 128 KiB, if it is accepted.
+
+Watches, logs and proxied connections are left alone, because their clients wait for each piece.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import zlib
+from dataclasses import dataclass
+from typing import Final
+
+from apiserver.flowcontrol.flow import is_long_running
+from apiserver.request.message import STATE, App, Message, Receive, Request, Scope, Send
+
+THRESHOLD: Final = 128 << 10  # bytes
+_PIECE: Final = 256 << 10  # bytes that are compressed before other requests get their turn
+_GZIP: Final = 16 + zlib.MAX_WBITS
+
+
+@dataclass(slots=True)
+class Compress:
+    """The step of the chain."""
+
+    app: App
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        accepted = map(str.strip, request.headers.get("accept-encoding", "").split(","))
+        if "gzip" in accepted and request.method != "HEAD" and not is_long_running(request.info):
+            send = _Answer(send).send
+        await self.app(scope, receive, send)
+
+
+class _Answer:
+    """One answer. If its length is not announced, it is held back until it has ended or is large."""
+
+    def __init__(self, send: Send) -> None:
+        self._send = send
+        self._head: Message | None = None
+        self._held = b""
+        self._packer: zlib._Compress | None = None
+
+    async def send(self, message: Message) -> None:
+        if message["type"] == "http.response.start" and _may_be_compressed(message):
+            self._head = message
+        elif self._head is not None:
+            await self._begin(
+                self._head, self._held + message.get("body", b""), message.get("more_body", False)
+            )
+        elif self._packer is not None:
+            await self._pack(self._packer, message.get("body", b""), message.get("more_body", False))
+        else:
+            await self._send(message)
+
+    async def _begin(self, head: Message, body: bytes, more: bool) -> None:
+        if more and len(body) <= THRESHOLD:
+            self._held = body
+            return
+        self._head, self._held = None, b""
+        if len(body) <= THRESHOLD:
+            await self._send(head)
+            await self._send({"type": "http.response.body", "body": body})
+            return
+        kept = [header for header in head["headers"] if header[0] != b"content-length"]
+        added = [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
+        await self._send({**head, "headers": kept + added})
+        self._packer = zlib.compressobj(1, wbits=_GZIP)
+        await self._pack(self._packer, body, more)
+
+    async def _pack(self, packer: zlib._Compress, body: bytes, more: bool) -> None:
+        for start in range(0, len(body), _PIECE):
+            if packed := packer.compress(body[start : start + _PIECE]):
+                await self._send({"type": "http.response.body", "body": packed, "more_body": True})
+            await asyncio.sleep(0)
+        if not more:
+            await self._send({"type": "http.response.body", "body": packer.flush()})
+
+
+def _may_be_compressed(head: Message) -> bool:
+    headers = dict(head["headers"])
+    length = headers.get(b"content-length", b"")
+    small = length.isdigit() and int(length) <= THRESHOLD
+    return not small and b"content-encoding" not in headers and b"content-range" not in headers

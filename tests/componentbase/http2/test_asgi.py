@@ -1,0 +1,348 @@
+"""An ASGI application over HTTP/2 and TLS, with clients of other makers."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import random
+import weakref
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import httpx
+import orjson
+import pytest
+
+from componentbase import tlsutil
+from componentbase.http import client
+from componentbase.http2 import frames
+from componentbase.http2.frames import ErrorCode
+from componentbase.http2.hpack import Encoder
+from tests.componentbase import test_http
+from tests.componentbase.conftest import Certificates
+from tests.componentbase.http2.peer import Peer, dialled, listening
+from tests.componentbase.test_http import answer, on_loop, read_body
+
+START = {"type": "http.response.start", "status": 200, "headers": []}
+LARGE = random.Random(0).randbytes(3 << 20)
+
+
+class App:
+    """One behaviour for each path."""
+
+    def __init__(self) -> None:
+        self.sent = self.running = 0
+        self.left, self.go = asyncio.Event(), asyncio.Event()
+        self.push: Callable[[bytes], bool] = lambda data: False
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        self.running += 1
+        match scope["path"]:
+            case "/mirror":
+                await answer(send, 200, await read_body(receive))
+            case "/refuse":
+                await answer(send, 403, b"no")
+            case "/wait":
+                await self.go.wait()
+                await answer(send, 200, b"late")
+            case "/watch":
+                self.push = scope["extensions"]["hardway.push"]
+                await self._watch(receive, send)
+            case "/half":
+                await send(START)
+            case "/raise":
+                raise KeyError
+            case "/header":
+                await send({**START, "headers": [(b"a", b"b\r\nc: d")]})
+            case _:
+                await self._describe(scope, receive, send)
+
+    async def _watch(self, receive: Any, send: Any) -> None:
+        async def write() -> None:
+            await send(START)
+            for _ in range(100):
+                await send({"type": "http.response.body", "body": b"x" * 10_000, "more_body": True})
+                self.sent += 1
+
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(write())
+            while (await receive())["type"] != "http.disconnect":
+                pass
+        self.left.set()
+
+    async def _describe(self, scope: Any, receive: Any, send: Any) -> None:
+        tls = scope["extensions"]["tls"]
+        said = {name: scope[name] for name in ("method", "scheme", "path", "root_path", "server")}
+        said |= {
+            "raw": [scope["raw_path"].decode(), scope["query_string"].decode()],
+            "headers": {k.decode(): v.decode() for k, v in scope["headers"] if k != b"connection"},
+            "body": (await read_body(receive)).decode(),
+            "user": tls["peer_cert_der"] and tlsutil.identity(tls["peer_cert_der"]).common_name,
+            "error": tls.get("peer_cert_error"),
+        }
+        await send({**START, "headers": [(b"Connection", b"keep-alive"), (b"X-Own", b"1")]})
+        await send({"type": "http.response.body", "body": orjson.dumps(said)})
+
+
+Talk = Callable[[App, Peer], Awaitable[None]]
+
+
+def talk(certificates: Certificates, test: Talk, **options: Any) -> None:
+    async def main() -> None:
+        app = App()
+        async with listening(certificates, app, **options) as port, dialled(certificates, port) as peer:
+            await test(app, peer)
+
+    on_loop(main)
+
+
+@pytest.mark.parametrize("pair", ["client", "stranger"])
+def test_both_versions_show_the_application_the_same(certificates: Certificates, pair: str) -> None:
+    async def chunks() -> Any:
+        yield b"unknown "
+        yield b"length"
+
+    async def seen(port: int, version: str) -> list[Any]:
+        own = getattr(certificates, pair)
+        context = tlsutil.client_context(certificates.ca, own.cert, own.key)
+        url = f"https://127.0.0.1:{port}/a%2Fb/%C3%BC?x=%20&y=?"
+        async with httpx.AsyncClient(verify=context, http2=version == "HTTP/2", trust_env=False) as asking:
+            answers = [
+                await asking.get(url),
+                await asking.head(url),
+                await asking.put(url, content=b"known"),
+                await asking.post(url, content=chunks()),
+            ]
+        assert all(each.http_version == version and "date" in each.headers for each in answers)
+        return [(each.status_code, each.headers["x-own"], each.content and each.json()) for each in answers]
+
+    async def test() -> None:
+        async with listening(certificates, App()) as port:
+            new = await seen(port, "HTTP/2")
+            assert new == await seen(port, "HTTP/1.1")
+            assert new[0][2]["user"] == ("admin" if pair == "client" else None)
+
+    on_loop(test)
+
+
+def test_upgrades_stay_on_the_older_version(certificates: Certificates) -> None:
+    async def test() -> None:
+        async with listening(certificates, test_http.app) as port:
+            context = tlsutil.client_context(certificates.ca)
+            status, _, stream = await client.dial(
+                f"https://127.0.0.1:{port}/echo", context, test_http.UPGRADE
+            )
+            await stream.write(b"ping")
+            assert (status, await stream.read()) == (101, b"ping")
+            await stream.leave()
+
+    on_loop(test)
+
+
+def test_large_bodies_in_both_directions(certificates: Certificates) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        id = peer.ask("/mirror", "POST", ("expect", "100-continue"), end=False)
+        await peer.until(lambda: peer.heard[id].continued)
+        await peer.upload(id, LARGE)
+        assert (await peer.answer(id)).body == LARGE
+
+    talk(certificates, test)
+
+
+@pytest.mark.parametrize(("times", "reset"), [(1, None), (6, ErrorCode.NO_ERROR)])
+def test_a_body_that_is_not_read_is_dropped_up_to_a_limit(
+    certificates: Certificates, times: int, reset: int | None
+) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        id = peer.ask("/refuse", "POST", end=False)
+        await peer.upload(id, LARGE * times)
+        await peer.answer(peer.ask("/"))
+        heard = peer.heard[id]
+        assert (heard.headers[":status"], heard.body, heard.reset) == ("403", b"no", reset)
+
+    talk(certificates, test)
+
+
+def test_a_slow_watch_holds_only_itself(certificates: Certificates) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        watch = peer.ask("/watch")
+        peer.stalled.add(watch)
+        body = peer.heard[watch].body
+        await peer.until(lambda: len(body) == frames.DEFAULT_WINDOW)
+        assert (await peer.answer(peer.ask("/"))).headers[":status"] == "200"
+        assert app.sent == 6 and not app.push(b"event")
+        peer.h2.increment_flow_control_window(1 << 20, watch)
+        await peer.until(lambda: len(body) == 1_000_000)
+        await peer.answer(peer.ask("/"))
+        assert app.push(b"event")
+        await peer.until(lambda: body.endswith(b"xevent"))
+
+    talk(certificates, test)
+
+
+@pytest.mark.parametrize("how", ["reset", "close"])
+def test_a_watch_ends_when_its_client_leaves(certificates: Certificates, how: str) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        watch = peer.ask("/watch")
+        peer.stalled.add(watch)
+        await peer.until(lambda: peer.heard[watch].body)
+        if how == "reset":
+            peer.h2.reset_stream(watch, ErrorCode.CANCEL)
+            await peer.answer(peer.ask("/"))
+        else:
+            peer.writer.transport.abort()
+        await app.left.wait()
+        assert not app.push(b"event")
+
+    talk(certificates, test)
+
+
+@pytest.mark.parametrize(
+    ("path", "headers", "body", "outcome"),
+    [
+        ("/half", [], b"", ErrorCode.INTERNAL_ERROR),
+        ("/raise", [], b"", "500"),
+        ("/header", [], b"", "500"),
+        ("/a b", [], b"", "400"),
+        ("/ü", [], b"", "400"),
+        ("relative", [], b"", "400"),
+        ("/", [("a", "v" * 300_000)], b"", "431"),
+        ("/a\r\nb", [], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("Upper", "case")], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("a b", "c")], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("a", "b\nc: d")], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("upgrade", "SPDY/3.1")], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("a", "b"), (":path", "/other")], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("content-length", "-1")], b"", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("content-length", "2"), ("content-length", "3")], b"ab", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("content-length", "1")], b"ab", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("content-length", "3")], b"ab", ErrorCode.PROTOCOL_ERROR),
+        ("/", [("content-length", "3")], b"", ErrorCode.PROTOCOL_ERROR),
+    ],
+    ids=lambda value: ascii(value)[:30],
+)
+def test_what_goes_wrong_ends_only_its_own_stream(
+    certificates: Certificates, path: str, headers: list[tuple[str, str]], body: bytes, outcome: object
+) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        peer.h2.encoder.encode = lambda fields: Encoder().encode(
+            tuple(_texts(fields))
+        )  # without Huffman codes
+        id = peer.ask(path, "POST", *headers, end=not body)
+        if body:
+            peer.h2.send_data(id, body, end_stream=True)
+        heard = await peer.answer(id)
+        assert (heard.reset or heard.headers[":status"]) == outcome
+        assert (await peer.answer(peer.ask("/"))).headers[":status"] == "200"
+
+    talk(certificates, test)
+
+
+def _texts(fields: Any) -> Any:
+    return ((name.decode("latin-1"), value.decode("latin-1")) for name, value in fields)
+
+
+def test_cookies_are_joined(certificates: Certificates) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        heard = await peer.answer(peer.ask("/", "GET", ("cookie", "a=1"), ("cookie", "b=2")))
+        assert orjson.loads(heard.body)["headers"] == {"host": "api", "cookie": "a=1; b=2"}
+
+    talk(certificates, test)
+
+
+def test_resets_start_no_more_than_twice_the_streams(certificates: Certificates) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        for _ in range(50):
+            peer.h2.reset_stream(peer.ask("/wait"), ErrorCode.CANCEL)
+        assert (await peer.answer(peer.ask("/"))).reset == ErrorCode.REFUSED_STREAM
+        app.go.set()
+        while (await peer.answer(peer.ask("/refuse"))).reset:
+            pass
+        assert app.running == 20 + 1
+
+    talk(certificates, test, max_streams=10)
+
+
+def test_a_flood_of_pings_ends_the_connection(certificates: Certificates) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        await peer.answer(peer.ask("/"))
+        peer.writer.write(frames.ping(b"12345678") * 10_000)
+        said = b""
+        with contextlib.suppress(OSError):
+            while data := await peer.reader.read(1 << 20):
+                said += data
+        assert said.count(b"12345678") < 10_000
+
+    talk(certificates, test)
+
+
+def test_only_an_idle_connection_is_closed(certificates: Certificates) -> None:
+    async def test(app: App, peer: Peer) -> None:
+        id = peer.ask("/wait")
+        asyncio.get_running_loop().call_later(0.7, app.go.set)
+        assert (await peer.answer(id)).body == b"late"
+        await peer.until(lambda: peer.closed)
+        assert peer.goaway == ErrorCode.NO_ERROR
+
+    talk(certificates, test, keep_alive=0.5)
+
+
+async def _frame(peer: Peer, kind: int) -> tuple[int, bytes]:
+    """Stream and payload of the next frame of a kind. (After a GOAWAY, the library takes no more frames.)"""
+    while True:
+        high, low, found, _, id = frames.HEAD.unpack(await peer.reader.readexactly(frames.HEAD_BYTES))
+        payload = await peer.reader.readexactly(high << 8 | low)
+        if found == kind:
+            return id, payload
+
+
+def test_a_shutdown_loses_no_request(certificates: Certificates) -> None:
+    async def serve(app: App, port: asyncio.Future[int], stop: asyncio.Event) -> None:
+        async with listening(certificates, app, shutdown_grace=30) as found:
+            port.set_result(found)
+            await stop.wait()
+
+    async def test() -> None:
+        app, port, stop = App(), asyncio.get_running_loop().create_future(), asyncio.Event()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(serve(app, port, stop))
+            async with dialled(certificates, await port) as peer:
+                running = peer.ask("/wait")
+                await peer.answer(peer.ask("/"))
+                stop.set()
+                assert frames.parse_goaway((await _frame(peer, frames.GOAWAY))[1])[0] == frames.MAX_WINDOW
+                on_its_way = peer.ask("/wait")
+                pong = frames.ping((await _frame(peer, frames.PING))[1], ack=True)
+                peer.writer.write(peer.h2.data_to_send() + pong)
+                assert frames.parse_goaway((await _frame(peer, frames.GOAWAY))[1])[0] == on_its_way
+                app.go.set()
+                answers = {await _frame(peer, frames.DATA) for _ in range(2)}
+                assert answers == {(running, b"late"), (on_its_way, b"late")}
+                assert await peer.reader.read() == b""
+
+    on_loop(test)
+
+
+def test_an_answered_request_leaves_memory_at_once(certificates: Certificates) -> None:
+    class Mark:
+        pass
+
+    marks: list[weakref.ref[Mark]] = []
+
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        scope["mark"] = Mark()
+        marks.append(weakref.ref(scope["mark"]))
+        await answer(send, 200, b"")
+
+    async def test() -> None:
+        async with listening(certificates, app) as port, dialled(certificates, port) as peer:
+            for _ in range(3):
+                await peer.answer(peer.ask("/"))
+            assert [each() for each in marks[:2]] == [None, None]
+
+    gc.disable()
+    try:
+        on_loop(test)
+    finally:
+        gc.enable()
