@@ -1,0 +1,47 @@
+"""pyproject.toml declares exactly the packages that the product imports, and the lock has them."""
+
+from __future__ import annotations
+
+import re
+import sys
+import tomllib
+from importlib import metadata
+from pathlib import Path
+
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+ROOT = Path(__file__).parents[1]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
+ROOMS = PROJECT["tool"]["importlinter"]["root_packages"]
+DECLARED = {
+    canonicalize_name(each.name): each for each in map(Requirement, PROJECT["project"]["dependencies"])
+}
+NOT_NEEDED = {"pytest"}  # it loads our plugin, so it is there
+NAMESPACES = {"google": "protobuf"}
+IMPORT = re.compile(
+    r"^ *(?:import (\w+)[\w.]*(?: as \w+)?(?: +#.*)?$|from (\w+)[\w.]* import )", re.MULTILINE
+)
+
+
+def imported() -> set[str]:
+    """The distributions whose modules the rooms import, at any place in a file."""
+    files = (file for room in ROOMS for file in (ROOT / room).rglob("*.py"))
+    names = {plain or dotted for file in files for plain, dotted in IMPORT.findall(file.read_text())}
+    owners = metadata.packages_distributions()
+    foreign = names - set(ROOMS) - sys.stdlib_module_names
+    return {canonicalize_name(NAMESPACES.get(name) or owners.get(name, [name])[0]) for name in foreign}
+
+
+def locked() -> dict[str, str]:
+    pins = re.findall(r"^([\w.-]+)==(\S+)", (ROOT / "requirements.lock").read_text(), re.MULTILINE)
+    return {canonicalize_name(name): version for name, version in pins}
+
+
+def test_exactly_the_imported_packages_are_declared() -> None:
+    assert imported() - NOT_NEEDED == set(DECLARED)
+
+
+def test_the_lock_has_a_version_that_each_declaration_allows() -> None:
+    versions = locked()
+    assert [name for name, each in DECLARED.items() if versions.get(name, "0") not in each.specifier] == []
