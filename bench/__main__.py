@@ -1,5 +1,6 @@
 """`python -m bench [name ...]`: run the named measurements (by default all) and print their tables.
 
+`python -m bench real` compares store and API with the real etcd and kube-apiserver.
 `python -m bench turns REVISION` compares the store of the checkout with that of an older revision, or with
 `etcd`. `python -m bench apiturns REVISION` compares the API, and `podturns` scheduler and controllers.
 `python -m bench soak MINUTES` watches the memory of all daemons for a long time.
@@ -23,6 +24,7 @@ from bench import (
     nodes,
     podturns,
     proxy,
+    real,
     scheduler,
     soak,
     store,
@@ -48,6 +50,8 @@ MEASUREMENTS = {
 def main(names: list[str]) -> int:
     # SIGTERM acts like SIGINT: the measurement is cancelled, and ends the processes that it has started.
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    if names[:1] == ["real"]:
+        return real.main(names[1:])
     if names[:1] == ["turns"]:
         return turns.main(names[1:])
     if names[:1] == ["apiturns"]:

@@ -62,10 +62,12 @@ def _list(client: RestClient, number: int) -> Awaitable[object]:
 MEASURES: dict[str, tuple[Call, int, int]] = {
     "get": (_get, 1, 0),
     "get, 16 clients": (_get, 16, 0),
+    "get, 64 clients": (_get, 64, 0),
     f"list of {STORED} pods": (_list, 1, 0),
     "create": (_create, 1, 0),
     "create, 16 clients": (_create, 16, 0),
     "update": (_update, 1, 0),
+    "update, 32 clients": (_update, 32, 0),
     "patch": (_patch, 1, 0),
     "create to event": (_create, 1, 1),
     f"event to {MANY}": (_create, 16, MANY),

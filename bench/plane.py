@@ -29,6 +29,13 @@ START_SECONDS = 60.0
 MEMBERS = 3
 POD_CIDR = "10.64.0.0/10"
 """Space for 16,384 nodes with a /24 each."""
+REAL = {
+    "etcdlite": "etcd",
+    "apiserver": "kube-apiserver",
+    "scheduler": "kube-scheduler",
+    "controllers": "kube-controller-manager",
+}
+"""The program that can take the place of a package, with the same flags."""
 
 
 @dataclass
@@ -36,7 +43,7 @@ class Plane:
     """A running control plane.
 
     `processes` are named after their daemon (`etcdlite-0`, `apiserver`, ...). Those in `sampled` write a
-    profile when they end (`bench.sampled`).
+    profile when they end (`bench.sampled`). For the packages in `real`, the real program runs.
     """
 
     directory: Path
@@ -45,6 +52,7 @@ class Plane:
     sampled: frozenset[str] = frozenset()
     tree: Path = ROOT  # the source of the daemons
     python: str = sys.executable
+    real: frozenset[str] = frozenset()
     processes: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
     restarts: int = 0
     _started: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
@@ -70,7 +78,8 @@ class Plane:
     def start(self, name: str, package: str, flags: dict[str, str]) -> subprocess.Popen[bytes]:
         """Start a daemon. Its log is a file in the directory, with its name."""
         run = ["bench.sampled", str(self.profile(name)), package] if name in self.sampled else [package]
-        argv = [self.python, "-m", *run, *(f"--{flag}={value}" for flag, value in flags.items())]
+        program = [REAL[package]] if package in self.real else [self.python, "-m", *run]
+        argv = [*program, *(f"--{flag}={value}" for flag, value in flags.items())]
         with (self.directory / f"{name}.log").open("ab") as log:
             # In a session of its own, so that the terminal's Ctrl-C does not reach it before `stop` does.
             process = subprocess.Popen(argv, cwd=self.tree, stdout=log, stderr=log, start_new_session=True)
@@ -261,6 +270,7 @@ def running(
     tree: Path = ROOT,
     apiserver: Mapping[str, str] | None = None,
     python: str = sys.executable,
+    real: Iterable[str] = (),
 ) -> Iterator[Plane]:
     """A plane with stores and apiserver that is ready. All its processes end with the context.
 
@@ -268,7 +278,8 @@ def running(
     """
     with tempfile.TemporaryDirectory(prefix="hardway-bench-") as folder:
         directory, port = Path(folder), free_port()
-        plane = Plane(directory, generate(directory, _names(port)), port, frozenset(sampled), tree, python)
+        inventory = generate(directory, _names(port))
+        plane = Plane(directory, inventory, port, frozenset(sampled), tree, python, frozenset(real))
         try:
             _start_apiserver(plane, _start_stores(plane), apiserver or {})
             asyncio.run(_ready(plane))

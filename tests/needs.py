@@ -69,7 +69,16 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "tun": lambda: os.access("/dev/net/tun", os.R_OK | os.W_OK),
     **{
         name: lambda name=name: bool(shutil.which(name))
-        for name in ("buildah", "logrotate", "mmdebstrap", "umoci", "zstd")
+        for name in (
+            "buildah",
+            "logrotate",
+            "mmdebstrap",
+            "umoci",
+            "zstd",
+            "go",
+            "kube-controller-manager",
+            "kube-scheduler",
+        )
     },
 }
 """A machine has these or not."""

@@ -1,0 +1,184 @@
+"""`python -m bench real [word ...]`: Hardway beside the real etcd and kube-apiserver, taking turns.
+
+Each side has three store members and one apiserver with mutual TLS and the same flags, 5,000 pods and 1,000
+custom objects. A measure goes from one side to the other `BENCH_CYCLES` times (5). The table has medians, and
+the ratios of neighbouring turns. Above 1, Hardway is better. With words, only rows that contain one of them
+are measured.
+
+`etcd`, `kube-apiserver` and `go` must be on the PATH. Rows that begin with "Go" are client-go with protobuf
+and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+import statistics
+import subprocess
+import sys
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+import uvloop
+
+from bench import apiturns, goclient, plane, turns
+from bench.api import MIB, caller
+from bench.storecluster import raised
+
+T = TypeVar("T")
+
+PODS = 5_000
+RATE, TIME, SIZE = "/s", "ms", "MiB"
+PROGRAMS = {"etcd": "--version", "kube-apiserver": "--version", "go": "version"}
+_FLAGS = {"endpoint-reconciler-type": "none"}  # the real one refuses to publish a loopback address
+
+# The unit, the measure of the Go client, and its argument.
+GO = {
+    "Go informer starts, 5,000 pods": (TIME, "informer", 1),
+    "Go lists 5,000 pods": (TIME, "pod-list", 1),
+    "Go gets a table of 5,000 pods": (TIME, "pod-table", 1),
+    "Go opens 1,000 watches": (TIME, "open-watches", 1000),
+    "Go, events to 50 watchers": (RATE, "fanout", 50),
+    "Go, events to 1,000 watchers of one node each": (RATE, "narrow", 1000),
+    "Go creates with a webhook, 1 client": (RATE, "webhook", 1),
+    "Go creates with a webhook, 16 clients": (RATE, "webhook", 16),
+    "Go gets a pod, 1 client": (RATE, "pod-get", 1),
+    "Go gets a pod, 16 clients": (RATE, "pod-get", 16),
+    "Go creates a pod, 1 client": (RATE, "pod-create", 1),
+    "Go creates a pod, 16 clients": (RATE, "pod-create", 16),
+    "Go patches a pod's status, 1 client": (RATE, "pod-status", 1),
+    "Go patches a pod's status, 16 clients": (RATE, "pod-status", 16),
+    "Go applies a Deployment": (RATE, "apply", 1),
+    "Go creates a custom object with CEL rules, 1 client": (RATE, "custom-create", 1),
+    "Go creates a custom object with CEL rules, 16 clients": (RATE, "custom-create", 16),
+    "Go applies a custom object": (RATE, "custom-apply", 1),
+    "Go lists 1,000 custom objects": (TIME, "custom-list", 1),
+    "Go, a large definition until it is served": (TIME, "define", 1),
+}
+# The unit, and the measure of `apiturns`.
+JSON = {
+    "GET a pod, 1 client": (RATE, "get"),
+    "GET a pod, 64 clients": (RATE, "get, 64 clients"),
+    "create a ConfigMap, 1 client": (RATE, "create"),
+    "update a ConfigMap, 32 clients": (RATE, "update, 32 clients"),
+    "create to event": (TIME, "create to event"),
+    "events to 100 watchers": (RATE, "event to 100"),
+}
+# The measure of `turns`.
+STORE = {
+    "store put, 1 client": "put-leader",
+    "store put, 64 clients": "put-64",
+    "store get, 1 client": "get-leader",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """The results of neighbouring turns: the real side's, and ours."""
+
+    name: str
+    unit: str
+    pairs: Sequence[Sequence[float]]
+
+    def text(self) -> str:
+        """A row of a table in Markdown."""
+        ratios = [ours / real if self.unit == RATE else real / ours for real, ours in self.pairs]
+        medians = (statistics.median(side) for side in zip(*self.pairs, strict=True))
+        cells = [f"{value:,.{1 if value < 20 else 0}f} {self.unit}" for value in medians]
+        spread = f" ({min(ratios):.2f} to {max(ratios):.2f})" if len(ratios) > 1 else ""
+        return f"| {self.name} | {' | '.join(cells)} | {statistics.median(ratios):.2f}{spread} |"
+
+
+async def _compare(name: str, unit: str, sides: Sequence[T], turn: Callable[[T], Awaitable[float]]) -> None:
+    pairs = []
+    for cycle in range(turns.CYCLES):
+        found = {index: await turn(sides[index]) for index in ((0, 1) if cycle % 2 else (1, 0))}
+        pairs.append((found[0], found[1]))
+    print(Row(name, unit, pairs).text(), flush=True)
+
+
+async def go(program: Path, side: plane.Plane, measure: str, argument: int) -> float:
+    """Run one measure of the Go client. Raises CalledProcessError."""
+    argv = [program, side.admin, measure, str(argument)]
+    return float(await asyncio.to_thread(subprocess.check_output, argv))
+
+
+async def _go_rows(program: Path, planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
+    for side in planes:
+        await go(program, side, "prepare", PODS)
+    for name in names:
+        unit, *measure = GO[name]
+        await _compare(name, unit, planes, lambda side, measure=measure: go(program, side, *measure))
+
+
+async def _json_rows(planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
+    async with contextlib.AsyncExitStack() as stack:
+        sides = [apiturns.Side(each, await stack.enter_async_context(caller(each))) for each in planes]
+        for side in sides:
+            await side.fill()
+        for name in names:
+            unit, measure = JSON[name]
+
+            async def turn(side: apiturns.Side, unit: str = unit, measure: str = measure) -> float:
+                await side.turn(measure)
+                rate = side.rates[measure][-1]
+                return 1000 / rate if unit == TIME else rate * max(apiturns.MEASURES[measure][2], 1)
+
+            await _compare(name, unit, sides, turn)
+
+
+async def _store_rows(sides: Sequence[turns.Side], names: Sequence[str]) -> None:
+    for side in sides:
+        await side.connect(64)
+    for name in names:
+        measure = next(each for each in turns.MEASURES if each.name == STORE[name])
+
+        async def turn(side: turns.Side, measure: turns.Measure = measure) -> float:
+            await side.turn(measure)
+            return side.rates[measure.name][-1]
+
+        await _compare(name, RATE, sides, turn)
+
+
+def _memory(when: str, planes: Sequence[plane.Plane]) -> None:
+    sizes = [each.memory()["apiserver"] / MIB for each in planes]
+    print(Row(f"memory of the apiserver, {when}", SIZE, [sizes]).text(), flush=True)
+
+
+def _api_rows(go_names: Sequence[str], json_names: Sequence[str]) -> None:
+    program = goclient.build()
+    with (
+        plane.running(apiserver=_FLAGS, real=("etcdlite", "apiserver")) as real,
+        plane.running(apiserver=_FLAGS) as ours,
+    ):
+        _memory("idle", (real, ours))
+        uvloop.run(_go_rows(program, (real, ours), go_names))
+        if json_names:
+            uvloop.run(_json_rows((real, ours), json_names))
+        _memory("at the end", (real, ours))
+
+
+def main(words: Sequence[str]) -> int:
+    """Print the table. Returns the exit status."""
+    chosen = [
+        [name for name in table if not words or any(word in name for word in words)]
+        for table in (GO, JSON, STORE)
+    ]
+    if not any(chosen):
+        print(f"bench real: no row contains {' or '.join(map(repr, words))}", file=sys.stderr)
+        return 2
+    if lacking := [name for name in PROGRAMS if shutil.which(name) is None]:
+        print(f"bench real: not on the PATH: {', '.join(lacking)} (see bench/README.md)", file=sys.stderr)
+        return 1
+    for command in PROGRAMS.items():
+        print(subprocess.check_output(command, text=True).splitlines()[0])
+    print("\n| measure | real | Hardway | ratio (range) |\n| --- | ---: | ---: | ---: |", flush=True)
+    if chosen[0] or chosen[1]:
+        _api_rows(chosen[0], chosen[1])
+    if chosen[2]:
+        with raised("etcd") as real, raised("etcdlite") as ours:
+            uvloop.run(_store_rows([turns.Side(real), turns.Side(ours)], chosen[2]))
+    return 0
