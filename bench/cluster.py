@@ -157,16 +157,16 @@ def main() -> None:
         back = restarts(lab)
     limit = interpreter_seconds(units)
     print(f"{'measure':44} {'value':>12} {'beside':>12}  {'ratio':>6}")
-    _row("up, first time", f"{first:.1f} s", f"{limit:.1f} s", first / limit)
-    _row("up, after down (state kept)", f"{again:.1f} s", f"{limit:.1f} s", again / limit)
+    _row("up, first time", f"{first:.1f} s", f"{limit:.1f} s", limit / first)
+    _row("up, after down (state kept)", f"{again:.1f} s", f"{limit:.1f} s", limit / again)
     print(f"  beside: {units} bare interpreters with the daemons' imports, two at a time")
-    _row("up of 1 controller and 1 worker, first time", f"{small:.1f} s", "8.0 s", small / 8.0)
+    _row("up of 1 controller and 1 worker, first time", f"{small:.1f} s", "8.0 s", 8.0 / small)
     for what, seconds in (("median", statistics.median(back)), ("slowest", max(back))):
-        _row(f"killed store member answers again, {what}", f"{seconds:.2f} s", "0.30 s", seconds / 0.3)
+        _row(f"killed store member answers again, {what}", f"{seconds:.2f} s", "0.30 s", 0.3 / seconds)
     total, target = sum(memory.values()) / MIB, 1536.0
-    _row("memory of all processes (PSS)", f"{total:.0f} MiB", f"{target:.0f} MiB", total / target)
+    _row("memory of all processes (PSS)", f"{total:.0f} MiB", f"{target:.0f} MiB", target / total)
     idle, idle_target = 100 * sum(busy.values()), 9.0
-    _row("idle CPU of all processes", f"{idle:.1f} %", f"{idle_target:.1f} %", idle / idle_target)
+    _row("idle CPU of all processes", f"{idle:.1f} %", f"{idle_target:.1f} %", idle_target / idle)
     print("  beside: the targets of the design")
     for name in sorted({name for _, name in processes.values()}):
         pids = [pid for pid, (_, each) in processes.items() if each == name]

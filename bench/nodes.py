@@ -79,7 +79,7 @@ def _endpoint(topology: Topology, state: State, kubeconfig: Path) -> None:
     change = asyncio.run(endpointchange.measure(topology, state, kubeconfig))
     _head("watch event")
     packet, event = f"{change.packet * 1000:.0f} ms", f"{change.event * 1000:.0f} ms"
-    _row("endpoint change to first packet, median", packet, event, change.packet / change.event)
+    _row("endpoint change to first packet, median", packet, event, change.event / change.packet)
     _row("the slowest of them", f"{change.slowest * 1000:.0f} ms", "", None)
 
 
@@ -88,7 +88,7 @@ def _agents(topology: Topology, state: State) -> None:
     _head("real one")
     for name, (memory, busy) in agents(topology, state).items():
         real = AGENTS[name]
-        _row(f"memory of {name}", f"{memory / MIB:.0f} MiB", f"{real:.0f} MiB", memory / MIB / real, "<= 1")
+        _row(f"memory of {name}", f"{memory / MIB:.0f} MiB", f"{real:.0f} MiB", real * MIB / memory, ">= 1")
         _row(f"idle CPU of {name}", f"{busy * 100:.2f} %", "", None)
 
 

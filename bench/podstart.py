@@ -221,8 +221,8 @@ async def bare(topology: Topology, state: State) -> Figures:
 
 def rows(figures: Figures, limit: Figures) -> Iterator[tuple[str, str, str, float, str]]:
     """Rows of the table: measure, value, bare CRI, ratio, target."""
-    yield "pod start, one", f"{figures.one:.2f} s", f"{limit.one:.2f} s", figures.one / limit.one, "0.52 s"
-    twenty = figures.twenty / limit.twenty
+    yield "pod start, one", f"{figures.one:.2f} s", f"{limit.one:.2f} s", limit.one / figures.one, "0.52 s"
+    twenty = limit.twenty / figures.twenty
     yield "pod start, twenty", f"{figures.twenty:.2f} s", f"{limit.twenty:.2f} s", twenty, "3.9 s"
     ours, theirs = sum(figures.cpu.values()), sum(limit.cpu.values())
-    yield "CPU of a pod of twenty", f"{ours:.0f} ms", f"{theirs:.0f} ms", ours / theirs, ""
+    yield "CPU of a pod of twenty", f"{ours:.0f} ms", f"{theirs:.0f} ms", theirs / ours, ""

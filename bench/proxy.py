@@ -155,14 +155,14 @@ def main() -> None:
     if os.geteuid() != 0:
         print("proxy: needs root")
         return
-    print("| back end | services | compile | first programming | one change | bare | first / bare |")
+    print("| back end | services | compile | first programming | one change | bare | bare / first |")
     print("| --- | ---: | ---: | ---: | ---: | ---: | ---: |")
     for back_end in BACK_ENDS:
         for count in SIZES:
             with namespace() as pid, namespace() as bare_pid:
                 compiling, first, change, limit = measure(back_end, count, pid, bare_pid)
             cells = " | ".join(f"{each * 1000:.0f} ms" for each in (compiling, first, change, limit))
-            print(f"| {back_end.name} | {count:,} | {cells} | {first / limit:.1f} |", flush=True)
+            print(f"| {back_end.name} | {count:,} | {cells} | {limit / first:.2f} |", flush=True)
 
 
 def _wait_for_namespace(pid: int) -> None:

@@ -39,7 +39,7 @@ class Result:
     name: str
     value: float
     unit: str
-    target: float  # of the ratio etcdlite / etcd
+    target: float  # of etcdlite's value divided by etcd's; the table shows ratios so that more is better
     less: bool = False
     note: str = ""
 
@@ -320,9 +320,10 @@ def _row(name: str, by_kind: dict[str, list[Result]]) -> None:
     medians = {kind: statistics.median(each.value for each in results) for kind, results in by_kind.items()}
     one = next(iter(by_kind.values()))[0]
     cells = [f"{medians[kind]:.4g} {one.unit.strip()}" if kind in medians else "-" for kind in KINDS]
-    both = len(medians) == len(KINDS) and medians["etcd"]
-    ratio = f"{medians['etcdlite'] / medians['etcd']:6.2f}" if both else "     -"
-    bound = f"{'<=' if one.less else '>='} {one.target:g}"
+    ratio = "     -"
+    if len(medians) == len(KINDS) and all(medians.values()):
+        ratio = f"{(medians['etcdlite'] / medians['etcd']) ** (-1 if one.less else 1):6.2f}"
+    bound = f">= {1 / one.target if one.less else one.target:.2g}"
     print(f"{name:52} {cells[0]:>14} {cells[1]:>14}  {ratio} {bound:>7}")
 
 
