@@ -34,7 +34,7 @@ def built(name: str, folder: Path) -> Path:
     require("client-go")
     settings = {"GO111MODULE": "off", "GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}
     settings["GOPATH"] = os.environ.get("GOPATH", "/usr/share/gocode")
-    build = ["go", "build", "-o", folder / name, OPERATORS / f"{name}.go"]
+    build = ["go", "build", "-ldflags=-s -w", "-o", folder / name, OPERATORS / f"{name}.go"]
     subprocess.run(build, env={**os.environ, **settings}, check=True)
     return folder / name
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import functools
 import ssl
 from dataclasses import dataclass
@@ -12,11 +13,11 @@ from urllib.parse import urlsplit
 import h11
 import orjson
 
-from componentbase import tlsutil
 from hardway.testing.faults import bodies
 from hardway.testing.faults.peer import BROKEN, Peer, first
 from hardway.testing.faults.rules import WRITES, Request
 from hardway.testing.faults.session import Session, Watch
+from kubeclient.transport import tls_context
 from pki.kubeconfig import Kubeconfig
 
 DIAL_SECONDS = 30.0
@@ -38,9 +39,10 @@ class Upstream:
         parts = urlsplit(config.server)
         if parts.scheme != "https" or not parts.hostname or parts.port == 0:
             raise ValueError(f"the server of the kubeconfig is {config.server!r}; it must be an https URL")
-        bare = tlsutil.client_context(config.ca_pem, insecure=config.insecure)
-        own = tlsutil.client_context(config.ca_pem, config.cert_pem, config.key_pem, insecure=config.insecure)
-        return cls(config.server, bare), cls(config.server, own, config.token)
+        if config.proxy:
+            raise ValueError("the fault proxy does not support proxy-url in a kubeconfig")
+        bare = dataclasses.replace(config, cert_pem=None, key_pem=None)
+        return cls(config.server, tls_context(bare)), cls(config.server, tls_context(config), config.token)
 
     async def dial(self) -> Peer:
         parts = urlsplit(self.server)

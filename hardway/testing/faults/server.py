@@ -93,12 +93,12 @@ class Proxy:
 
     async def _add(self, body: bytes) -> dict[str, Any]:
         """Add a client that has the rights of a kubeconfig, and its default namespace."""
-        given = yamldoc.load(body)
         try:
+            given = yamldoc.load(body)
             upstreams = Upstream.both(kubeconfig.parse(given, Path.cwd()))
-            (context,) = [each for each in given["contexts"] if each["name"] == given["current-context"]]
-        except (AttributeError, LookupError, TypeError):
-            raise ValueError("the body must be a kubeconfig") from None
+        except ValueError as error:
+            raise ValueError(f"the body must be a kubeconfig: {error}") from None
+        context = next(each for each in given["contexts"] if each["name"] == given["current-context"])
         session = Session()
         serve = functools.partial(_connected, session, upstreams)
         listener = await asyncio.start_server(serve, "127.0.0.1", 0, ssl=self._tls)
