@@ -11,12 +11,15 @@ from hardway.testing import commands
 
 def main() -> int:
     """Run the command line. Our own packages are used, whatever the current directory contains."""
-    if sys.argv[1:] and sys.argv[1] in commands.HELP:
-        return commands.main(sys.argv[1:])
+    words = sys.argv[1:]
+    if words and words[0] in commands.HELP:
+        return commands.main(words)
+    if len(words) == 2 and words[0] == "help" and words[1] in commands.HELP:
+        return commands.main([words[1], "--help"])
     rooms.prefer()
     gc.disable()  # imports make many objects and little garbage
     from deploy.cli import main as command
 
     gc.freeze()
     gc.enable()
-    return command(sys.argv[1:], commands.HELP)
+    return command(words, commands.HELP)

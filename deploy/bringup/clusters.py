@@ -27,6 +27,7 @@ def read(path: Path) -> sizes.Document:
     loaded = topology.load(path)
     document: sizes.Document = nodes.document(nodes.content_of(path)).plain()
     # `sizes` needs these values, however the file spells them.
+    document["name"] = loaded.name
     document["network"] = {**(document.get("network") or {}), "router": str(loaded.network.router)}
     for entry, host in zip(document["hosts"], loaded.hosts, strict=True):
         entry.update(name=host.name, role=host.role, address=host.address)

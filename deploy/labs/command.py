@@ -19,6 +19,7 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 
 PREPARE_TIMEOUT = 180.0
+MEMBERS = 3  # of the store, in the text of the labs
 
 
 def options(lab: argparse.ArgumentParser) -> None:
@@ -59,7 +60,12 @@ def folder(state: State) -> Path:
 
 
 def prepare(topology: Topology, state: State, lab: Lab) -> int:
-    """Do the work of the labs before this one; return the exit code."""
+    """Do the work of the labs before this one; return the exit code. Raises ValueError."""
+    members = len(topology.by_role("controller"))
+    if lab.number > steps.STORE.lab and members != MEMBERS:
+        raise ValueError(
+            f"lab: the labs' service files are for {MEMBERS} controllers; this cluster has {members}"
+        )
     report = Reporter()
     with state.lock():
         missed = Prepare(Plan(topology, state, steps.before(lab.number)), report, PREPARE_TIMEOUT).run()

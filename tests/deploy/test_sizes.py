@@ -12,6 +12,8 @@ import yaml
 
 from deploy.bringup import clusters, doctor
 from deploy.cli import main
+from deploy.labs import text
+from deploy.labs.command import prepare
 from deploy.operate import userconfig
 from deploy.outside import claim
 from deploy.plan import sizes
@@ -177,3 +179,16 @@ def test_the_first_context_is_the_current_one(tmp_path: Path, monkeypatch: pytes
     file, name = userconfig.merge(cluster, "lab")
     assert file == tmp_path / ".kube" / "config"
     assert yaml.safe_load(file.read_text())["current-context"] == name
+
+
+def test_a_kept_topology_may_be_spelt_like_any_other(tmp_path: Path) -> None:
+    hosts = "[{name: n, role: Controller, address: 10.9.0.2}, {name: b, role: balancer, address: 10.9.0.3}]"
+    (tmp_path / clusters.KEPT).write_text(f"name: y\nhosts: {hosts}")
+    grown = sizes.with_host(clusters.read(clusters.find(None, "y", tmp_path)), "controller")
+    assert grown["hosts"][1] == {"name": "controller-0", "role": "controller", "address": "10.9.0.10"}
+
+
+def test_the_labs_refuse_another_number_of_controllers(tmp_path: Path) -> None:
+    small = parse(sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
+    with pytest.raises(ValueError, match="for 3 controllers; this cluster has 1"):
+        prepare(small, State("lab", tmp_path), text.load()[7])

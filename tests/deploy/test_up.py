@@ -19,6 +19,7 @@ from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start, UpError
 from deploy.bringup.up import BringUp
 from deploy.images import stock
+from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Host, load
 from deploy.topologyfields import UNITS
@@ -144,3 +145,14 @@ def test_only_one_node_is_asked_for_its_cidr_at_first(goals: Goals) -> None:
     first, *others = [goal for goal in goals.all() if goal.name.endswith("pods' network configured")]
     assert not first.prefers
     assert [goal.prefers for goal in others] == [(first.name,)] * 2
+
+
+@pytest.mark.parametrize("control_plane", ["units", "pods"])
+@pytest.mark.parametrize("lab", [8, 99])
+def test_a_goal_waits_only_for_goals_of_its_own_run(goals: Goals, control_plane: str, lab: int) -> None:
+    """The name of a goal that is absent counts as reached, so a wrong name would go unnoticed."""
+    plan = Up(replace(LAB, control_plane=control_plane), goals.plan.state, steps.before(lab))
+    found = Goals(plan, Mock()).all()
+    names = [goal.name for goal in found]
+    assert len(set(names)) == len(names)
+    assert {name for goal in found for name in (goal.after, *goal.prefers) if name} <= set(names)
