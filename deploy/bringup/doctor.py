@@ -125,15 +125,11 @@ def _cgroups(topology: Topology) -> Finding:
     return Finding("cgroups", True, f"version {found.version}, with {', '.join(cgroups.LIMITS)}")
 
 
-def _packages(topology: Topology) -> Finding:
-    runtime, mode = topology.runtime, topology.network.proxy_mode
-    absent = packages.missing(runtime=runtime, proxy_mode=mode)
-    absent = [each for each in absent if each is not packages.OUTSIDE]  # it has a finding of its own
-    if not absent:
-        return Finding("packages", True, "all are present")
-    detail = "absent: " + ", ".join(f"{package.name} ({package.purpose})" for package in absent)
-    fatal = any(not package.optional for package in absent)
-    return Finding("packages", False, detail, "hardway install-packages", fatal=fatal)
+def _packages(absent: Iterable[packages.Package], name: str, *, fatal: bool) -> Finding:
+    detail = ", ".join(f"{package.name} ({package.purpose})" for package in absent)
+    if not detail:
+        return Finding(name, True, "all are present")
+    return Finding(name, False, f"absent: {detail}", "hardway install-packages", fatal=fatal)
 
 
 def _programs(topology: Topology) -> Finding:
@@ -339,8 +335,11 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
     yield _python()
     root = _root()
     yield root
-    yield (present := _packages(topology))
-    if complete := present.ok or not present.fatal:
+    absent = packages.missing(runtime=topology.runtime, proxy_mode=topology.network.proxy_mode)
+    yield (present := _packages((each for each in absent if not each.optional), "packages", fatal=True))
+    tools = (each for each in absent if each.optional and each is not packages.OUTSIDE)  # see `outside`
+    yield _packages(tools, "tools", fatal=False)
+    if present.ok:
         yield _programs(topology)
         if topology.runtime == "containerd":
             yield _containerd(topology)
@@ -350,7 +349,7 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
         yield (possible := _namespaces())
         if possible.ok and (disk.ok or not disk.fatal):
             yield _overlay(state)
-        if possible.ok and complete:
+        if possible.ok and present.ok:
             yield _network(topology)
             if topology.network.is_overlay:
                 yield _tunnels()
