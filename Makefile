@@ -114,7 +114,7 @@ clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## End the cluster, and
 	@if [ -x $(BIN)/hardway ]; then $(BIN)/hardway clean; fi
 	@if [ -d .state/labs ]; then $(BIN)/hardway --state .state/labs clean; fi
 	@rm -rf build dist hardway.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
-	@if [ -n "$$(ls -A .state 2> /dev/null)" ]; then \
+	@if ls -d .state/*/ > /dev/null 2>&1; then \
 		echo "kept $(VENV), since .state still has:" $$(ls -A .state); \
 		echo "\`$(BIN)/hardway --state .state/NAME clean\` removes another cluster"; \
 	else \

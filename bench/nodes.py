@@ -21,7 +21,7 @@ from deploy.topology import Topology
 PARTS = ("pods", "endpoint", "agents", "rules", "dns")
 SETTLE, IDLE = 20.0, 30.0
 MIB = 1024 * 1024
-AGENTS: Mapping[str, float] = {"kubelet": 91, "kubeproxy": 57, "containerd": 54}
+AGENTS: Mapping[str, float] = {"kubelet": 91, "kube-proxy": 57, "containerd": 54}
 """The agents of a node, with the memory of the real ones in MiB (the targets)."""
 
 

@@ -28,7 +28,7 @@ from kubelet.embedded.endpoint import NAME as EMBEDDED
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.node import prepare
-from kubelet.server import podresources
+from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
 from kubelet.simulated.hollow import Herd, run_herd
 
@@ -217,6 +217,9 @@ async def serve(settings: Settings, kubeconfig: str) -> None:
                 group.create_task(kubelet.run(), name="kubelet")
                 group.create_task(run_servers(kubelet), name="servers")
                 group.create_task(serve_pod_resources(kubelet), name="pod-resources")
+                if isinstance(runtime, EmbeddedRuntime):
+                    socket = kept("CRI", lambda: cri.serve(runtime, settings.root), kubelet.clock)
+                    group.create_task(socket, name="cri")
     finally:
         await runtime.close()
 

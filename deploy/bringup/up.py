@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from deploy import systemd
 from deploy.access.control import HostDown, Refused
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.addons.folders import Folders
@@ -20,6 +19,7 @@ from deploy.bringup.crashloop import Watch
 from deploy.bringup.goals import Goals, now
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start, UpError
+from deploy.hosts.edits import Edits
 from deploy.images import kept
 from deploy.outside import router
 from deploy.plan.units import static_units
@@ -109,8 +109,7 @@ class BringUp:
             lacking = [unit.name for unit in self.plan.units(host) if unit.name not in has]
             if reason := podnetwork.lacking(topology.network, has):
                 raise UpError(reason)
-            services = self.plan.root(host) / systemd.DIRECTORY.lstrip("/")
-            if lacking and has and not any(services.glob("*.service")):
+            if lacking and has and not Edits(self.plan.root(host), runs=True).is_of_the_labs():
                 self.report.step(
                     f"warning: {host.name} was started by an earlier version and has no {lacking[0]}: "
                     "`hardway down` and `hardway up` add it"

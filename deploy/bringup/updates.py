@@ -8,8 +8,8 @@ from pathlib import Path
 
 from deploy.access.control import Control, HostDown
 from deploy.bringup import doctor, registries
-from deploy.hosts import shares
-from deploy.hosts import start as hosts
+from deploy.hosts import files, shares
+from deploy.hosts.edits import Edits, Files
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import CLOUD_CONFIG
@@ -21,6 +21,10 @@ def root(state: State, host: Host) -> Path:
     return Path(f"/proc/{Control(host.name, state.socket(host.name)).pid()}/root")
 
 
+def _write(state: State, host: Host, given: Files) -> None:
+    files.write_unedited(Edits(root(state, host), runs=True), given)
+
+
 def of_hosts(topology: Topology, state: State, up: Iterable[Host]) -> None:
     """Update the list of the topology's machines. Raises ValueError if a host lacks its shares."""
     cloud = {CLOUD_CONFIG: (configs.cloud_config(topology).encode(), configs.mode(CLOUD_CONFIG))}
@@ -28,7 +32,7 @@ def of_hosts(topology: Topology, state: State, up: Iterable[Host]) -> None:
         shares.refuse_changed(state, topology, host)
         names = {"/etc/hosts": (configs.hosts_file(topology, host).encode(), 0o644)}
         with contextlib.suppress(HostDown):
-            hosts.write_files(root(state, host), names | (cloud if host.role == "controller" else {}))
+            _write(state, host, names | (cloud if host.role == "controller" else {}))
 
 
 def of_registries(topology: Topology, state: State, up: Collection[Host]) -> None:
@@ -43,4 +47,4 @@ def of_the_way_out(topology: Topology, state: State, up: Iterable[Host]) -> None
     text = configs.resolv_conf(topology, doctor.machine())
     for host in up:
         with contextlib.suppress(HostDown):
-            hosts.write_files(root(state, host), {"/etc/resolv.conf": (text.encode(), 0o644)})
+            _write(state, host, {"/etc/resolv.conf": (text.encode(), 0o644)})

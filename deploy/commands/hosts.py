@@ -8,16 +8,21 @@ import shlex
 import signal
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 
 from componentbase import linux
+from deploy import systemd
 from deploy.access.goals import tail
 from deploy.commands.context import Context
 from deploy.hosts import staticpods
 from deploy.machines import plan
 from deploy.machines.ssh import command_line
-from deploy.plan.units import unit_names
+from deploy.plan.units import ETC, unit_names
 from deploy.system import namespaces
+from deploy.systemd import services
 from deploy.topology import ROUTER
+
+ADMIN = f"{ETC}/admin.kubeconfig"
 
 
 def host_options(parser: argparse.ArgumentParser) -> None:
@@ -77,6 +82,8 @@ def _enter(context: Context, command: Sequence[str]) -> int:
         context.control().refresh()
         namespaces.enter(context.control().pid())
         os.chdir("/")
+        if Path(ADMIN).exists() and not os.environ.get("KUBECONFIG", "").startswith(ETC):
+            os.environ["KUBECONFIG"] = ADMIN  # the caller's has the address of the API on the machine
     os.environ["PATH"] = namespaces.search_path()
     pid = os.fork()
     if pid == 0:
@@ -113,12 +120,17 @@ def shell(context: Context) -> int:
     )
 
 
+def _lab_unit(context: Context) -> str:
+    """The named unit. It also answers to the name of the real daemon."""
+    return services.resolve(context.arguments.unit, context.state.host(context.host().name) / "systemd")
+
+
 def logs(context: Context) -> int:
     host = context.host()
     static = staticpods.names(context.topology, host)
-    path = context.state.log(host.name, context.arguments.unit)
-    if context.arguments.unit in static:
-        path = staticpods.log_of(context.state, host, context.arguments.unit) or path
+    path = context.state.log(host.name, _lab_unit(context))
+    if _lab_unit(context) in static:
+        path = staticpods.log_of(context.state, host, _lab_unit(context)) or path
     if context.arguments.follow:
         os.execvp("tail", ["tail", "-n", str(context.arguments.lines), "-F", str(path)])
     if not path.exists():
@@ -141,20 +153,20 @@ def signal_number(text: str) -> int:
 
 def kill(context: Context) -> int:
     number = signal_number(context.arguments.signal)
-    staticpods.refuse(context.topology, context.host(), context.arguments.unit)
-    context.control().call("signal", unit=context.arguments.unit, signal=number)
+    staticpods.refuse(context.topology, context.host(), _lab_unit(context))
+    context.control().call("signal", unit=_lab_unit(context), signal=number)
     return 0
 
 
 def stop(context: Context) -> int:
-    staticpods.refuse(context.topology, context.host(), context.arguments.unit)
-    context.control().stop(context.arguments.unit, signal_number(context.arguments.signal))
+    staticpods.refuse(context.topology, context.host(), _lab_unit(context))
+    context.control().stop(_lab_unit(context), signal_number(context.arguments.signal))
     return 0
 
 
 def start(context: Context) -> int:
-    staticpods.refuse(context.topology, context.host(), context.arguments.unit)
-    context.control().call("start", unit=context.arguments.unit, fresh=context.arguments.fresh)
+    staticpods.refuse(context.topology, context.host(), _lab_unit(context))
+    context.control().call("start", unit=_lab_unit(context), fresh=context.arguments.fresh)
     return 0
 
 
@@ -174,11 +186,14 @@ def _over_ssh(context: Context, command: str, *, terminal: bool = False) -> int:
 def _unit(context: Context) -> str:
     """The named unit. Raises ValueError if its host has none of this name."""
     names = [unit.name for unit in plan.units(context.topology, context.host())]
-    if context.arguments.unit not in names:
+    unit = {real: ours for ours, real in systemd.REAL_NAMES.items()}.get(
+        context.arguments.unit, context.arguments.unit
+    )
+    if unit not in names:
         raise ValueError(
             f"{context.host().name} has no unit {context.arguments.unit!r} (there are {', '.join(names)})"
         )
-    return str(context.arguments.unit)
+    return str(unit)
 
 
 def execute_on_machines(context: Context) -> int:

@@ -21,6 +21,7 @@ from deploy.bringup.plan import Plan
 from deploy.bringup.start import UpError
 from deploy.bringup.up import DEFAULT_TIMEOUT, BringUp, default_timeout
 from deploy.commands.context import Context
+from deploy.hosts import files
 from deploy.images import kept
 from deploy.images.nodes import Catch
 from deploy.machines import roster
@@ -49,7 +50,7 @@ def up_options(parser: argparse.ArgumentParser) -> None:
 
 def up(context: Context) -> int:
     report = Reporter()
-    for note in context.notes:
+    for note in (*context.notes, *files.overrides(context.state, context.topology)):
         report.step(note)
     timeout = context.arguments.timeout or default_timeout(context.topology)
     with context.lock(), _with_advice(context):

@@ -6,7 +6,6 @@ import contextlib
 import os
 import resource
 import select
-import shlex
 import signal
 import socket
 import sys
@@ -20,13 +19,13 @@ from typing import NoReturn
 from componentbase import linux
 from deploy import systemd
 from deploy.access.control import Control, HostDown
-from deploy.hosts import network, shares
+from deploy.hosts import files, network, programs, shares
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
 from deploy.plan import mounts
 from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.plan.units import ROUTER_NETNS, Unit
-from deploy.system import cgroups, namespaces, rootless
+from deploy.system import cgroups, namespaces, rootless, titles
 from deploy.topology import Host, Topology
 
 POD_NETWORKS = "/etc/cni/net.d"
@@ -62,25 +61,20 @@ class HostPlan:
         return self.host.role == "controller" or not self.own_network
 
     @property
+    def has_services(self) -> bool:
+        """True if the host gets service files for its units. Nobody logs in to the router."""
+        return self.own_network and bool(self.units)
+
+    @property
     def runs_pods(self) -> bool:
         """True if the host is a worker, or a controller with a kubelet."""
         return self.host.role == "worker" or any(unit.name == "kubelet" for unit in self.units)
 
 
-def write_files(root: Path, files: Mapping[str, tuple[bytes, int]]) -> None:
+def write_files(root: Path, given: Mapping[str, tuple[bytes, int]]) -> None:
     """Write a host's files below `root`. Files that are already right are not touched."""
-    for name, (content, mode) in files.items():
-        path = root / name.lstrip("/")
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with contextlib.suppress(FileNotFoundError):
-            if path.read_bytes() == content and path.stat().st_mode & 0o777 == mode:
-                continue
-        temporary = path.with_name(f".{path.name}.new")
-        temporary.unlink(missing_ok=True)
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(content)
-        temporary.replace(path)
+    for name, (content, mode) in given.items():
+        files.write_file(root, root / name.lstrip("/"), content, mode)
 
 
 def prepare(state: State, plan: HostPlan) -> None:
@@ -91,8 +85,7 @@ def prepare(state: State, plan: HostPlan) -> None:
     store = base / "var-lib/etcd"
     if store.is_dir():
         store.chmod(0o700)  # restored from a backup, or of the first release, it is open to other users
-    etc = {name.removeprefix("/etc"): entry for name, entry in plan.files.items()}
-    write_files(base / "etc", etc)
+    files.prepare(base, plan.files, plan.units if plan.has_services else ())
 
 
 def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
@@ -115,16 +108,8 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
     Builder(base, stage, tree, rootless.inside(), say).build(binds)
     if not plan.own_network:  # what slirp4netns mounts for its sandbox would cover the router's own /tmp
         linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
-    _write_programs()
+    programs.install(plan.units, is_controller=plan.host.role == "controller", runs_pods=plan.runs_pods)
     return tree
-
-
-def _write_programs() -> None:
-    """Install the host's `systemctl`. It has the few commands that the supervisor supports."""
-    path = Path(namespaces.PROGRAMS) / "systemctl"
-    path.parent.mkdir()
-    path.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m deploy.systemd.systemctl "$@"\n')
-    path.chmod(0o755)
 
 
 def _hide_unified(groups: cgroups.Hierarchies) -> None:
@@ -178,7 +163,7 @@ def _pid_one(
     if plan.runs_pods:
         _hide_unified(groups)
     linux.sethostname(plan.host.name)
-    linux.set_process_name(INIT)
+    titles.show([INIT, plan.host.name, str(state.root)])
     if plan.own_network:
         network.set_sysctls(network.HOST_SYSCTLS)
     _raise_limits()
@@ -189,7 +174,9 @@ def _pid_one(
     os.close(report)
     say(f"host {plan.host.name} is up")
     descriptors = {variable: sock.fileno() for variable, sock in plan.sockets.items()}
-    Supervisor(plan.host.name, plan.units, listener, descriptors=descriptors, tree=tree).run()
+    Supervisor(
+        plan.host.name, plan.units, listener, descriptors=descriptors, tree=tree, has_files=plan.has_services
+    ).run()
     return 0
 
 

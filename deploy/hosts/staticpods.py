@@ -16,7 +16,8 @@ from typing import Any
 
 import yaml
 
-from deploy.hosts import start as hosts
+from deploy.hosts import files
+from deploy.hosts.edits import Edits
 from deploy.images.python import HOME
 from deploy.plan import configs
 from deploy.plan.state import State
@@ -160,13 +161,17 @@ def prepare(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
     """Prepare a host that is down. `root` is the directory that it keeps.
 
     Our manifests that differ from those wanted are removed, so that its kubelet does not begin with pods that
-    are about to be replaced. The store's directory is made, because the kubelet would open it to all users.
+    are about to be replaced. Edited ones stay. The store's directory is made, because the kubelet
+    would open it to all users.
     """
     if wanted:
         (root / "var-lib" / "etcd").mkdir(mode=0o700, parents=True, exist_ok=True)
+    edited = Edits(root).edited()
     for unit in COMPONENTS:
         path = manifest_path(unit)
         place = root / path.lstrip("/")
+        if path in edited and path in wanted:
+            continue
         if place.exists() and (path not in wanted or place.read_bytes() != wanted[path][0]):
             place.unlink()
 
@@ -174,7 +179,7 @@ def prepare(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
 def write_missing(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
     """Write the manifests that a running host lacks. Those that someone has edited stay."""
     missing = {path: entry for path, entry in wanted.items() if not (root / path.lstrip("/")).exists()}
-    hosts.write_files(root, missing)
+    files.write_unedited(Edits(root, runs=True), missing)
 
 
 def restart(root: Path, units: Iterable[str], reason: str) -> None:
@@ -185,7 +190,8 @@ def restart(root: Path, units: Iterable[str], reason: str) -> None:
             document = yaml.safe_load(place.read_bytes())
             document["metadata"].setdefault("annotations", {})[RESTARTED] = reason
             text = yaml.safe_dump(document, sort_keys=False)
-            hosts.write_files(root, {manifest_path(name): (text.encode(), 0o600)})
+            files.write_unedited(Edits(root, runs=True), {manifest_path(name): (text.encode(), 0o600)})
+            files.write_file(root, place, text.encode(), 0o600)  # an edited one needs the annotation too
 
 
 def names(topology: Topology, host: Host) -> tuple[str, ...]:

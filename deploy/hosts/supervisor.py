@@ -25,17 +25,20 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from types import FrameType
 from typing import Any, NoReturn
 
-from componentbase import forks, linux, metrics
+from componentbase import forks, metrics
 from deploy import systemd
 from deploy.access.control import ASKS_FOR_A_SOCKET
+from deploy.hosts import programs
 from deploy.hosts.restarts import Life, Phase
 from deploy.hosts.tree import Tree
 from deploy.plan.units import Unit
-from deploy.systemd import unitfile
+from deploy.system import titles
+from deploy.systemd import services
 from deploy.systemd.unitfile import UnitFileError
 
 LOG_LIMIT = 16 << 20
@@ -51,7 +54,7 @@ HANDLED = (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT)
 
 def say(text: str) -> None:
     """Write one line to the supervisor's own log. On a full disk the line is lost."""
-    stamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
+    stamp = datetime.now(UTC).isoformat(timespec="milliseconds").removesuffix("+00:00")
     with contextlib.suppress(OSError):
         os.write(1, f"{stamp}Z INFO supervisor {text}\n".encode())
 
@@ -101,7 +104,7 @@ def rotate(path: Path, limit: int = LOG_LIMIT) -> bool:
 def run_warm(unit: Unit) -> int:
     """Call the daemon's `main` in this (forked) process, as its own command line would."""
     sys.argv = [f"python -m {unit.package}", *unit.argv]
-    linux.set_process_name(unit.name)
+    titles.show([systemd.REAL_NAMES.get(unit.name, unit.name), *unit.argv])
     module = importlib.import_module(f"{unit.package}.app")
     metrics.keep_own(unit.package)
     result = module.main(list(unit.argv))
@@ -115,12 +118,15 @@ def execute(unit: Unit) -> NoReturn:
     """
     environment = {**os.environ, **unit.environment}
     if unit.program is None:
-        argv = [sys.executable, "-m", str(unit.package), *unit.argv]
+        name = systemd.REAL_NAMES.get(unit.name, unit.name)
+        argv = [sys.executable, "-m", titles.__name__, name, str(unit.package), *unit.argv]
     else:
         argv = [unit.program, *unit.argv]
     if unit.program is None or unit.wrap:
         # The source tree need not be installed, so the new interpreter gets this one's search path.
-        environment["PYTHONPATH"] = os.pathsep.join(entry for entry in sys.path if entry)
+        environment["PYTHONPATH"] = os.pathsep.join(
+            filter(None, [unit.environment.get("PYTHONPATH"), *sys.path])
+        )
     argv = [*unit.wrap, *argv]
     try:
         os.execvpe(argv[0], argv, environment)
@@ -140,7 +146,10 @@ def changed_unit(unit: Unit, request: Mapping[str, Any]) -> Unit:
 
 
 class Supervisor:
-    """The units of one host. When `run` returns, this process ends, and with it the host."""
+    """The units of one host. When `run` returns, this process ends, and with it the host.
+
+    If the host `has_files` for the units that it is given, those decide how they run.
+    """
 
     def __init__(
         self,
@@ -150,11 +159,14 @@ class Supervisor:
         *,
         descriptors: Mapping[str, int] | None = None,
         tree: Tree | None = None,
+        has_files: bool = False,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self.host = host
         self.units = {unit.name: unit for unit in units}
-        self.given = tuple(self.units)
+        self.given = dict(self.units)
+        self.has_files = has_files
+        self.stamps: dict[str, str] = {}  # of the files from which units were loaded
         self.descriptors = descriptors or {}
         self.lives: dict[str, Life] = {unit.name: Life() for unit in units}
         self.fresh: set[str] = set()
@@ -170,22 +182,26 @@ class Supervisor:
     # -- units from service files ---------------------------------------------------------------------------
 
     def load(self, name: str) -> None:
-        """Read `<name>.service` of this host. A running process is not affected.
+        """Read `<name>.service` of this host and its drop-ins. A running process is not affected.
 
         Raises UnitFileError, OSError.
         """
-        text = Path(f"{systemd.DIRECTORY}/{name}.service").read_text()
         variables = {variable: str(number) for variable, number in self.descriptors.items()}
-        unit = unitfile.parse(name, text, lambda path: Path(path).read_text(), variables)
-        self.units[name] = replace(
-            unit,
-            environment={**variables, **unit.environment},
-            inherits=tuple(self.descriptors.values()),
-        )
+        planned, self.stamps[name] = self.given.get(name), services.stamp(name)
+        unit = services.load(name, variables, planned)
+        unit = unit if planned else replace(unit, inherits=tuple(self.descriptors.values()))
+        if unit != self.units.get(name):
+            self.changed.pop(name, None)
+        self.units[name] = unit
         self.lives.setdefault(name, Life())
 
     def boot(self) -> None:
         """Start the units given at creation, then those that `systemctl enable` has added."""
+        for name in self.given if self.has_files else ():
+            try:
+                self.load(name)
+            except (UnitFileError, OSError) as error:
+                self.units[name] = services.failing(self.given[name], error)
         for name in self.given:
             if self.units[name].held:
                 self.lives[name].become_held(self.clock())
@@ -204,6 +220,8 @@ class Supervisor:
 
     def start(self, name: str) -> None:
         """Start a unit's process. If that fails, it is tried again later."""
+        if self.has_files:
+            programs.link_paths()
         try:
             pid = self._fork(self.changed.get(name, self.units[name]))
         except OSError as error:
@@ -236,7 +254,9 @@ class Supervisor:
         for number in HANDLED:
             signal.signal(number, signal.SIG_DFL)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, HANDLED)
-        if unit.package is None or unit.name in self.fresh:
+        # A fork cannot take up the variables that the loader and the interpreter read at their start.
+        has_own_start = any(variable.startswith(("LD_", "PYTHON")) for variable in unit.environment)
+        if unit.package is None or unit.name in self.fresh or has_own_start:
             execute(unit)
         os.environ.update(unit.environment)
         gc.enable()
@@ -318,7 +338,10 @@ class Supervisor:
             now = self.clock()
             return {
                 "host": self.host,
-                "units": {name: life.to_json(now) for name, life in self.lives.items()},
+                "units": {
+                    name: {**life.to_json(now), "files": self.stamps.get(name, "")}
+                    for name, life in self.lives.items()
+                },
             }
         self.refresh()  # the program that starts next may have been edited on the machine
         if action == "refresh":
@@ -361,15 +384,19 @@ class Supervisor:
 
     def _command_reload(self) -> dict[str, Any]:
         """Read every service file again. A stopped unit whose file is gone is forgotten."""
-        for name in [name for name in self.units if name not in self.given]:
+        errors = []
+        for name in [name for name in self.units if self.has_files or name not in self.given]:
             try:
                 self.load(name)
-            except FileNotFoundError:
-                if self.lives[name].phase is Phase.STOPPED:
-                    del self.units[name], self.lives[name]
             except (UnitFileError, OSError) as error:
-                return {"error": str(error)}
-        return {}
+                if name in self.given:
+                    self.units[name] = services.failing(self.given[name], error)
+                    self.changed.pop(name, None)
+                if not isinstance(error, FileNotFoundError):
+                    errors.append(str(error))
+                elif name not in self.given and self.lives[name].phase is Phase.STOPPED:
+                    del self.units[name], self.lives[name]
+        return {"error": "; ".join(errors)} if errors else {}
 
     def _command_start(self, name: str, request: Mapping[str, Any]) -> dict[str, Any]:
         """Start a unit, optionally with extra flags or variables, or behind another program (`wrap`)."""

@@ -165,7 +165,7 @@ def record() -> dict[str, Any]:
     """What was changed here. Releases without this record had only their manifest."""
     installed = read(INSTALLED, {"files": {}, "units": []})
     environments = [each.get("environment") for each in (installed, read(BEFORE / "manifest.json", {}))]
-    made = {
+    made: dict[str, Any] = {
         "ca": (content(Path(CA)) or b"").decode() if CA in installed["files"] else "",
         "units": {unit["name"]: [] for unit in installed["units"]},  # each with what it was before
         "files": dict.fromkeys(installed["files"], False),  # true if it has replaced one

@@ -6,7 +6,6 @@ parts that belong to the lab itself are left out, and the network of pods has a 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -16,6 +15,7 @@ from deploy.addons import table
 from deploy.machines import install
 from deploy.plan import configs
 from deploy.plan.units import ADDONS, CLOUD_CONFIG, ETC, PKI, Unit, overlay, units_for
+from deploy.systemd import render
 from deploy.systemd.unitfile import command_line
 from deploy.topology import API_PORT, Host, Topology
 from kubeproxy.overlay.plan import DEVICE
@@ -73,22 +73,6 @@ OWN: Mapping[str, str] = {
     "podnetwork": "Routes between the pods of several machines",
     "joining": "Lets new workers join the cluster",
 }
-SERVICE = """\
-[Unit]
-Description=%s
-After=network-online.target
-Wants=network-online.target
-
-[Service]
-EnvironmentFile=/etc/hardway/host.env
-ExecStart=
-StandardOutput=append:/var/log/%s.log
-Restart=always
-RestartSec=1
-
-[Install]
-WantedBy=multi-user.target
-"""
 
 
 def _lists_nodes(host: Host) -> str:
@@ -150,24 +134,11 @@ def units(topology: Topology, host: Host) -> tuple[Unit, ...]:
     return (*planned, *own)
 
 
-def _quoted(word: str) -> str:
-    """A word of ExecStart= (systemd.service(5), "Command lines")."""
-    text = word.replace("%", "%%").replace("$", "$$")
-    return (
-        '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"' if re.search(r"[\s\"'\\;]", text) else text
-    )
-
-
 def service(unit: Unit) -> str:
     """The service file of a unit: that of the labs, with this unit's command line and environment."""
-    if unit.name in OWN:
-        template = SERVICE % (OWN[unit.name], unit.name)
-    else:
-        template = (systemd.HERE / f"{unit.name}.service").read_text()
-    words = " \\\n    ".join(_quoted(word) for word in command_line(unit))
-    lines = "".join(f"Environment={_quoted(f'{name}={value}')}\n" for name, value in unit.environment.items())
-    start = f"{SETTINGS.get(unit.name, '')}{lines}ExecStart={words}\n"
-    text = re.sub(r"ExecStart=(?:.*\\\n)*.*\n", lambda _: start, template, count=1)
+    lines = [f"Environment={render.quoted(f'{name}={value}')}\n" for name, value in unit.environment.items()]
+    settings = SETTINGS.get(unit.name, "") + "".join(lines)
+    text = render.service(unit.name, map(render.quoted, command_line(unit)), settings, OWN.get(unit.name, ""))
     # A daemon that waits for others may fail often. It must be started again each time.
     return text.replace("[Unit]\n", "[Unit]\nStartLimitIntervalSec=0\n", 1)
 

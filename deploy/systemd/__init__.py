@@ -14,6 +14,17 @@ HERE = Path(__file__).parent
 DIRECTORY = "/etc/systemd/system"
 WANTS = f"{DIRECTORY}/multi-user.target.wants"
 NAME = re.compile(r"[a-z][a-z0-9-]*")
+# The daemons that ours stand for. Processes have these names, and units answer to them too.
+REAL_NAMES = {
+    "etcdlite": "etcd",
+    "apiserver": "kube-apiserver",
+    "controllers": "kube-controller-manager",
+    "scheduler": "kube-scheduler",
+    "cloudcontroller": "cloud-controller-manager",
+    "metricsserver": "metrics-server",
+    "addonmanager": "kube-addon-manager",
+    "kubeproxy": "kube-proxy",
+}
 
 
 def is_name(name: str) -> bool:

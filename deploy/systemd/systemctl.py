@@ -1,4 +1,4 @@
-"""`systemctl` on a host of the lab. It has the commands of systemctl(1) that the labs use.
+"""`systemctl` on a host of the lab. It has the usual commands and options of systemctl(1).
 
 It asks the host's supervisor, over the socket at /run/hardway/init.sock, to start and stop units. Enabling a
 unit makes a link in multi-user.target.wants, as with systemd. Other commands and options are refused by name.
@@ -6,17 +6,21 @@ unit makes a link in multi-user.target.wants, as with systemd. Other commands an
 
 from __future__ import annotations
 
+import argparse
 import json
+import signal
 import socket
 import sys
 import time
 from collections.abc import Callable, Sequence
+from fnmatch import fnmatch
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from deploy.access.control import Control, HostDown, Refused
 from deploy.plan.state import INIT_SOCKET
-from deploy.systemd import DIRECTORY, WANTS, is_name
+from deploy.systemd import DIRECTORY, WANTS, is_name, journalctl, services, show
+from deploy.systemd.show import Service
 
 STOP_TIMEOUT = 90.0
 ANSWER_TIMEOUT = 60.0
@@ -46,7 +50,7 @@ def _unit(text: str) -> str:
     name = text.removesuffix(".service")
     if not is_name(name):
         raise UsageError(f"{text}: not the name of a service")
-    return name
+    return services.resolve(name)
 
 
 def _states(control: Control) -> dict[str, dict[str, Any]]:
@@ -61,6 +65,8 @@ def start(control: Control, name: str) -> None:
 
 def stop(control: Control, name: str) -> None:
     """Stop a service and wait until it has ended."""
+    if name not in _states(control) and Service(name, {}).exists:
+        return
     control.call("stop", unit=name)
     deadline = time.monotonic() + STOP_TIMEOUT
     while _states(control)[name]["state"] != "stopped":
@@ -95,68 +101,218 @@ def disable(control: Control, name: str) -> None:
         print(f"Removed {link}.")
 
 
+def try_restart(control: Control, name: str) -> None:
+    """Restart a service if it runs."""
+    if _states(control).get(name, {}).get("state", "stopped") != "stopped":
+        restart(control, name)
+
+
 VERBS: dict[str, Callable[[Control, str], None]] = {
     "start": start,
     "stop": stop,
     "restart": restart,
+    "try-restart": try_restart,
+    "reload-or-restart": restart,
     "enable": enable,
     "disable": disable,
 }
 
 
-def is_active(control: Control, names: Sequence[str]) -> int:
-    """Print the state of each unit in systemd's words. Returns 0 if all are active, else 3."""
-    units = _states(control)
-    words = {"running": "active", "waiting": "activating", "stopping": "deactivating"}
-    answers = [words.get(units[name]["state"], "inactive") if name in units else "inactive" for name in names]
-    print("\n".join(answers))
-    return 0 if set(answers) == {"active"} else 3
+def _say(asked: argparse.Namespace, *lines: str) -> None:
+    if lines and not asked.quiet:
+        print(*lines, sep="\n")
 
 
-def status(control: Control, names: Sequence[str]) -> int:
-    """Print each unit with its process and its log. Returns 0 if all run, else 3."""
-    units = _states(control)
-    unknown = [name for name in names if name not in units]
-    for name in names or units:
-        if name in units:
-            unit = units[name]
-            print(f"{name}.service: {unit['state']}, pid {unit['pid']}, {unit['restarts']} restarts")
-            ended = f", last ended with {unit['last_exit']}" if unit["last_exit"] else ""
-            print(f"    log: /var/log/{name}.log{ended}")
-    for name in unknown:
-        print(f"Unit {name}.service could not be found.")
-    return 0 if all(name in units and units[name]["state"] == "running" for name in names) else 3
+def is_active(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print the state of each unit. Returns 0 if one is active, else 3."""
+    _say(asked, *(unit.states[0] for unit in units))
+    return 0 if any(unit.states[0] == "active" for unit in units) else 3
+
+
+def is_failed(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print the state of each unit. None has failed for good, since all are started again."""
+    is_active(units, asked)
+    return 1
+
+
+def is_enabled(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print whether each unit starts with the host. Returns 0 if one does."""
+    words = [unit.enabled if unit.exists else "not-found" for unit in units]
+    _say(asked, *words)
+    return 0 if "enabled" in words else 4 if "not-found" in words else 1
+
+
+def status(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print each unit with its process and the end of its log. Returns 0 if all run, else 3."""
+    for number, unit in enumerate(units):
+        if not unit.exists:
+            print(f"Unit {unit.name}.service could not be found.")
+            continue
+        lines = journalctl.last(unit.name, max(0, asked.lines))
+        print(*[""][:number], *unit.status(), *([""] if lines else []), *lines, sep="\n")
+    return 0 if all(unit.states[0] == "active" for unit in units) else 3
+
+
+def cat(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print the files of each unit."""
+    for unit in units:
+        if not unit.files:
+            raise UsageError(f"No files found for {unit.name}.service.")
+        for path in unit.files:
+            print(f"# {path}\n{path.read_text(errors='replace')}")
+    return 0
+
+
+def properties(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print properties of each unit."""
+    for unit in units:
+        known = unit.properties()
+        for name in ",".join(asked.property or known).split(","):
+            if name not in known:
+                raise UsageError(
+                    f"property {name} is not supported in the lab (there are {', '.join(known)})"
+                )
+            print(known[name] if asked.value else f"{name}={known[name]}")
+    return 0
+
+
+def list_units(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print a line for each unit. Those that are stopped appear only on request."""
+    states = set(",".join([*asked.state, *(["failed"] if asked.failed else [])]).split(",")) - {""}
+    rows = [
+        (
+            f"{unit.name}.service",
+            "loaded",
+            *unit.states,
+            " ".join([unit.description, *(f"({n})" for n in unit.names[1:])]),
+        )
+        for unit in units
+        if unit.exists
+        and (states & {"loaded", *unit.states} if states else asked.all or unit.states[0] != "inactive")
+    ]
+    return _list(asked, ("UNIT", "LOAD", "ACTIVE", "SUB", "DESCRIPTION"), rows, "loaded units")
+
+
+def list_files(units: Sequence[Service], asked: argparse.Namespace) -> int:
+    """Print a line for each service file, and for its other name."""
+    rows: list[tuple[str, ...]] = [
+        (name, "alias" if number else unit.enabled)
+        for unit in units
+        if unit.files
+        for number, name in enumerate(unit.names)
+    ]
+    chosen = [row for row in sorted(rows) if not asked.state or row[1] in ",".join(asked.state).split(",")]
+    return _list(asked, ("UNIT FILE", "STATE"), chosen, "unit files")
+
+
+def _list(
+    asked: argparse.Namespace, head: tuple[str, ...], rows: Sequence[tuple[str, ...]], what: str
+) -> int:
+    rows = rows if "service" in asked.type.split(",") else []
+    lines = list(show.table([head, *rows]))
+    for line in lines[1:] if asked.no_legend else [*lines, "", f"{len(rows)} {what} listed."]:
+        print(line)
+    return 0
+
+
+QUESTIONS: dict[str, Callable[[Sequence[Service], argparse.Namespace], int]] = {
+    "status": status,
+    "cat": cat,
+    "show": properties,
+    "is-active": is_active,
+    "is-enabled": is_enabled,
+    "is-failed": is_failed,
+    "list-units": list_units,
+    "list-unit-files": list_files,
+}
+COMMANDS = (*VERBS, *QUESTIONS, "kill", "daemon-reload", "daemon-reexec", "reset-failed")
+
+
+class Parser(argparse.ArgumentParser):
+    """Raises UsageError instead of ending the process."""
+
+    def error(self, message: str) -> NoReturn:
+        raise UsageError(message)
+
+
+def _parse(argv: Sequence[str]) -> argparse.Namespace:
+    parser = Parser(prog="systemctl", description=f"Commands: {', '.join(COMMANDS)}.", allow_abbrev=False)
+    parser.add_argument("words", nargs="*", metavar="COMMAND UNIT")
+    parser.add_argument("-n", "--lines", type=int, default=10)
+    parser.add_argument("-t", "--type", default="service")
+    parser.add_argument("-s", "--signal", default="TERM")
+    parser.add_argument("-p", "--property", action="append")
+    parser.add_argument("--state", action="append", default=[])
+    for names in ("--now", "-q --quiet", "-a --all", "--failed", "--value", "--no-legend"):
+        parser.add_argument(*names.split(), action="store_true")
+    for names in ("--no-pager", "-l --full", "--plain", "--system"):
+        parser.add_argument(*names.split(), action="store_true", help="has no effect here")
+    asked, unknown = parser.parse_known_intermixed_args(argv)
+    asked.command, *asked.names = [*asked.words, *(one for one in unknown if one[:1] != "-")] or [
+        "list-units"
+    ]
+    if asked.command not in COMMANDS:
+        raise UsageError(
+            f"command {asked.command} is not supported in the lab (there are {', '.join(COMMANDS)})"
+        )
+    unknown = [word for word in unknown if word.startswith("-")]
+    if unknown or (asked.now and asked.command not in ("enable", "disable")):
+        raise UsageError(f"option {(*unknown, '--now')[0]} of {asked.command} is not supported in the lab")
+    return asked
+
+
+def _named(control: Control, names: Sequence[str]) -> list[Service]:
+    """The units with these names or patterns."""
+    lives = _states(control)
+    known = sorted({*lives, *(path.stem for path in Path(DIRECTORY).glob("*.service"))})
+    found: list[str] = []
+    for name in names:
+        if set(name) & set("*?["):
+            found += [one for one in known if any(fnmatch(each, name) for each in Service(one, {}).names)]
+        else:
+            found.append(_unit(name))
+    return [Service(name, lives.get(name, {})) for name in found]
+
+
+def _signal(text: str) -> int:
+    try:
+        return (
+            signal.Signals(int(text)) if text.isdigit() else signal.Signals[f"SIG{text.removeprefix('SIG')}"]
+        )
+    except (KeyError, ValueError):
+        raise UsageError(f"no signal is called {text!r}") from None
 
 
 def run(control: Control, argv: Sequence[str]) -> int:
     """Run one command line. Raises UsageError, HostDown, Refused, OSError."""
-    options = [word for word in argv if word.startswith("-")]
-    command, *names = [word for word in argv if not word.startswith("-")] or ["status"]
-    now = options == ["--now"] and command in ("enable", "disable")
-    if options and not now:
-        raise UsageError(f"option {options[0]} of {command} is not supported in the lab")
-    units = [_unit(name) for name in names]
-    if command == "daemon-reload" and not units:
+    asked = _parse(argv)
+    command = asked.command
+    if command in ("daemon-reload", "daemon-reexec"):
         control.call("reload")
+    if command in ("daemon-reload", "daemon-reexec", "reset-failed"):  # no unit stays failed
         return 0
-    if command == "is-active":
-        return is_active(control, units)
-    if command == "status":
-        return status(control, units)
-    if command not in VERBS:
-        known = ", ".join([*VERBS, "is-active", "status", "daemon-reload"])
-        raise UsageError(f"command {command} is not supported in the lab (there are {known})")
-    if not units:
+    if not asked.names and command not in ("status", "list-units", "list-unit-files"):
         raise UsageError(f"{command}: which service?")
+    units = _named(control, asked.names or ["*"])
     for unit in units:
-        VERBS[command](control, unit)
-        if now:
-            (start if command == "enable" else stop)(control, unit)
+        if unit.has_changed and command in ("start", "restart", "status", "cat"):
+            warning = f"the files of {unit.name}.service changed on disk. Run `systemctl daemon-reload`"
+            print(f"Warning: {warning}.", file=sys.stderr)
+    if command in QUESTIONS:
+        return QUESTIONS[command](units, asked)
+    for unit in units:
+        if command == "kill":
+            control.call("signal", unit=unit.name, signal=_signal(asked.signal))
+        else:
+            VERBS[command](control, unit.name)
+        if asked.now:
+            (start if command == "enable" else stop)(control, unit.name)
     return 0
 
 
 def main() -> int:
     """Run the command line of this process."""
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     try:
         return run(Patient(socket.gethostname(), Path(INIT_SOCKET)), sys.argv[1:])
     except (UsageError, HostDown, Refused, OSError, json.JSONDecodeError) as error:

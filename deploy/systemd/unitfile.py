@@ -9,19 +9,22 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from deploy.plan.units import Unit
 
 ENV = "/usr/bin/env"
 PYTHON = (ENV, "python", "-m")
-VARIABLE = re.compile(r"\$\{(\w+)\}")
+VARIABLE = re.compile(r"\$\{(\w+)\}|\$\$|%%")
 DURATION = re.compile(r"(\d+)(s|sec|min)?")
 # These have no effect in a lab: documentation, boot order, and accounting and limits that its hosts do not
 # have.
 IDLE = {
     "Unit": {"Description", "Documentation", "After", "Wants", "Before", "StartLimitIntervalSec"},
-    "Service": {"Type", "RestartSec", "LimitNOFILE", "TasksMax", "Delegate", "KillMode", "OOMScoreAdjust"},
+    "Service": {
+        *("Type", "RestartSec", "StartLimitInterval", "Delegate", "KillMode", "OOMScoreAdjust"),
+        *("LimitNOFILE", "LimitNPROC", "LimitCORE", "TasksMax", "CPUAccounting", "MemoryAccounting"),
+    },
     "Install": {"WantedBy"},
 }
 USED = {"ExecStart", "Environment", "EnvironmentFile", "Restart", "TimeoutStopSec", "StandardOutput"}
@@ -40,9 +43,12 @@ def settings(name: str, text: str) -> Iterator[tuple[str, str, str]]:
     Raises UnitFileError.
     """
     section = ""
-    for line in re.sub(r"\\\n\s*", " ", text).splitlines():
+    uncommented = "".join(
+        f"{line}\n" for line in text.splitlines() if not line.lstrip().startswith(("#", ";"))
+    )
+    for line in uncommented.replace("\\\n", " ").splitlines():
         line = line.strip()
-        if not line or line[0] in "#;":
+        if not line:
             continue
         if line[0] == "[" and line[-1] == "]":
             section = line[1:-1]
@@ -56,6 +62,13 @@ def settings(name: str, text: str) -> Iterator[tuple[str, str, str]]:
         yield section, key, value.strip()
 
 
+def _words(where: str, text: str) -> list[str]:
+    try:
+        return shlex.split(text)
+    except ValueError as error:
+        raise UnitFileError(f"{where}: {str(error).lower()}") from None
+
+
 def environment_file(text: str) -> dict[str, str]:
     """Parse the NAME=value lines of an `EnvironmentFile=`. Raises UnitFileError."""
     values: dict[str, str] = {}
@@ -66,7 +79,7 @@ def environment_file(text: str) -> dict[str, str]:
         name, equals, value = line.partition("=")
         if not equals or not name.isidentifier():
             raise UnitFileError(f"environment file: {line!r} is not NAME=value")
-        values[name] = "".join(shlex.split(value)) if value[:1] in "\"'" else value
+        values[name] = "".join(_words(name, value)) if value[:1] in "\"'" else value
     return values
 
 
@@ -74,6 +87,8 @@ def expand(name: str, word: str, environment: Mapping[str, str]) -> str:
     """Replace `${NAME}` by its value. Raises UnitFileError if it is not set; systemd would leave it out."""
 
     def value(match: re.Match[str]) -> str:
+        if match[1] is None:
+            return match[0][0]
         if match[1] not in environment:
             raise UnitFileError(f"{name}.service: ${{{match[1]}}} is not set")
         return environment[match[1]]
@@ -89,43 +104,52 @@ def _grace(name: str, value: str) -> float:
 
 
 def _program(name: str, command: str, environment: Mapping[str, str]) -> tuple[str, tuple[str, ...]]:
-    words = [expand(name, word, environment) for word in shlex.split(command)]
+    words: list[str] = []
+    for word in _words(f"{name}.service: ExecStart", command):
+        if re.fullmatch(r"\$\w+", word):  # it gives any number of words
+            words += _words(f"{name}.service: {word}", environment.get(word[1:], ""))
+        else:
+            words.append(expand(name, word, environment))
     if not words or not words[0].startswith("/"):
         raise UnitFileError(f"{name}.service: ExecStart must begin with an absolute path")
     return words[0], tuple(words[1:])
 
 
-def parse(name: str, text: str, read: Read, inherited: Mapping[str, str]) -> Unit:
-    """The unit that `<name>.service` describes.
+def parse(name: str, text: str | Sequence[str], read: Read, inherited: Mapping[str, str]) -> Unit:
+    """The unit that `<name>.service` describes. Further texts are its drop-ins.
 
     `read` returns the text of a file of the host. `inherited` is the environment that every unit has. Raises
     UnitFileError.
     """
-    environment: dict[str, str] = {}
-    commands: list[str] = []
+    lists: dict[str, list[str]] = {"ExecStart": [], "Environment": [], "EnvironmentFile": []}
     grace = 5.0
-    for section, key, value in settings(name, text):
-        if section != "Service":
-            continue
-        if key == "EnvironmentFile":
-            environment |= _environment_of(name, value, read)
-        elif key == "Environment":
-            environment |= dict(word.partition("=")[::2] for word in shlex.split(value))
-        elif key == "ExecStart":
-            commands.append(value)
+    for _, key, value in (
+        one for each in ([text] if isinstance(text, str) else text) for one in settings(name, each)
+    ):
+        if key in lists:
+            lists[key] = [*lists[key], value] if value else []  # an empty value empties the list
         elif key == "TimeoutStopSec":
             grace = _grace(name, value)
         elif key == "Restart" and value != "always":
             raise UnitFileError(f"{name}.service: Restart={value}: a host of the lab restarts always")
         elif key == "StandardOutput" and value != f"append:/var/log/{name}.log":
             raise UnitFileError(f"{name}.service: StandardOutput={value}: must be append:/var/log/{name}.log")
+    commands, words = (
+        lists["ExecStart"],
+        _words(f"{name}.service: Environment", " ".join(lists["Environment"])),
+    )
     if len(commands) != 1:
-        raise UnitFileError(f"{name}.service: {len(commands)} times ExecStart, must be once")
+        hint = "; an empty `ExecStart=` drops the earlier one" if commands else ""
+        raise UnitFileError(f"{name}.service: {len(commands)} times ExecStart, must be once{hint}")
+    environment = dict(word.partition("=")[::2] for word in words)
+    for file in lists["EnvironmentFile"]:
+        environment |= environment_of(name, file, read)
     program, arguments = _program(name, commands[0], {**inherited, **environment})
     return Unit(name=name, program=program, arguments=arguments, environment=environment, grace=grace)
 
 
-def _environment_of(name: str, value: str, read: Read) -> dict[str, str]:
+def environment_of(name: str, value: str, read: Read) -> dict[str, str]:
+    """The variables for a value of `EnvironmentFile=`. Raises UnitFileError."""
     optional = value.startswith("-")
     path = value.removeprefix("-")
     try:

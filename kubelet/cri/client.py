@@ -172,6 +172,11 @@ class CriRuntime:
         )
         return response.status
 
+    async def container_in_full(self, container_id: str) -> pb.ContainerStatusResponse:
+        """The status with all that the runtime adds for debugging, such as the process id."""
+        request = pb.ContainerStatusRequest(container_id=container_id, verbose=True)
+        return await self._call(lambda runtime, _: runtime.ContainerStatus, request)
+
     async def run_sandbox(self, config: pb.PodSandboxConfig, handler: str = "") -> str:
         request = pb.RunPodSandboxRequest(config=config, runtime_handler=handler)
         response: pb.RunPodSandboxResponse = await self._call(

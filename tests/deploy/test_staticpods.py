@@ -111,7 +111,7 @@ def test_refused_by_name(override: UnitOverride, message: str) -> None:
         manifests(replace(PODS, units={"etcdlite": override}))
 
 
-def test_a_running_host_keeps_edited_manifests_and_a_host_that_starts_does_not(tmp_path: Path) -> None:
+def test_a_host_keeps_edited_manifests_while_it_has_static_pods(tmp_path: Path) -> None:
     wanted = staticpods.manifests(PODS, HOST, "an/image:1", MACHINE)
     staticpods.write_missing(tmp_path, wanted)
     edited, removed = (tmp_path / path.lstrip("/") for path in list(wanted)[:2])
@@ -123,7 +123,9 @@ def test_a_running_host_keeps_edited_manifests_and_a_host_that_starts_does_not(t
     assert (edited.read_text(), removed.exists()) == ("edited", True)
     staticpods.prepare(tmp_path, wanted)
     assert (tmp_path / "var-lib/etcd").stat().st_mode & 0o777 == 0o700
-    assert (edited.exists(), removed.exists(), other.exists()) == (False, True, True)
+    assert (edited.exists(), removed.exists(), other.exists()) == (True, True, True)
+    staticpods.prepare(tmp_path, staticpods.manifests(PODS, HOST, "an/image:2", MACHINE))
+    assert (edited.exists(), removed.exists(), other.exists()) == (True, False, True)
     staticpods.prepare(tmp_path, {})
     assert list(edited.parent.iterdir()) == [other]
 

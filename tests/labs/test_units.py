@@ -13,10 +13,11 @@ from deploy import systemd
 from deploy.labs import text
 from deploy.plan import configs, steps
 from deploy.plan.configs import Machine
-from deploy.plan.units import OUTSIDE_FD_VARIABLE, TABLE, units_for
+from deploy.plan.units import OUTSIDE_FD_VARIABLE, units_for
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
 from deploy.topology import TOPOLOGIES, Host, load
+from deploy.topologyfields import UNITS
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 MACHINE = Machine(restrict_oom=False)
@@ -52,7 +53,7 @@ def test_command_lines_are_those_of_the_bring_up(host: Host) -> None:
 
 
 def test_there_is_a_service_file_for_every_unit_and_no_other() -> None:
-    assert sorted(name for names in TABLE.values() for name in names) == SERVICES
+    assert sorted(name for names in UNITS.values() for name in names) == SERVICES
 
 
 def test_the_labs_have_the_reader_write_exactly_these_files() -> None:

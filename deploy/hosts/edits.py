@@ -1,0 +1,94 @@
+"""Tells the files that `up` has written on a host from those that someone has edited there. Edits stay.
+
+The host keeps a digest of each such file in RECORD. Keys, certificates and kubeconfigs are not among them:
+`up` must be able to renew those.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from deploy import systemd
+from deploy.plan.configs import HOST_ENV
+from deploy.systemd import services
+
+RECORD = "/etc/hardway/written.json"
+ALWAYS_OURS = (".pem", ".kubeconfig", "/encryption-config.yaml", HOST_ENV)
+Files = Mapping[str, tuple[bytes, int]]
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
+
+
+@dataclass(frozen=True)
+class Edits:
+    """The files of a host, below its folder in the state, or if it `runs`, below its root."""
+
+    root: Path
+    runs: bool = False
+
+    def place(self, path: str) -> Path:
+        """Where a file below the host's /etc is."""
+        if not self.runs and Path(path).is_relative_to(systemd.DIRECTORY):
+            return self.root / "systemd" / Path(path).relative_to(systemd.DIRECTORY)
+        return self.root / path.lstrip("/")
+
+    def written(self) -> dict[str, str]:
+        """The digests of what was written last, by path."""
+        try:
+            return dict(json.loads(self.place(RECORD).read_bytes()))
+        except (OSError, ValueError, TypeError):
+            return {}
+
+    def services(self) -> list[str]:
+        """The units whose service files `up` has written. A host of the labs has none."""
+        return [Path(path).stem for path in self.written() if path.endswith(".service")]
+
+    def is_of_the_labs(self) -> bool:
+        """True if the host has services, and `up` has written none of them."""
+        return not self.services() and any(self.place(systemd.DIRECTORY).glob("*.service"))
+
+    def _is_edited(self, path: str, written: Mapping[str, str]) -> bool:
+        if path.endswith(ALWAYS_OURS) or not self.place(path).is_file():
+            return False
+        if path not in written:  # service files were only ever written by hand, or for the labs
+            return path.endswith(".service")
+        return _digest(self.place(path).read_bytes()) != written[path]
+
+    def without_edited(self, files: Files) -> dict[str, tuple[bytes, int]]:
+        """Those of the files that may be written."""
+        written = self.written()
+        return {
+            path: entry
+            for path, entry in files.items()
+            if not self._is_edited(path, written) or self.place(path).read_bytes() == entry[0]
+        }
+
+    def record(self, files: Files, gone: Iterable[str] = ()) -> dict[str, tuple[bytes, int]]:
+        """The new RECORD, as a file to write after these."""
+        digests = {path: _digest(entry[0]) for path, entry in files.items() if not path.endswith(ALWAYS_OURS)}
+        kept = {path: digest for path, digest in self.written().items() if path not in set(gone)}
+        return {RECORD: (json.dumps(kept | digests, indent=1, sort_keys=True).encode(), 0o644)}
+
+    def edited(self) -> list[str]:
+        """The files that override what `up` has written."""
+        written = self.written()
+        found = [path for path in written if self._is_edited(path, written)]
+        directory = self.place(systemd.DIRECTORY)
+        for name in self.services():
+            drop_ins = services.files(name, directory)[1:]
+            found += [f"{systemd.DIRECTORY}/{path.relative_to(directory)}" for path in drop_ins]
+        if "kubelet" in self.services() and self.place(services.KUBELET_DEFAULTS).is_file():
+            found.append(services.KUBELET_DEFAULTS)
+        return found
+
+    def disabled(self) -> list[str]:
+        """The planned units that someone has disabled."""
+        return [
+            name for name in self.services() if not self.place(f"{systemd.WANTS}/{name}.service").is_symlink()
+        ]

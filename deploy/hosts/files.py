@@ -1,0 +1,80 @@
+"""Writes the files of a host: configuration, credentials and services."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from deploy import systemd
+from deploy.hosts.edits import Edits, Files
+from deploy.plan.state import State
+from deploy.plan.units import Unit
+from deploy.systemd import services
+from deploy.topology import Topology
+
+
+def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
+    """Replace a file of the host below `root` atomically, unless it is right already. Raises OSError."""
+    for folder in (root / part for part in reversed(path.relative_to(root).parents[:-1])):
+        if folder.is_symlink() and folder.readlink().is_absolute():  # from here, it leads to the machine
+            raise OSError(f"{folder} is a link with a full path; make it a relative one, or a folder")
+        if folder.is_char_device():  # an overlay's note that the host has removed the folder
+            folder.unlink()
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with contextlib.suppress(FileNotFoundError):
+        if path.is_file() and path.read_bytes() == content and path.stat().st_mode & 0o777 == mode:
+            return
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.unlink(missing_ok=True)
+    with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+        file.write(content)
+    temporary.replace(path)
+
+
+def write_unedited(edits: Edits, files: Files, gone: Iterable[str] = ()) -> None:
+    """Write the files that nobody has edited, and record them. The paths `gone` are no longer ours."""
+    allowed = edits.without_edited(files)
+    for path, entry in {**allowed, **edits.record(allowed, gone)}.items():
+        write_file(edits.root, edits.place(path), *entry)
+
+
+def prepare(base: Path, files: Files, units: Iterable[Unit]) -> None:
+    """Write the files and services of a host that is down. Services that left the plan are removed."""
+    edits = Edits(base)
+    planned = {
+        f"{systemd.DIRECTORY}/{unit.name}.service": (services.text(unit).encode(), 0o644) for unit in units
+    }
+    written, edited = edits.written(), edits.edited()
+    gone = [path for path in written if path.endswith(".service") and path not in planned]
+    for path in gone:
+        _link(edits, path).unlink(missing_ok=True)
+        if path not in edited:
+            edits.place(path).unlink(missing_ok=True)
+    for path in planned:
+        if not edits.place(path).exists() and not _link(edits, path).is_symlink():
+            _link(edits, path).parent.mkdir(parents=True, exist_ok=True)
+            _link(edits, path).symlink_to(path)
+    # A service that was made by hand counts as an edit from now on.
+    by_hand = {path: entry for path, entry in planned.items() if path not in written}
+    for path, entry in edits.record({p: e for p, e in by_hand.items() if edits.place(p).exists()}).items():
+        write_file(edits.root, edits.place(path), *entry)
+    write_unedited(edits, {**files, **planned}, gone)
+
+
+def _link(edits: Edits, service: str) -> Path:
+    return edits.place(f"{systemd.WANTS}/{Path(service).name}")
+
+
+def overrides(state: State, topology: Topology) -> Iterator[str]:
+    """A sentence for each host on which an edit overrides the topology."""
+    for host in topology.hosts:
+        edits = Edits(state.host(host.name))
+        if edited := edits.edited():
+            yield (
+                f"{host.name}: edits there override the topology: {', '.join(edited)}. "
+                "Without an edited file, the host gets it anew at its next start"
+            )
+        if disabled := edits.disabled():
+            yield f"{host.name}: `up` also starts what is disabled there: {', '.join(disabled)}"

@@ -1,0 +1,84 @@
+"""The programs and paths by which a host looks like a node of the usual guides."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shlex
+import shutil
+import sys
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+from deploy.plan.units import ETC, PKI, Unit
+from deploy.system.namespaces import PROGRAMS
+
+MODULES = {"systemctl": "deploy.systemd.systemctl", "journalctl": "deploy.systemd.journalctl"}
+# etcdctl refuses a setting that is both a flag and a variable, so the variables cannot simply be exported.
+ETCDCTL = """\
+#!/bin/sh
+case " $* $ETCDCTL_ENDPOINTS ${ETCDCTL_CACERT:+--cacert} ${ETCDCTL_CERT:+--cert} ${ETCDCTL_KEY:+--key}" in
+*" --cacert"* | *" --cert"* | *" --key"[=\\ ]* | *http://*) ;;
+*) export ETCDCTL_CACERT=/etc/etcd/ca.pem
+    export ETCDCTL_CERT=/etc/etcd/peer.pem ETCDCTL_KEY=/etc/etcd/peer-key.pem ;;
+esac
+exec %s "$@"
+"""
+_PAIRS = ("ca", "apiserver", "apiserver-kubelet-client", "apiserver-etcd-client", "front-proxy-client")
+_STORE_PAIRS = {"server": "server", "peer": "peer", "healthcheck-client": "peer"}
+_USERS = ("admin", "kubelet", "controller-manager", "scheduler")
+# Where kubeadm has a file, and where a host has it.
+KUBEADM: Mapping[str, str] = {
+    "/var/lib/kubelet/config.yaml": f"{ETC}/kubelet-config.yaml",
+    "/var/lib/kube-proxy/config.conf": f"{ETC}/kube-proxy-config.yaml",
+    **{f"{ETC}/{user}.conf": f"{ETC}/{user}.kubeconfig" for user in _USERS},
+    **{f"{PKI}/{name}.crt": f"{PKI}/{name}.pem" for name in (*_PAIRS, "front-proxy-ca")},
+    **{f"{PKI}/{name}.key": f"{PKI}/{name}-key.pem" for name in _PAIRS},
+    f"{PKI}/sa.pub": f"{PKI}/service-account.pem",
+    f"{PKI}/sa.key": f"{PKI}/service-account-key.pem",
+    f"{PKI}/etcd/ca.crt": "/etc/etcd/ca.pem",
+    **{f"{PKI}/etcd/{theirs}.crt": f"/etc/etcd/{ours}.pem" for theirs, ours in _STORE_PAIRS.items()},
+    **{f"{PKI}/etcd/{theirs}.key": f"/etc/etcd/{ours}-key.pem" for theirs, ours in _STORE_PAIRS.items()},
+}
+LINKED = Path("/var/lib/hardway/linked")  # it exists once the paths of KUBEADM are the host's own
+
+
+def _script(name: str, text: str) -> None:
+    path = Path(PROGRAMS) / name
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(text)
+    path.chmod(0o755)
+
+
+def _module(name: str, module: str, *words: str) -> None:
+    _script(name, f'#!/bin/sh\nexec {shlex.join([sys.executable, "-m", module, *words])} "$@"\n')
+
+
+def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> None:
+    """Write the programs of this host. One of the labs has no units, and its reader sets etcdctl up."""
+    units = list(units)
+    for name, module in MODULES.items():
+        _module(name, module)
+    if runs_pods:
+        _module("crictl", "kubelet.crictl")
+    if units and is_controller and (etcdctl := shutil.which("etcdctl")):
+        _script("etcdctl", ETCDCTL % shlex.quote(etcdctl))
+
+
+def link_paths(paths: Mapping[str, str] = KUBEADM, mark: Path = LINKED) -> None:
+    """Let kubeadm's paths lead to the host's files.
+
+    Some editors, and `sed -i`, put a new file in the place of a link. Its content then goes to the real file.
+    """
+    were_linked = mark.exists()
+    for link, target in ((Path(link), Path(target)) for link, target in paths.items()):
+        with contextlib.suppress(OSError):
+            if target.is_file() and not link.is_symlink():
+                if were_linked and link.is_file():
+                    target.write_bytes(link.read_bytes())
+                link.parent.mkdir(parents=True, exist_ok=True)
+                link.unlink(missing_ok=True)
+                link.symlink_to(os.path.relpath(target, link.parent))
+    with contextlib.suppress(OSError):
+        mark.parent.mkdir(parents=True, exist_ok=True)
+        mark.touch()

@@ -1,0 +1,252 @@
+"""`journalctl` on a host of the lab. The journal is the units' logs, with the lines of pid 1 about them."""
+
+from __future__ import annotations
+
+import argparse
+import collections
+import heapq
+import os
+import re
+import signal
+import socket
+import sys
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import NoReturn
+
+from deploy import systemd
+from deploy.systemd import services
+
+LOGS = Path("/var/log")
+SUPERVISOR = "supervisor"
+POLL = 0.25
+TIMELESS = 100  # lines at the end of a log
+INFO = 6
+# The start of a line: ours and containerd's, then that of Go's klog, which has no year.
+ISO_TIME = re.compile(r'(?:time="|\{.*?"ts":")?(\d{4}-\d\d-\d\d[T ][\d:]{8}(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?)')
+KLOG_TIME = re.compile(r"[IWEF](\d\d)(\d\d) ([\d:]{8}\.\d+)")
+PRIORITIES = ("emerg", "alert", "crit", "err", "warning", "notice", "info", "debug")
+LEVELS = (
+    (2, re.compile(r"\S+ CRITICAL |\S+ level=fatal|F\d{4} ")),
+    (3, re.compile(r"\S+ ERROR |\S+ level=error|E\d{4} |\[ALERT\]")),
+    (4, re.compile(r"\S+ WARNING |\S+ level=warn|W\d{4} |\[WARNING\]")),
+    (7, re.compile(r"\S+ DEBUG |\S+ level=debug")),
+)
+SPANS = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hr": 3600, "hour": 3600}
+SPANS |= {"d": 86400, "day": 86400, "w": 604800, "week": 604800}
+STAMPS = {"short": "%b %d %H:%M:%S", "short-iso": "%Y-%m-%dT%H:%M:%S%z", "short-precise": "%b %d %H:%M:%S.%f"}
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One line of a log."""
+
+    time: float
+    unit: str
+    priority: int
+    text: str
+
+
+def time_of(line: str) -> float | None:
+    """The time that a line of a log begins with."""
+    try:
+        if found := ISO_TIME.match(line):
+            return datetime.fromisoformat(found[1]).timestamp()
+        if found := KLOG_TIME.match(line):
+            return datetime.fromisoformat(
+                f"{datetime.now(UTC).year}-{found[1]}-{found[2]} {found[3]}"
+            ).timestamp()
+    except ValueError:
+        pass
+    return None
+
+
+def moment(text: str, now: datetime | None = None) -> float:
+    """The time for a value of --since or --until (systemd.time(7)). Raises ValueError."""
+    now, text = now or datetime.now().astimezone(), text.strip()
+    midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
+    named = {"now": now, "today": midnight, "yesterday": midnight - timedelta(days=1)}
+    if text in named:
+        return named[text].timestamp()
+    if text.startswith("-") or text.endswith(" ago"):
+        span = text.removeprefix("-").removesuffix(" ago")
+        parts = [
+            (float(count), SPANS.get(word) or SPANS.get(word[:-1]))
+            for count, word in re.findall(r"([\d.]+) *([a-z]+)", span)
+        ]
+        if not re.fullmatch(r"( *[\d.]+ *[a-z]+)+", span) or not all(size for _, size in parts):
+            raise ValueError(text)
+        return now.timestamp() - sum(count * (size or 0) for count, size in parts)
+    dated = f"{now.date()} {text}" if re.match(r"\d\d:", text) else text
+    return datetime.fromisoformat(dated.replace(" UTC", "Z")).timestamp()
+
+
+def priority(text: str) -> int:
+    """The number of a priority. Raises ValueError."""
+    return int(text) if text in list("01234567") else PRIORITIES.index(text)
+
+
+@dataclass
+class Log:
+    """Reads a unit's log, and later what was added."""
+
+    unit: str
+    offset: int = 0
+    time: float = 0.0
+    priority: int = INFO
+
+    def old(self) -> Iterator[Entry]:
+        """The entries of the part that was rotated away, and those of the log."""
+        yield from self._entries(LOGS / f"{self.unit}.log.1")
+        self.offset = 0
+        yield from self.new()
+
+    def new(self) -> Iterator[Entry]:
+        """The entries since the last call."""
+        return self._entries(LOGS / f"{self.unit}.log")
+
+    def _entries(self, path: Path) -> Iterator[Entry]:
+        """A line without a time has that of the line before. At the end of the file it has the file's: the
+        last words of a program that cannot start often have none."""
+        if not path.is_file():
+            return
+        timeless: collections.deque[str] = collections.deque()
+        with path.open("rb") as file:
+            about = os.fstat(file.fileno())
+            self.offset = file.seek(self.offset if self.offset <= about.st_size else 0)
+            while (raw := file.readline()).endswith(b"\n"):
+                self.offset += len(raw)
+                text = raw.decode(errors="replace").rstrip()
+                when = time_of(text)
+                while timeless and (when or len(timeless) > TIMELESS):
+                    yield self._entry(timeless.popleft(), self.time or when or about.st_mtime)
+                if when:
+                    yield self._entry(text, when)
+                else:
+                    timeless.append(text)
+        yield from (self._entry(text, about.st_mtime) for text in timeless)
+
+    def _entry(self, text: str, when: float) -> Entry:
+        self.time = when
+        if not text.startswith((" ", "\t")):  # else it goes on with the line before
+            self.priority = next((number for number, start in LEVELS if start.match(text)), INFO)
+        return Entry(when, self.unit, self.priority, text)
+
+
+def units_for(patterns: Sequence[str]) -> list[str]:
+    """The units that answer to one of these names or patterns. Without any, all."""
+    wanted = [pattern.removesuffix(".service") for pattern in patterns] or ["*"]
+    names = {
+        *(path.stem for path in Path(systemd.DIRECTORY).glob("*.service")),
+        *filter(systemd.is_name, wanted),
+    }
+    names |= {*systemd.REAL_NAMES, *systemd.REAL_NAMES.values(), "containerd", "haproxy", "kubelet"}
+    return sorted({services.resolve(name) for name in names if any(fnmatch(name, each) for each in wanted)})
+
+
+def merged(parts: Iterable[Iterator[Entry]], units: Sequence[str] | None) -> Iterator[Entry]:
+    """Entries in the order of time. Of those of pid 1, only the ones about `units`, unless that is None."""
+    about = tuple(f" {SUPERVISOR} {unit}: " for unit in units or ())
+    for entry in heapq.merge(*parts, key=lambda entry: entry.time):
+        if entry.unit != SUPERVISOR or units is None or any(words in entry.text for words in about):
+            yield entry
+
+
+def line(entry: Entry, form: str = "short", *, utc: bool = False) -> str:
+    """An entry as journalctl prints it."""
+    if form == "cat":
+        return entry.text
+    stamp = datetime.fromtimestamp(entry.time, UTC).astimezone(UTC if utc else None).strftime(STAMPS[form])
+    return f"{stamp} {socket.gethostname()} {systemd.REAL_NAMES.get(entry.unit, entry.unit)}: {entry.text}"
+
+
+def last(unit: str, count: int) -> list[str]:
+    """The last lines about a unit."""
+    entries = merged([Log(SUPERVISOR).old(), Log(unit).old()], [unit])
+    return [line(entry) for entry in collections.deque(entries, count)]
+
+
+class Parser(argparse.ArgumentParser):
+    """Refuses by name what the lab's journal cannot do."""
+
+    def error(self, message: str) -> NoReturn:
+        self.exit(
+            1, f"{self.prog}: {message.replace('unrecognized arguments', 'not supported in the lab')}\n"
+        )
+
+
+def parser() -> Parser:
+    """The options of journalctl(1) that work here."""
+    made = Parser(prog="journalctl", description=__doc__)
+    made.add_argument("-u", "--unit", "-t", "--identifier", action="append", default=[])
+    made.add_argument(
+        "-n", "--lines", nargs="?", const=10, type=lambda text: -1 if text == "all" else int(text)
+    )
+    made.add_argument("-S", "--since", type=moment, default=0.0)
+    made.add_argument("-U", "--until", type=moment, default=float("inf"))
+    made.add_argument("-p", "--priority", type=priority, default=7)
+    made.add_argument("-g", "--grep", default="")
+    made.add_argument("-o", "--output", choices=(*STAMPS, "cat"), default="short")
+    for names in ("-f --follow", "-e --pager-end", "-r --reverse", "-b --boot", "-q --quiet", "--utc"):
+        made.add_argument(*names.split(), action="store_true")
+    for names in ("--no-pager", "-x --catalog", "-l --full", "-a --all", "--system"):
+        made.add_argument(*names.split(), action="store_true", help="has no effect here")
+    return made
+
+
+def _boot() -> float:
+    starts = [entry.time for entry in Log(SUPERVISOR).old() if entry.text.endswith(" is up")]
+    return starts[-1] if starts else 0.0
+
+
+def _with_spans_attached(argv: Sequence[str]) -> list[str]:
+    """argparse would take the value of `--since -5min` for an option."""
+    words: list[str] = []
+    for word in argv:
+        if words[-1:] in (["--since"], ["--until"], ["-S"], ["-U"]):
+            words[-1] += f"={word}"
+        else:
+            words.append(word)
+    return words
+
+
+def run(argv: Sequence[str]) -> int:
+    """Print the entries that a command line asks for."""
+    asked = parser().parse_args(_with_spans_attached(argv))
+    units, since = units_for(asked.unit), max(asked.since, _boot() if asked.boot else 0.0)
+    logs = [Log(unit) for unit in (SUPERVISOR, *units) if units]
+    pattern = re.compile(asked.grep, re.IGNORECASE if asked.grep.islower() else 0)
+
+    def chosen(parts: Iterable[Iterator[Entry]]) -> Iterator[str]:
+        for entry in merged(parts, units if asked.unit else None):
+            if (
+                since <= entry.time <= asked.until
+                and entry.priority <= asked.priority
+                and pattern.search(entry.text)
+            ):
+                yield line(entry, asked.output, utc=asked.utc)
+
+    usual = 1000 if asked.pager_end else 10 if asked.follow and not asked.since else -1
+    count = usual if asked.lines is None else asked.lines
+    lines = collections.deque(chosen(log.old() for log in logs), None if count < 0 else count)
+    if not lines and not asked.follow and not asked.quiet and count:
+        print("-- No entries --")
+    sys.stdout.writelines(f"{text}\n" for text in (reversed(lines) if asked.reverse else lines))
+    while asked.follow:
+        sys.stdout.flush()
+        time.sleep(POLL)
+        sys.stdout.writelines(f"{text}\n" for text in chosen(log.new() for log in logs))
+    return 0
+
+
+if __name__ == "__main__":
+    for number in (signal.SIGPIPE, signal.SIGINT):
+        signal.signal(number, signal.SIG_DFL)
+    try:
+        sys.exit(run(sys.argv[1:]))
+    except (OSError, re.error) as error:
+        sys.exit(f"journalctl: {error}")

@@ -1,0 +1,117 @@
+"""What `systemctl` prints about units, in systemd's words."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from deploy import systemd
+from deploy.systemd import services
+
+# The supervisor's state of a unit -> systemd's state and sub-state.
+STATES = {
+    "running": ("active", "running"),
+    "waiting": ("activating", "auto-restart"),
+    "stopping": ("deactivating", "stop-sigterm"),
+    "stopped": ("inactive", "dead"),
+}
+
+
+def span(seconds: float) -> str:
+    """A duration, with its two largest parts."""
+    minutes, hours = int(seconds // 60), int(seconds // 3600)
+    if hours:
+        return f"{hours}h {minutes % 60}min"
+    return f"{minutes}min {int(seconds % 60)}s" if minutes else f"{int(seconds)}s"
+
+
+@dataclass(frozen=True)
+class Service:
+    """A unit with the supervisor's entry for it. That is empty if the unit was never loaded."""
+
+    name: str
+    life: Mapping[str, Any]
+
+    @property
+    def files(self) -> list[Path]:
+        """Its file and drop-ins, as far as they exist."""
+        return [path for path in services.files(self.name) if path.exists()]
+
+    @property
+    def exists(self) -> bool:
+        return bool(self.life) or services.files(self.name)[0].exists()
+
+    @property
+    def has_changed(self) -> bool:
+        """True if its files are not those that the supervisor has loaded."""
+        return bool(self.life.get("files")) and self.life["files"] != services.stamp(self.name)
+
+    @property
+    def states(self) -> tuple[str, str]:
+        return STATES[self.life.get("state", "stopped")]
+
+    @property
+    def enabled(self) -> str:
+        return "enabled" if (Path(systemd.WANTS) / f"{self.name}.service").is_symlink() else "disabled"
+
+    @property
+    def names(self) -> list[str]:
+        real = systemd.REAL_NAMES.get(self.name, "")
+        return [f"{name}.service" for name in (self.name, real) if services.resolve(name) == self.name]
+
+    @property
+    def description(self) -> str:
+        lines = [line for path in self.files for line in path.read_text(errors="replace").splitlines()]
+        found = [line.partition("=")[2] for line in lines if line.startswith("Description=")]
+        return found[-1].strip() if found else f"{self.name}.service"
+
+    def properties(self) -> dict[str, str]:
+        """The lines of `systemctl show`."""
+        return {
+            "Id": f"{self.name}.service",
+            "Names": " ".join(self.names),
+            "Description": self.description,
+            "LoadState": "loaded" if self.exists else "not-found",
+            "ActiveState": self.states[0],
+            "SubState": self.states[1],
+            "FragmentPath": str(services.files(self.name)[0]) if self.exists else "",
+            "DropInPaths": " ".join(map(str, services.files(self.name)[1:])),
+            "UnitFileState": self.enabled if self.exists else "",
+            "MainPID": str(self.life.get("pid") or 0),
+            "NRestarts": str(self.life.get("restarts", 0)),
+        }
+
+    def status(self) -> Iterator[str]:
+        """The head of `systemctl status`."""
+        (active, sub), pid, (file, *drop_ins) = self.states, self.life.get("pid"), services.files(self.name)
+        yield f"{'○' if active == 'inactive' else '●'} {self.name}.service - {self.description}"
+        yield f"     Loaded: loaded ({file}; {self.enabled})"
+        for number, path in enumerate(drop_ins):
+            yield f"{'' if number else 'Drop-In:':>12} {path}"
+        ended, since = self.life.get("last_exit", ""), ""
+        if pid:
+            began = time.localtime(time.time() - self.life["seconds"])
+            since = (
+                f" since {time.strftime('%a %Y-%m-%d %H:%M:%S %Z', began)}; {span(self.life['seconds'])} ago"
+            )
+        elif active == "activating" and ended:
+            since = f" (Result: {'signal' if ended.startswith('killed') else 'exit-code'})"
+        yield f"     Active: {active} ({sub}){since}"
+        if ended:
+            yield f"  Last exit: {ended} ({self.life['restarts']} restarts)"
+        with contextlib.suppress(OSError):
+            if pid:
+                yield f"   Main PID: {pid} ({Path(f'/proc/{pid}/comm').read_text().strip()})"
+                words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").rstrip("\0").split("\0")
+                yield f"             └─{pid} {' '.join(words)}"
+
+
+def table(rows: list[tuple[str, ...]]) -> Iterator[str]:
+    """Rows in aligned columns."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        yield " ".join(text.ljust(width) for text, width in zip(row, widths, strict=True)).rstrip()

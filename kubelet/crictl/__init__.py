@@ -1,0 +1,1 @@
+"""A small `crictl`: shows the pods, containers and images of a node, without the API."""
