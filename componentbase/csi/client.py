@@ -7,11 +7,6 @@ from typing import Any
 import grpc
 import grpc.aio
 
-OPTIONS = [
-    ("grpc.max_reconnect_backoff_ms", 1000),
-    ("grpc.default_authority", "localhost"),
-    ("grpc.enable_http_proxy", 0),
-]
 # After these answers the same request can never succeed.
 FINAL = frozenset(
     {
@@ -32,11 +27,6 @@ class DriverFailure(OSError):
         """The same request can never succeed."""
         self.exhausted = code == grpc.StatusCode.RESOURCE_EXHAUSTED
         """There is no room for the volume at this place."""
-
-
-def connect(endpoint: str) -> grpc.aio.Channel:
-    """A channel to a Unix socket: a path, or `unix:///path`. The first call opens it."""
-    return grpc.aio.insecure_channel(f"unix://{endpoint.removeprefix('unix://')}", options=OPTIONS)
 
 
 async def ask(stub: Any, method: str, request: object, timeout: float) -> Any:

@@ -15,12 +15,12 @@ import grpc
 
 from componentbase import log as logs
 from componentbase import tasks, version
-from componentbase.csi.client import connect
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import csi_pb2_grpc as stubs
 from componentbase.csi.pb import registration_pb2 as rpb
 from componentbase.csi.pb import registration_pb2_grpc as registration_stubs
 from componentbase.flags import Flags, Values
+from componentbase.grpcio import connect
 from controllers.csidriver.capacity import CapacityController
 from controllers.csidriver.provisioner import ProvisionerController
 from controllers.csidriver.resizer import ResizerController

@@ -1,61 +1,55 @@
-"""The connection to a runtime, in the form that generated gRPC stubs expect.
-
-It uses `grpcwire`. The kubelet lists its pods every second, and grpcio wakes several threads for each call.
-"""
+"""The connection to a runtime: grpcio, with the errors of `port`, in the form that generated stubs expect."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any
 
-from componentbase.grpcwire.client import Channel
-from componentbase.grpcwire.connection import Limits
-from componentbase.grpcwire.keepalive import Keepalive
-from componentbase.grpcwire.rpc import Metadata
-from componentbase.grpcwire.status import Code, RpcError
+from grpc import StatusCode
+from grpc.aio import AioRpcError, UsageError
+
+from componentbase import grpcio
 from kubelet.cri.port import NotFound, RuntimeFailure, TimedOut, Unavailable, Unimplemented
 
-LIMITS = Limits(max_message=16 << 20, stream_window=1 << 20)
-CONNECT_TIMEOUT = 20.0
-# containerd hangs up on clients that send PINGs during a long call. A Unix socket needs none: it closes when
-# the runtime dies.
-NO_PINGS = Keepalive(interval=365 * 86400.0, timeout=CONNECT_TIMEOUT)
 FAILURES = {
-    Code.NOT_FOUND: NotFound,
-    Code.UNIMPLEMENTED: Unimplemented,
-    Code.DEADLINE_EXCEEDED: TimedOut,
-    Code.UNAVAILABLE: Unavailable,
+    StatusCode.NOT_FOUND: NotFound,
+    StatusCode.UNIMPLEMENTED: Unimplemented,
+    StatusCode.DEADLINE_EXCEEDED: TimedOut,
+    StatusCode.UNAVAILABLE: Unavailable,
 }
+CLOSED = "the connection to the runtime was closed"
 
 
-def _failure(error: RpcError) -> RuntimeFailure:
-    return FAILURES.get(error.code, RuntimeFailure)(error.text or error.code.name)
+@contextlib.contextmanager
+def _as_failures() -> Iterator[None]:
+    try:
+        yield
+    except AioRpcError as error:
+        raise FAILURES.get(error.code(), RuntimeFailure)(error.details() or error.code().name) from error
+    except UsageError as error:
+        raise Unavailable(CLOSED) from error
+    except asyncio.CancelledError as error:
+        task = asyncio.current_task()
+        if task is None or task.cancelling():
+            raise
+        raise Unavailable(CLOSED) from error  # only the call was cancelled, not its task
 
 
 class StubChannel:
     """Calls to `unix:///path`. A call connects if there is no connection."""
 
     def __init__(self, endpoint: str) -> None:
-        path = endpoint.removeprefix("unix://")
-        self._channel = Channel(
-            "localhost", 0, unix=path, keepalive=NO_PINGS, limits=LIMITS, connect_timeout=CONNECT_TIMEOUT
-        )
+        self._channel = grpcio.connect(endpoint)
 
-    def unary_unary(
-        self,
-        path: str,
-        request_serializer: Callable[[object], bytes],
-        response_deserializer: Callable[[bytes], object],
-        **_: object,
-    ) -> Callable[..., Awaitable[object]]:
+    def unary_unary(self, path: str, **coding: Any) -> Callable[..., Awaitable[object]]:
         """The function for one method. It raises `RuntimeFailure`."""
+        method: Any = self._channel.unary_unary(path, **coding)
 
-        async def call(request: object, *, timeout: float, metadata: Metadata = ()) -> object:
-            message = request_serializer(request)
-            try:
-                answer = await self._channel.unary(path, message, timeout=timeout, metadata=metadata)
-            except RpcError as error:
-                raise _failure(error) from error
-            return response_deserializer(answer)
+        async def call(request: object, **options: object) -> object:
+            with _as_failures():
+                return await method(request, **options)
 
         return call
 
@@ -64,19 +58,19 @@ class StubChannel:
 
     async def follow(self, path: str, heard: Callable[[], None]) -> None:
         """Send an empty request. Call `heard` then, and for each answer. Raises `RuntimeFailure`."""
-        try:
-            stream = await self._channel.stream(path)
+        method: Any = self._channel.stream_stream(path)  # in this form, the end of sending can be awaited
+        with _as_failures():
+            call = method()
             try:
-                await stream.write(b"")
-                stream.done_writing()
-                heard()
-                while await stream.read() is not None:
+                with contextlib.suppress(asyncio.InvalidStateError):  # it has ended; reading tells why
+                    await call.write(b"")
+                    await call.done_writing()
+                    heard()
+                async for _ in call:
                     heard()
             finally:
-                stream.cancel()
-        except RpcError as error:
-            raise _failure(error) from error
+                call.cancel()
 
     async def close(self) -> None:
         """Close the connection. Calls that wait on it raise `Unavailable`."""
-        await self._channel.aclose()
+        await self._channel.close(None)

@@ -8,17 +8,20 @@ its own. The answers have only names, as those of Kubernetes with these settings
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
-import socket
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+import grpc
+import grpc.aio
+from google.protobuf.message import DecodeError
+
 from componentbase import metrics
 from componentbase.clock import Clock
-from componentbase.grpcwire.server import Caller, Method, Server, Unary
-from componentbase.grpcwire.status import Code, RpcError
 from kubeclient.ratelimit import TokenBucket
+from kubelet.base import beneath
 from kubelet.pb import podresources_pb2 as pb
 
 Pod = Mapping[str, Any]
@@ -53,23 +56,31 @@ class PodResources:
         self._running, self._known, self._clock = running, known, clock
         self._bucket = TokenBucket(RATE, BURST, clock.monotonic())
 
-    def methods(self) -> dict[str, Method]:
-        """The methods by path. `List` has the same form in v1alpha1."""
-        return {
-            "/v1.PodResourcesLister/List": self._limited("v1", self._list),
-            "/v1.PodResourcesLister/GetAllocatableResources": self._limited("v1", self._allocatable),
-            "/v1.PodResourcesLister/Get": self._limited("v1", self._get),
-            "/v1alpha1.PodResourcesLister/List": self._limited("v1alpha1", self._list),
+    def services(self) -> list[grpc.GenericRpcHandler]:
+        """Both versions of the service. `List` has the same form in v1alpha1."""
+        versions: dict[str, dict[str, Callable[[bytes], bytes]]] = {
+            "v1": {"List": self._list, "GetAllocatableResources": self._allocatable, "Get": self._get},
+            "v1alpha1": {"List": self._list},
         }
+        return [
+            grpc.method_handlers_generic_handler(
+                f"{version}.PodResourcesLister",
+                {name: self._limited(version, answer) for name, answer in methods.items()},
+            )
+            for version, methods in versions.items()
+        ]
 
-    def _limited(self, version: str, answer: Callable[[bytes], bytes]) -> Unary:
-        async def handle(message: bytes, _: Caller) -> bytes:
+    def _limited(self, version: str, answer: Callable[[bytes], bytes]) -> grpc.RpcMethodHandler[bytes, bytes]:
+        async def handle(message: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:
             if not self._bucket.try_take(self._clock.monotonic()):
-                raise RpcError(Code.RESOURCE_EXHAUSTED, "rejected by rate limit")
+                await context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, "rejected by rate limit")
             REQUESTS.labels(version).inc()
-            return answer(message)
+            try:
+                return answer(message)
+            except (LookupError, DecodeError) as error:
+                await context.abort(grpc.StatusCode.UNKNOWN, str(error))
 
-        return Unary(handle)
+        return grpc.unary_unary_rpc_method_handler(handle)
 
     def _list(self, _: bytes) -> bytes:
         found = [resources_of(pod) for pod in self._running()]
@@ -84,29 +95,28 @@ class PodResources:
         for pod in self._known():
             if (pod["metadata"]["namespace"], pod["metadata"]["name"]) == wanted:
                 return pb.GetPodResourcesResponse(pod_resources=resources_of(pod)).SerializeToString()
-        text = f"pod {asked.pod_name} in namespace {asked.pod_namespace} not found"
-        raise RpcError(Code.UNKNOWN, text)
+        raise LookupError(f"pod {asked.pod_name} in namespace {asked.pod_namespace} not found")
 
 
-def listen(path: Path) -> socket.socket:
-    """Listen on a socket file, in place of an old one. Its path may be longer than a socket's address."""
+@contextlib.contextmanager
+def _address(path: Path) -> Iterator[str]:
+    """The address for a socket file, in place of an old one. Its path may be too long for an address."""
     path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
-    folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
-    made = socket.socket(socket.AF_UNIX)
-    try:
-        made.bind(f"/proc/self/fd/{folder}/{path.name}")
-        made.listen()
-    except OSError:
-        made.close()
-        raise
-    finally:
-        os.close(folder)
-    return made
+    with beneath.opened(path.parent, os.O_PATH | os.O_DIRECTORY) as folder:
+        yield f"unix:{beneath.by_descriptor(folder)}/{path.name}"
 
 
 async def serve(api: PodResources, root: Path) -> None:
     """Serve until cancelled. Raises OSError."""
-    async with Server(api.methods()) as server:
-        await server.listen_on(listen(root / PLACE))
-        await asyncio.Event().wait()
+    with _address(root / PLACE) as address:
+        server = grpc.aio.server(handlers=api.services())
+        try:
+            server.add_insecure_port(address)
+        except RuntimeError as error:
+            raise OSError(f"cannot listen on {root / PLACE}") from error
+        await server.start()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await server.stop(None)

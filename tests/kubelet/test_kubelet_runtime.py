@@ -12,7 +12,10 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 
+import grpc
+import grpc.aio
 import pytest
+import uvloop
 
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.fake import FakeRuntime
@@ -324,3 +327,33 @@ def test_streams_reach_an_embedded_container(tmp_path: Path) -> None:
         check_streams([*own, "sh", "-c", 'ip link set lo up && exec "$@"', "sh"], ground.endpoint, tmp_path)
     finally:
         embedded.remove_groups(CGROUP)
+
+
+def test_calls_end_with_their_channel_and_programs_start_meanwhile(tmp_path: Path) -> None:
+    async def test() -> None:
+        arrived = asyncio.Event()
+
+        async def never(*_: object) -> None:
+            arrived.set()
+            await asyncio.Event().wait()
+
+        async def ask() -> None:
+            with pytest.raises(Unavailable, match="closed"):
+                await runtime.list_containers()
+
+        methods = {"ListContainers": grpc.unary_unary_rpc_method_handler(never)}
+        server = grpc.aio.server(
+            handlers=[grpc.method_handlers_generic_handler("runtime.v1.RuntimeService", methods)]
+        )
+        server.add_insecure_port(f"unix://{tmp_path}/s")
+        await server.start()
+        runtime = CriRuntime(f"unix://{tmp_path}/s")
+        async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+            group.create_task(ask())
+            await arrived.wait()
+            child = await asyncio.create_subprocess_exec("true", stderr=asyncio.subprocess.PIPE)
+            assert (await child.communicate())[1] == b""
+            await runtime.close()
+        await server.stop(None)
+
+    uvloop.run(test())  # as in the kubelet: this loop starts programs with fork

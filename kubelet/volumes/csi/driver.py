@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from componentbase.csi.client import DriverFailure, ask, connect
+from componentbase.csi.client import DriverFailure, ask
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import csi_pb2_grpc as stubs
+from componentbase.grpcio import connect
 
 TIMEOUT = 120.0  # seconds for a call that mounts or unmounts, as in Kubernetes
 QUICK = 15.0  # seconds for a question

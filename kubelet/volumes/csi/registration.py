@@ -18,10 +18,11 @@ from typing import Any
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
-from componentbase.csi.client import DriverFailure, ask, connect
+from componentbase.csi.client import DriverFailure, ask
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import registration_pb2 as rpb
 from componentbase.csi.pb import registration_pb2_grpc as stubs
+from componentbase.grpcio import connect
 from componentbase.tasks import forever
 from kubeclient.resources import CSINODES, NODES
 from kubeclient.rest import RestClient

@@ -1,0 +1,36 @@
+"""grpcio for Unix sockets, set up for a process that starts programs."""
+
+from __future__ import annotations
+
+import functools
+import logging
+import os
+
+# Otherwise grpcio stops and restarts its threads around each fork, and gives up or hangs if calls are under
+# way. Our children only execute programs. The parent of `hardway up` forks before it has opened any channel.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+
+import grpc.aio
+
+OPTIONS = (
+    # A daemon behind a Unix socket is back soon after a restart, and asking costs nothing.
+    ("grpc.initial_reconnect_backoff_ms", 100),
+    ("grpc.max_reconnect_backoff_ms", 500),
+    ("grpc.use_local_subchannel_pool", 1),  # a new channel does not inherit the back-off of an old one
+    ("grpc.default_authority", "localhost"),
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.max_receive_message_length", 16 << 20),
+)
+
+
+@functools.cache
+def _keep_running() -> None:
+    """Otherwise the last channel stops grpcio's thread when it closes, and the event loop waits for that."""
+    logging.getLogger("grpc").setLevel(logging.INFO)  # below, it has a line for each call
+    grpc.aio.init_grpc_aio()
+
+
+def connect(endpoint: str) -> grpc.aio.Channel:
+    """A channel to a Unix socket: a path, or `unix:///path`. The first call opens it."""
+    _keep_running()
+    return grpc.aio.insecure_channel(f"unix://{endpoint.removeprefix('unix://')}", options=OPTIONS)
