@@ -201,6 +201,8 @@ def _about(path: Path) -> About:
     about = About(**document)
     if not all(isinstance(each, str) for each in (*about.network.values(), *about.loaded, *about.pushed)):
         raise ValueError(f"{ABOUT} has a field of a wrong type")
+    if not all(re.fullmatch(r"localhost(:\d+)?/.+", name) for name in about.pushed):
+        raise ValueError(f"{ABOUT} names a pushed image of another registry")
     return about
 
 

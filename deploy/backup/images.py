@@ -11,7 +11,7 @@ from pathlib import Path
 from deploy.backup import programs
 from deploy.backup.archive import IMAGES, REGISTRY, BackupError, Writer
 from deploy.backup.programs import Failed
-from deploy.images import kept
+from deploy.images import stored
 from deploy.outside.plan import REGISTRY_STORAGE
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Topology
@@ -28,7 +28,7 @@ def storage(state: State) -> Path:
 
 def loaded(state: State) -> list[str]:
     """The names of the loaded images."""
-    return [name for archive in kept.current(state.images) for name in archive.references]
+    return [name for archive in stored.current(state.images) for name in archive.references]
 
 
 def pushed(topology: Topology, state: State) -> list[str]:
@@ -40,7 +40,7 @@ def pushed(topology: Topology, state: State) -> list[str]:
 
 def save(state: State, writer: Writer) -> None:
     """Add all images. The caller keeps other loads away. Raises BackupError, OSError."""
-    for archive in kept.current(state.images):
+    for archive in stored.current(state.images):
         with writer.member(f"{IMAGES}/{archive.path.name}") as file, archive.path.open("rb") as source:
             shutil.copyfileobj(source, file, streams.CHUNK)
     if all((storage(state) / part).is_dir() for part in PARTS):
@@ -56,7 +56,7 @@ def save(state: State, writer: Writer) -> None:
 
 def bring_back(archives: Sequence[Path], directory: Path) -> None:
     """Move the archives of loaded images to their place, in their order, and before those that are there."""
-    there = [path.stat().st_mtime for path in directory.glob(kept.PATTERN)]
+    there = [path.stat().st_mtime for path in directory.glob(stored.PATTERN)]
     for age, archive in enumerate(reversed(archives), 1):
         if not (directory / archive.name).exists():
             stamp = min([time.time(), *there]) - age

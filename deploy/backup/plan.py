@@ -82,26 +82,49 @@ def _some(names: Collection[str]) -> str:
     return shown + (f" and {len(names) - SHOWN} more" if len(names) > SHOWN else "")
 
 
+def former_registries(about: About, stored: Mapping[str, Object] | None, registry: str) -> list[str]:
+    """The other names under which pods know the local registry. Each cluster has its own port."""
+    if not registry or IMAGES in about.without:
+        return []
+    repositories = {_repository(name) for name in about.pushed}
+    used = (
+        name
+        for name in _images(_pods(stored))
+        if name.startswith("localhost:") and _repository(name) in repositories
+    )
+    return sorted({name.partition("/")[0] for name in (*about.pushed, *used)} - {registry})
+
+
+def _repository(image: str) -> str:
+    return re.split("[:@]", image.partition("/")[2])[0]
+
+
+def _pods(stored: Mapping[str, Object] | None) -> list[Object]:
+    pods = [each for key, each in (stored or {}).items() if key.startswith(STORED_PODS)]
+    return [pod for pod in pods if pod["metadata"].get("namespace") != SYSTEM]
+
+
+def _images(pods: Sequence[Object]) -> set[str]:
+    kinds = ("initContainers", "containers")
+    return {
+        full_name(each["image"]) for pod in pods for kind in kinds for each in o.spec(pod).get(kind) or ()
+    }
+
+
 def losses(about: About, stored: Mapping[str, Object] | None, registry: str) -> Iterator[str]:
     """What is gone besides volumes of the default class. `registry` names the new local one, if any."""
     if stored is None and (about.format == 1 or VOLUMES in about.without):
         yield "all volumes of the default class: delete their claims, so that new ones are made"
-    pods = [each for key, each in (stored or {}).items() if key.startswith(STORED_PODS)]
-    pods = [pod for pod in pods if pod["metadata"].get("namespace") != SYSTEM]
+    pods = _pods(stored)
     yield from _files_of_hosts(stored or {}, pods)
     if about.format == 1:
-        kinds = ("initContainers", "containers")
-        used = {
-            full_name(each["image"]) for pod in pods for kind in kinds for each in o.spec(pod).get(kind) or ()
-        }
+        used = _images(pods)
         yield "loaded and pushed images" + (f"; pods use {_some(used)}" if used else "")
         yield "add-ons of `hardway addons add`: their objects are removed unless you add them again"
     if about.loaded and IMAGES in about.without:
         yield f"loaded images: {_some(about.loaded)}"
     if about.pushed and (IMAGES in about.without or not registry):
         yield f"pushed images: {_some(about.pushed)}"
-    elif about.pushed and (before := about.pushed[0].partition("/")[0]) != registry:
-        yield f"the name {before} of the local registry: its images are now at {registry}"
 
 
 def _files_of_hosts(stored: Mapping[str, Object], pods: Sequence[Object]) -> Iterator[str]:

@@ -13,7 +13,9 @@ from deploy.addons.folders import PRIVATE
 from deploy.backup import archive, images, plan, store, volumes
 from deploy.backup.archive import BackupError, Content
 from deploy.backup.saving import addresses
+from deploy.bringup.registries import CERTS_D
 from deploy.hosts.start import write_files
+from deploy.outside.plan import REGISTRY_PORT
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS
@@ -31,6 +33,7 @@ class Restoration:
     placement: plan.Placement
     saved: Mapping[Path, set[str]]
     gone: tuple[str, ...]
+    former_registries: list[str]
 
     def tars(self, host: str) -> list[Path]:
         """The tars with the volumes for a host."""
@@ -42,7 +45,8 @@ class Restoration:
         """The lines for the user."""
         done = "The new cluster has the content of the backup. `hardway up` starts it."
         gone = ["These are gone:", *(f"  {line}" for line in self.gone)] if self.gone else []
-        return [done, *self.placement.moves, *gone]
+        names = [f"Its workers know the local registry as {name} too." for name in self.former_registries]
+        return [done, *self.placement.moves, *names, *gone]
 
 
 def refuse_existing(topology: Topology, state: State) -> None:
@@ -88,8 +92,9 @@ def _fitted(content: Content, topology: Topology) -> Restoration:
     placement = plan.place(stored or {}, {tar.stem: names for tar, names in saved.items()}, workers)
     store.change(content.snapshot, placement.changed)
     registry = "" if topology.on_machines else topology.local_registry_name or ""
+    gone = (*placement.gone, *plan.losses(content.about, stored, registry))
     return Restoration(
-        content, placement, saved, (*placement.gone, *plan.losses(content.about, stored, registry))
+        content, placement, saved, gone, plan.former_registries(content.about, stored, registry)
     )
 
 
@@ -113,11 +118,7 @@ def into_lab(file: Path, topology: Topology, state: State) -> list[str]:
             files = {name: (data, PRIVATE) for name, data in content.addons.items()}
             write_files(new.host(host.name) / ADDONS.lstrip("/"), files)
         for host in topology.nodes:
-            directory = str(volumes.in_lab(new, host.name))
-            for tar in made.tars(host.name):
-                _run(volumes.unpack_script(directory, owners=_has_users()), tar)
-            if empty := made.placement.empty.get(host.name):
-                _run(volumes.empty_script(directory, empty))
+            _fill_worker(made, topology, new, host.name)
         if archive.REGISTRY in content.names:
             _run(
                 volumes.unpack_script(str(images.storage(new)), owners=False),
@@ -128,6 +129,17 @@ def into_lab(file: Path, topology: Topology, state: State) -> list[str]:
         for name in ("pki", "hosts"):
             (new.root / name).rename(state.root / name)
         return made.report()
+
+
+def _fill_worker(made: Restoration, topology: Topology, state: State, host: str) -> None:
+    directory = str(volumes.in_lab(state, host))
+    for tar in made.tars(host):
+        _run(volumes.unpack_script(directory, owners=_has_users()), tar)
+    if empty := made.placement.empty.get(host):
+        _run(volumes.empty_script(directory, empty))
+    way = f'server = "http://{topology.network.router.ip}:{REGISTRY_PORT}"\n[host]\n'.encode()
+    files = {f"{CERTS_D}/{name}/hosts.toml": (way, 0o644) for name in made.former_registries}
+    write_files(state.host(host), files)
 
 
 def _has_users() -> bool:

@@ -12,7 +12,7 @@ from deploy.addons.folders import REMOVED, Folders
 from deploy.backup import archive, images, store, volumes
 from deploy.backup.archive import About
 from deploy.backup.programs import Way
-from deploy.images import kept
+from deploy.images import stored
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import Host, Topology
@@ -60,7 +60,7 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
     topology, state = source.topology, source.state
     keys = {name: (state.root / "pki" / name).read_bytes() for name in archive.KEYS}
     with (
-        kept.alone(state.images, lambda: say("a load is under way: waiting")),
+        stored.alone(state.images, lambda: say("a load is under way: waiting")),
         archive.writing(file) as writer,
     ):
         names = images.loaded(state), images.pushed(topology, state)

@@ -24,7 +24,7 @@ from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageIm
 from deploy.bringup.plan import Plan
 from deploy.hosts import start as hosts
 from deploy.hosts import staticpods
-from deploy.images import kept, nodes
+from deploy.images import nodes, stored
 from deploy.plan import configs
 from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, STORE, WORKERS, Step
 from deploy.system import kernel
@@ -142,7 +142,7 @@ class Goals:
         topology, state = self.plan.topology, self.plan.state
         kubelet, basic = state.log(host.name, "kubelet"), self._image(host, self.images.basic)
         yield self._image_goal(host, self.images.basic)
-        if topology.runtime != "embedded" and any(state.images.glob(kept.PATTERN)):
+        if topology.runtime != "embedded" and any(state.images.glob(stored.PATTERN)):
             loaded = nodes.Catch(self.plan.control(host), state.images, lambda: basic.done)
             yield Goal(f"{host.name}: loaded images imported", loaded, basic.logs, acts=True)
         after = self.api_answers

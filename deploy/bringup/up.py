@@ -20,7 +20,7 @@ from deploy.bringup.goals import Goals, now
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start, UpError
 from deploy.hosts.edits import Edits
-from deploy.images import kept
+from deploy.images import stored
 from deploy.outside import router
 from deploy.plan.units import static_units
 from deploy.topology import Host, Topology
@@ -127,7 +127,7 @@ class BringUp:
             updates.of_the_way_out(topology, state, up)
         updates.of_registries(topology, state, up)
         if topology.runtime == "embedded" and not any(map(topology.runs_pods, up)):
-            kept.tidy(state.root)
+            stored.tidy(state.root)
         Folders(topology, state).spread()
         if new_admin and router.control(state).is_up():
             renewal.restart(router.control(state), ["gateway"])  # it has the administrator's certificate

@@ -22,7 +22,7 @@ from deploy.bringup.start import UpError
 from deploy.bringup.up import DEFAULT_TIMEOUT, BringUp, default_timeout
 from deploy.commands.context import Context
 from deploy.hosts import files
-from deploy.images import kept
+from deploy.images import stored
 from deploy.images.nodes import Catch
 from deploy.machines import roster
 from deploy.machines.place import Machine
@@ -122,7 +122,7 @@ def up_on_machines(context: Context) -> int:
 def _loaded(context: Context) -> Iterator[Goal]:
     """The images of `hardway load`, for machines that lack them."""
     images = context.state.images
-    if kept.current(images):
+    if stored.current(images):
         for host in roster.workers(context.topology, context.admin_kubeconfig):
             if not roster.trouble(host):
                 yield Goal(f"{host.name}: loaded images", Catch(Machine(host), images, lambda: True))

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from deploy.images import kept, lessons, oci
+from deploy.images import lessons, oci, stored
 from deploy.images.errors import LoadError
 from deploy.images.oci import Entry
 from deploy.images.standard import ImageError
@@ -92,7 +92,7 @@ def with_layer(base: Image, layer: Blob, plan: Plan) -> Image:
 def base_archive(name: str, directory: Path, scratch: Path) -> Path:
     """The archive of a base: a loaded image in `directory`, else a stand-in, which is built in `scratch`."""
     reference = full_name(name)
-    for archive in kept.current(directory):
+    for archive in stored.current(directory):
         if reference in archive.references:
             return archive.path
     public = reference.removeprefix("docker.io/").replace("hardway.internal/", "hardway/", 1)
@@ -136,7 +136,7 @@ def built(folder: Path, plan: Plan, directory: Path) -> Iterator[Image]:
     """The image of a folder, for the cluster whose images are in `directory`. Raises LoadError, BadImage."""
     _check(folder, directory)
     with (
-        tempfile.TemporaryDirectory(prefix=kept.SCRATCH, dir=directory) as scratch,
+        tempfile.TemporaryDirectory(prefix=stored.SCRATCH, dir=directory) as scratch,
         base_archive(plan.base, directory, Path(scratch)).open("rb") as file,
     ):
         [base] = read_images(Tar(file))

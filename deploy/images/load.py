@@ -13,10 +13,10 @@ from pathlib import Path
 from deploy.access.control import Control, HostDown
 from deploy.access.goals import Reporter
 from deploy.access.place import Place
-from deploy.images import folder, kept, nodes, sources
+from deploy.images import folder, nodes, sources, stored
 from deploy.images.errors import LoadError
-from deploy.images.kept import Kept
 from deploy.images.nodes import Import, Silent
+from deploy.images.stored import Stored
 from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import Topology
@@ -106,7 +106,7 @@ class Loader:
         if name is not None and len(wanted) != 1:
             raise LoadError("--as: it names one image, there are several")
         failed = 0
-        with kept.alone(self._directory, lambda: self._progress.step("another load is under way: waiting")):
+        with stored.alone(self._directory, lambda: self._progress.step("another load is under way: waiting")):
             for source in wanted:
                 title = "standard input" if source == sources.STDIN else source
                 try:
@@ -131,7 +131,7 @@ class Loader:
         def count(number: int) -> None:
             self._progress.count(number, f"reading {title}")
 
-        before = set(self._directory.glob(kept.PATTERN))
+        before = set(self._directory.glob(stored.PATTERN))
         try:
             with self._read(source, plan, count) as images:
                 found = named(images, name)
@@ -139,17 +139,17 @@ class Loader:
                     found = [also_called(image, source) for image in found]
                 for layer in (each for image in found for each in image.layers if self._embedded):
                     layers.check_kind(layer.descriptor["mediaType"])
-                archives = [kept.keep(image, self._directory, count) for image in found]
+                archives = [stored.keep(image, self._directory, count) for image in found]
             for archive in archives:
                 self._deliver(archive)
         except BaseException:
-            for path in set(self._directory.glob(kept.PATTERN)) - before:
+            for path in set(self._directory.glob(stored.PATTERN)) - before:
                 path.unlink(missing_ok=True)
             raise
         if not self._embedded:  # there, pods that run may need them until the next `up`
-            kept.forget_replaced(self._directory)
+            stored.forget_replaced(self._directory)
 
-    def _deliver(self, archive: Kept) -> None:
+    def _deliver(self, archive: Stored) -> None:
         """Import an archive on all workers at the same time. Raises LoadError if one of them fails."""
         title = archive.references[0]
         if self._embedded:
@@ -171,7 +171,7 @@ class Loader:
         if any(name.endswith(":latest") for name in archive.references):
             self._progress.step(f"{title}: {LATEST}")
 
-    def _begin(self, worker: Place, archive: Kept, running: list[Import], troubles: list[str]) -> None:
+    def _begin(self, worker: Place, archive: Stored, running: list[Import], troubles: list[str]) -> None:
         try:
             there = nodes.present(worker)
             if archive.lacking(there):

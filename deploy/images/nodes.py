@@ -12,8 +12,8 @@ from typing import IO
 
 from deploy.access.control import HostDown
 from deploy.access.place import Place
-from deploy.images import kept
-from deploy.images.kept import Kept
+from deploy.images import stored
+from deploy.images.stored import Stored
 
 LIST_TIMEOUT = 10.0
 
@@ -89,7 +89,7 @@ class Import:
     """
 
     control: Place
-    archive: Kept
+    archive: Stored
     before: Mapping[str, str]
     skipped: int = 0
     _file: IO[bytes] | None = None
@@ -99,9 +99,9 @@ class Import:
 
     def start(self) -> Import:
         """Start the import; return self. Raises HostDown, Silent, OSError."""
-        there = kept.layers(self.archive) & blobs(self.control)
+        there = stored.layers(self.archive) & blobs(self.control)
         self.skipped = len(there)
-        command = copy_command(kept.parts_without(self.archive.path, there))
+        command = copy_command(stored.parts_without(self.archive.path, there))
         self._file = self.archive.path.open("rb")
         self._copy = subprocess.Popen(command, stdin=self._file, stdout=subprocess.PIPE)
         assert self._copy.stdout is not None
@@ -194,7 +194,7 @@ class Catch:
                 return f"{done.archive.references[0]}: {trouble}"
         # Asked again after each import: an older archive may have taken a name that belongs to a newer one.
         there = present(self.control)
-        waiting = [archive for archive in kept.current(self.directory) if archive.lacking(there)]
+        waiting = [archive for archive in stored.current(self.directory) if archive.lacking(there)]
         if not waiting:
             return None
         self._running = Import(self.control, waiting[0], there).start()

@@ -14,7 +14,6 @@ from pathlib import Path
 from componentbase import accounts, flags, log, portguard, tasks, version
 from componentbase.backoff import Backoff
 from componentbase.http import server
-from deploy.hosts.start import IMAGES
 from deploy.outside import online, plan, prepare, proxy, pulls, resolver, standins
 from deploy.outside.distribution import Distribution
 from deploy.outside.doors import Doors
@@ -23,6 +22,7 @@ from deploy.outside.localregistry import LocalRegistry
 from deploy.outside.notices import Notices
 from deploy.outside.services import Door, Front, doors
 from deploy.outside.sides import Lab
+from deploy.plan.state import IMAGES
 from kubeclient.events import EventRecorder
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, SERVICES

@@ -17,7 +17,7 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from componentbase.tasks import Background
-from deploy.images import kept, lessons
+from deploy.images import lessons, stored
 from deploy.outside.prepare import NotPrepared
 from deploy.outside.pulls import Refusal
 from ociimage import files, layout, streams
@@ -102,7 +102,7 @@ class StandIns:
 
     def _loaded(self, name: str) -> Path | None:
         """The archive that the user has loaded under this name. A stand-in must not replace it."""
-        newest_first = reversed(kept.archives(self._sources.loaded))
+        newest_first = reversed(stored.archives(self._sources.loaded))
         return next((each.path for each in newest_first if name in each.references), None)
 
     async def _built(self, repository: str) -> Path:

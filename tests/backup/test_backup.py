@@ -25,7 +25,7 @@ from deploy.backup import archive, images, programs, restoring, saving
 from deploy.backup.archive import BackupError
 from deploy.bringup.clusters import DEFAULT
 from deploy.cli import main
-from deploy.images import kept
+from deploy.images import stored
 from deploy.images.load import Loader
 from deploy.plan.state import State
 from deploy.topology import Host
@@ -125,8 +125,8 @@ def test_a_new_cluster_has_all_of_the_old_one(
         assert (state.root / "pki" / name).read_bytes() == (old.state.root / "pki" / name).read_bytes()
     for worker in ("worker-0", "worker-2"):
         assert described(volumes_of(state, worker)) == described(volumes_of(old.state, worker)) != {}
-    assert [(each.references, each.digest) for each in kept.current(state.images)] == [
-        (each.references, each.digest) for each in kept.current(old.state.images)
+    assert [(each.references, each.digest) for each in stored.current(state.images)] == [
+        (each.references, each.digest) for each in stored.current(old.state.images)
     ]
     assert images.pushed(LAB, state) == ["localhost:5000/shop/web:1"]
     assert list(Folders(LAB, state).where()) == ["mine.yaml"]
@@ -183,7 +183,7 @@ def test_what_is_gone_is_listed_and_claims_get_empty_volumes(
     assert [(name, about[0]) for name, about in described(volumes_of(state, "worker-2")).items()] == [
         ("pvc-b", "drwxrwxrwx")
     ]
-    assert kept.current(state.images) == []
+    assert stored.current(state.images) == []
 
 
 def test_objects_that_do_not_fit_to_the_network_are_refused(old: Old, tmp_path: Path) -> None:

@@ -42,5 +42,14 @@ def test_data_outside_of_the_default_class_is_listed() -> None:
     ) == [
         "claim default/of-pvc-a: its data in /mnt/disk, which is not of the default class",
         "what pods wrote to a hostPath: /default",
-        "the name localhost:5000 of the local registry: its images are now at localhost:5001",
     ]
+
+
+def test_pods_still_find_pushed_images_under_the_old_port() -> None:
+    images = ("localhost:4000/a:2", "localhost:3000/other:1", "example.org/a:1")
+    pod = {"metadata": {}, "spec": {"containers": [{"image": each} for each in images]}}
+    about, objects = About(2, "lab", {}, pushed=["localhost:5000/a:1"]), {f"{plan.STORED_PODS}default/p": pod}
+    assert plan.former_registries(about, objects, "localhost:5001") == ["localhost:4000", "localhost:5000"]
+    assert plan.former_registries(about, None, "localhost:5000") == []
+    assert plan.former_registries(about, objects, "") == []
+    assert list(plan.losses(about, objects, "")) == ["pushed images: localhost:5000/a:1"]

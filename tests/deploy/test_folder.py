@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from deploy import cli
-from deploy.images import kept
+from deploy.images import stored
 from ociimage import layers
 from ociimage.files import Tar
 from ociimage.layout import read_images
@@ -38,7 +38,7 @@ def load(*words: str) -> int:
 
 def newest(root: Path) -> dict[str, object]:
     """Unpack the image that was loaded last, as the embedded runtime does. Returns its settings."""
-    with kept.current(Path("state/images"))[-1].path.open("rb") as file:
+    with stored.current(Path("state/images"))[-1].path.open("rb") as file:
         [image] = read_images(Tar(file))
         assert image.references == ("docker.io/library/site:1",)
         assert image.config["rootfs"]["diff_ids"][-1] == image.blobs[-1].descriptor["digest"]

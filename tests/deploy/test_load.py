@@ -23,7 +23,7 @@ from typing import Any
 
 import pytest
 
-from deploy.images import kept, nodes
+from deploy.images import nodes, stored
 from deploy.images.errors import LoadError
 from deploy.images.load import Loader
 from kubelet.embedded.images import ImageStore
@@ -47,7 +47,7 @@ def load(images: Path, *sources: object, name: str | None = None) -> int:
 
 
 def names(images: Path) -> list[tuple[str, ...]]:
-    return [archive.references for archive in kept.current(images)]
+    return [archive.references for archive in stored.current(images)]
 
 
 PACKERS: dict[str, Callable[[bytes], bytes]] = {
@@ -87,12 +87,12 @@ def test_a_layout_directory_and_an_archive_are_the_same_image(images: Path, tmp_
     subprocess.run(["/bin/tar", "-xf", archive, "-C", tmp_path / "layout"], check=True)
     assert load(images, archive, tmp_path / "layout") == 0
     assert names(images) == [(archives.NAME,)]
-    assert kept.archives(images)[0].digest == read_archive(archive)[0].digest
+    assert stored.archives(images)[0].digest == read_archive(archive)[0].digest
 
 
 def test_of_an_image_for_many_machines_ours_is_taken(images: Path, tmp_path: Path) -> None:
     assert load(images, archives.for_many(tmp_path / "web.tar", archives.OTHER, archives.OURS)) == 0
-    [image] = read_archive(kept.archives(images)[0].path)
+    [image] = read_archive(stored.archives(images)[0].path)
     assert image.config["architecture"] == archives.OURS
 
 
@@ -188,7 +188,7 @@ def test_a_full_disk_is_named_and_leaves_nothing(
         raise OSError(28, "No space left on device")
 
     archive = archives.oci(tmp_path / "web.tar")
-    monkeypatch.setattr(kept, "_copy", full)
+    monkeypatch.setattr(stored, "_copy", full)
     assert load(images, archive) == 1
     assert "is full: docker.io/library/web:1 needs" in capsys.readouterr().out
     assert list(images.iterdir()) == []
@@ -208,10 +208,10 @@ def test_a_name_moves_to_the_newer_image(images: Path, tmp_path: Path) -> None:
 
 def test_the_later_load_counts_whatever_the_clock_says(images: Path, tmp_path: Path) -> None:
     assert load(images, archives.oci(tmp_path / "first.tar", text=b"first")) == 0
-    (first,) = kept.current(images)
+    (first,) = stored.current(images)
     os.utime(first.path, (0, first.path.stat().st_mtime + 3600))
     assert load(images, archives.oci(tmp_path / "second.tar", text=b"second")) == 0
-    (second,) = kept.current(images)
+    (second,) = stored.current(images)
     assert second.digest != first.digest
 
 
@@ -240,7 +240,7 @@ def test_the_embedded_runtime_obeys_the_newer_archive(images: Path, tmp_path: Pa
 
 
 def test_what_was_replaced_goes_when_no_pod_can_need_it(images: Path, tmp_path: Path) -> None:
-    store = ImageStore(tmp_path / "hosts/worker-0" / kept.TREES, images)
+    store = ImageStore(tmp_path / "hosts/worker-0" / stored.TREES, images)
     trees = []
     for text in (b"old", b"new"):
         assert load(images, archives.oci(tmp_path / "web.tar", text=text)) == 0
@@ -248,7 +248,7 @@ def test_what_was_replaced_goes_when_no_pod_can_need_it(images: Path, tmp_path: 
         assert image is not None
         trees.append(store.tree(image))
     assert len(list(images.iterdir())) == 2  # pods with the old image go on
-    kept.tidy(tmp_path)
+    stored.tidy(tmp_path)
     assert len(list(images.iterdir())) == 1
     assert [tree.exists() for tree in trees] == [False, True]
 
@@ -258,7 +258,7 @@ def test_a_damaged_archive_is_in_nobodys_way(images: Path, tmp_path: Path) -> No
     (images / "loaded-0123.tar").write_bytes(bytes(100))
     assert load(images, archives.oci(tmp_path / "web.tar")) == 0
     assert names(images) == [(archives.NAME,)]
-    kept.tidy(tmp_path)
+    stored.tidy(tmp_path)
 
 
 def test_a_name_can_be_given(images: Path, tmp_path: Path) -> None:
@@ -336,9 +336,9 @@ def test_a_node_needs_what_it_has_not_or_has_otherwise() -> None:
     present = nodes.parse_list(table)
     assert present == {"a:1": "sha256:11"}
     for archive, lacking in (
-        (kept.Kept(("a:1",), "sha256:11", Path()), False),
-        (kept.Kept(("a:1",), "sha256:22", Path()), True),
-        (kept.Kept(("a:1", "a:2"), "sha256:11", Path()), True),
+        (stored.Stored(("a:1",), "sha256:11", Path()), False),
+        (stored.Stored(("a:1",), "sha256:22", Path()), True),
+        (stored.Stored(("a:1", "a:2"), "sha256:11", Path()), True),
     ):
         assert archive.lacking(present) is lacking
     assert nodes.explain("unpacking\nctr: write /x: no space left on device: unknown\n") == "its disk is full"

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from deploy.access.control import Control, HostDown
-from deploy.images import folder, kept, nodes
+from deploy.images import folder, nodes, stored
 from deploy.images.load import Loader
 from tests.deploy import archives
 
@@ -107,7 +107,7 @@ def test_a_worker_gets_only_the_layers_that_it_lacks(
     (tmp_path / "site/index.html").write_text("mine")
     loader = Loader(tmp_path / "images", workers.controls, embedded=False)
     assert loader.run([str(tmp_path / "site")], "site:1", folder.planned("web:1", "/www", None)) == 0
-    layers = kept.layers(kept.current(tmp_path / "images")[-1])
+    layers = stored.layers(stored.current(tmp_path / "images")[-1])
     for name in ("one", "two"):
         received = (tmp_path / f"{name}.blobs").read_text().split()
         assert [received.count(layer) for layer in layers] == [1, 1]
@@ -130,7 +130,7 @@ def test_a_failed_import_leaves_nothing_of_the_new_image(
     assert load(archives.oci(tmp_path / "web.tar", text=b"new")) == 1
     assert f"one: {cause}" in capsys.readouterr().out
     assert workers.images("one") == (old if trouble == "full" else {})
-    [left] = kept.current(tmp_path / "images")
+    [left] = stored.current(tmp_path / "images")
     assert {archives.NAME: left.digest} == old
 
 

@@ -34,7 +34,7 @@ TREES = "var-lib/embedded/images"  # below a host's state: images that the embed
 
 
 @dataclass(frozen=True)
-class Kept:
+class Stored:
     """The archive of one image, with the image's names and the digest of its manifest."""
 
     references: tuple[str, ...]
@@ -83,12 +83,12 @@ def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
         os.close(lock)
 
 
-def keep(image: Image, directory: Path, on_bytes: Callable[[int], None]) -> Kept:
+def keep(image: Image, directory: Path, on_bytes: Callable[[int], None]) -> Stored:
     """Write the archive of an image, whole or not at all. Raises LoadError, OSError."""
     digest = image.digest
     mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
-    archive = Kept(image.references, digest, path)
+    archive = Stored(image.references, digest, path)
     if path.exists():
         _make_newest(path)
         return archive
@@ -162,7 +162,7 @@ def _copy(tar: tarfile.TarFile, blob: Blob, on_bytes: Callable[[int], None]) -> 
             raise LoadError(f"layer {digest[:19]} is damaged: its content has another digest")
 
 
-def archives(directory: Path) -> list[Kept]:
+def archives(directory: Path) -> list[Stored]:
     """All archives of loaded images, the oldest first."""
     found = []
     for path in sorted(directory.glob(PATTERN), key=lambda path: (path.stat().st_mtime_ns, path.name)):
@@ -177,10 +177,10 @@ def _images(path: Path) -> list[Image]:
         return read_images(opened)
 
 
-def _read(path: Path) -> Kept:
+def _read(path: Path) -> Stored:
     image = _images(path)[0]
     tags = tuple(name for name in image.references if "@" not in name)
-    return Kept(tags or image.references, image.digest, path)
+    return Stored(tags or image.references, image.digest, path)
 
 
 def parts_without(path: Path, digests: Collection[str]) -> list[range]:
@@ -194,23 +194,23 @@ def parts_without(path: Path, digests: Collection[str]) -> list[range]:
     return [part for part in (*parts, range(start, path.stat().st_size)) if part]
 
 
-def layers(archive: Kept) -> set[str]:
+def layers(archive: Stored) -> set[str]:
     """The digests of an image's layers."""
     return {layer.descriptor["digest"] for layer in _images(archive.path)[0].layers}
 
 
-def _claims(directory: Path) -> list[Kept]:
+def _claims(directory: Path) -> list[Stored]:
     """All archives, each with the names for which it is the newest. Oldest first."""
     taken: set[str] = set()
-    found: list[Kept] = []
+    found: list[Stored] = []
     for archive in reversed(archives(directory)):
         names = tuple(name for name in archive.references if name not in taken)
         taken.update(names)
-        found.append(Kept(names, archive.digest, archive.path))
+        found.append(Stored(names, archive.digest, archive.path))
     return found[::-1]
 
 
-def current(directory: Path) -> list[Kept]:
+def current(directory: Path) -> list[Stored]:
     """The archives that a node needs, each with the names for which it is the newest. Oldest first."""
     return [archive for archive in _claims(directory) if archive.references]
 
