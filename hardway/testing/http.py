@@ -1,4 +1,4 @@
-"""A small client for the API that uses only the standard library, so that test processes import little."""
+"""A small client for the API on `http.client`, so that test processes import little."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from apimachinery.objects import Object
+from componentbase import tlsutil
 
 TIMEOUT = 30.0
+SERVER_NAME = "server-name"  # a file beside the certificates, with the tls-server-name of an existing cluster
 MERGE = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
 
@@ -37,8 +39,10 @@ class Api:
     ) -> None:
         self._agent, self._check = agent, check
         self._address = urlsplit(server).netloc
-        self._tls = ssl.create_default_context(cafile=str(pki / "ca.pem"))
-        self._tls.load_cert_chain(pki / "admin.pem", pki / "admin-key.pem")
+        name = (pki / SERVER_NAME).read_text() if (pki / SERVER_NAME).exists() else ""
+        self._tls = tlsutil.client_context(
+            pki / "ca.pem", pki / "admin.pem", pki / "admin-key.pem", server_name=name
+        )
         self._local = threading.local()
         self._open: list[http.client.HTTPSConnection] = []
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 
 import pytest
+import yaml
 
-from hardway.testing import NotAvailable
+from hardway.testing import NotAvailable, start
 from hardway.testing.plane.existing import Existing
 from tests.ports import free_port
 
@@ -43,3 +45,20 @@ def test_a_server_that_does_not_answer(tmp_path: Path) -> None:
     certificates.make(tmp_path / "pki", address)
     with pytest.raises(NotAvailable, match=f"{address} does not answer"):
         Existing(tmp_path / "pki" / "admin.kubeconfig")
+
+
+@pytest.mark.slow
+def test_no_field_of_a_kubeconfig_is_dropped(tmp_path: Path) -> None:
+    with contextlib.closing(start()) as cluster:
+
+        def existing(field: str, value: str) -> Existing:
+            document = yaml.safe_load(cluster.kubeconfig.read_text())
+            document["clusters"][0]["cluster"][field] = value
+            (tmp_path / "kubeconfig").write_text(yaml.safe_dump(document))
+            return Existing(tmp_path / "kubeconfig")
+
+        existing("tls-server-name", "localhost").close()
+        with pytest.raises(NotAvailable, match=r"not valid for 'another\.example'"):
+            existing("tls-server-name", "another.example")
+        with pytest.raises(NotAvailable, match="proxy-url: not supported"):
+            existing("proxy-url", "http://127.0.0.1:1")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from hardway.testing.http import Api, ApiError
+from hardway.testing.http import SERVER_NAME, Api, ApiError
 from hardway.testing.plane.access import PREFIX, NotAvailable
 from hardway.testing.plane.files import EXISTING, Running
 
@@ -25,11 +25,16 @@ class Existing:
             raise NotAvailable(str(error)) from error
         if not (found.ca_pem and found.cert_pem and found.key_pem):
             raise NotAvailable(f"{file} needs a certificate authority, a client certificate and its key")
+        if found.proxy:
+            raise NotAvailable(f"{file}: clusters[].cluster.proxy-url: not supported in tests")
         self._folder = tempfile.TemporaryDirectory(prefix=PREFIX)
         pki = Path(self._folder.name) / "pki"
         pki.mkdir()
         own = kubeconfig.build(EXISTING, found.server, found.ca_pem, found.cert_pem, found.key_pem)
+        if found.server_name:
+            own["clusters"][0]["cluster"]["tls-server-name"] = found.server_name
         for name, content in {
+            SERVER_NAME: found.server_name.encode(),
             "ca.pem": found.ca_pem,
             "admin.pem": found.cert_pem,
             "admin-key.pem": found.key_pem,
