@@ -5,43 +5,42 @@ Other programs can inspect, enter, stop and remove. Only the kubelet creates pod
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from componentbase.grpcwire.server import Caller, Method, Server, Unary
-from componentbase.grpcwire.status import Code, RpcError
+import grpc
+import grpc.aio
+
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import NotFound, Runtime, RuntimeFailure
-from kubelet.server.podresources import listen
+from kubelet.server import unixgrpc
 
 PLACE = "embedded.sock"  # in the kubelet's root directory
 Call = Callable[[Any], Awaitable[Any]]
 
 
-def _method(name: str, call: Call, field: str | None) -> Unary:
+def _method(name: str, call: Call, field: str | None) -> grpc.RpcMethodHandler[bytes, bytes]:
     """The result of `call` is the response, or its `field`. With the field "", the response is empty."""
     request, response = getattr(pb, f"{name}Request"), getattr(pb, f"{name}Response")
 
-    async def handle(message: bytes, _: Caller) -> bytes:
+    async def handle(message: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:
         asked = request.FromString(message)
         if name.startswith("List") and asked.filter.ByteSize():
-            raise RpcError(Code.UNIMPLEMENTED, f"{name}: the embedded runtime has no filters")
+            await context.abort(grpc.StatusCode.UNIMPLEMENTED, f"{name}: the embedded runtime has no filters")
         try:
             result = await call(asked)
         except RuntimeFailure as error:
-            raise RpcError(
-                Code.NOT_FOUND if isinstance(error, NotFound) else Code.UNKNOWN, str(error)
-            ) from error
+            code = grpc.StatusCode.NOT_FOUND if isinstance(error, NotFound) else grpc.StatusCode.UNKNOWN
+            await context.abort(code, str(error))
         answer = result if field is None else response(**({field: result} if field else {}))
         return bytes(answer.SerializeToString())
 
-    return Unary(handle)
+    return grpc.unary_unary_rpc_method_handler(handle)
 
 
-def methods(runtime: Runtime) -> dict[str, Method]:
-    """The methods by path."""
+def services(runtime: Runtime) -> list[grpc.GenericRpcHandler]:
+    """The two services of CRI."""
     table: dict[str, tuple[Call, str | None]] = {
         "Version": (lambda _: runtime.version(), None),
         "Status": (lambda _: runtime.status(), "status"),
@@ -57,16 +56,14 @@ def methods(runtime: Runtime) -> dict[str, Method]:
         "Exec": (runtime.exec_url, "url"),
         "ListImages": (lambda _: runtime.list_images(), "images"),
     }
-    return {
-        f"/runtime.v1.{'Image' if name == 'ListImages' else 'Runtime'}Service/{name}": _method(name, *entry)
-        for name, entry in table.items()
-    }
+    methods = {name: _method(name, *entry) for name, entry in table.items()}
+    images = {"ListImages": methods.pop("ListImages")}
+    return [
+        grpc.method_handlers_generic_handler("runtime.v1.RuntimeService", methods),
+        grpc.method_handlers_generic_handler("runtime.v1.ImageService", images),
+    ]
 
 
 async def serve(runtime: Runtime, root: Path) -> None:
     """Serve until cancelled. Only the kubelet's user may connect. Raises OSError."""
-    async with Server(methods(runtime)) as server:
-        listener = listen(root / PLACE)
-        (root / PLACE).chmod(0o600)
-        await server.listen_on(listener)
-        await asyncio.Event().wait()
+    await unixgrpc.serve(services(runtime), root / PLACE, 0o600)

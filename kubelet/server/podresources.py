@@ -7,10 +7,7 @@ its own. The answers have only names, as those of Kubernetes with these settings
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -21,8 +18,8 @@ from google.protobuf.message import DecodeError
 from componentbase import metrics
 from componentbase.clock import Clock
 from kubeclient.ratelimit import TokenBucket
-from kubelet.base import beneath
 from kubelet.pb import podresources_pb2 as pb
+from kubelet.server import unixgrpc
 
 Pod = Mapping[str, Any]
 
@@ -98,25 +95,6 @@ class PodResources:
         raise LookupError(f"pod {asked.pod_name} in namespace {asked.pod_namespace} not found")
 
 
-@contextlib.contextmanager
-def _address(path: Path) -> Iterator[str]:
-    """The address for a socket file, in place of an old one. Its path may be too long for an address."""
-    path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
-    path.unlink(missing_ok=True)
-    with beneath.opened(path.parent, os.O_PATH | os.O_DIRECTORY) as folder:
-        yield f"unix:{beneath.by_descriptor(folder)}/{path.name}"
-
-
 async def serve(api: PodResources, root: Path) -> None:
     """Serve until cancelled. Raises OSError."""
-    with _address(root / PLACE) as address:
-        server = grpc.aio.server(handlers=api.services())
-        try:
-            server.add_insecure_port(address)
-        except RuntimeError as error:
-            raise OSError(f"cannot listen on {root / PLACE}") from error
-        await server.start()
-        try:
-            await asyncio.Event().wait()
-        finally:
-            await server.stop(None)
+    await unixgrpc.serve(api.services(), root / PLACE)
