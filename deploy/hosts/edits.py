@@ -17,7 +17,7 @@ from deploy.plan.configs import HOST_ENV
 from deploy.systemd import services
 
 RECORD = "/etc/hardway/written.json"
-ALWAYS_OURS = (".pem", ".kubeconfig", "/encryption-config.yaml", HOST_ENV)
+ALWAYS_OURS = (".pem", ".kubeconfig", "/encryption-config.yaml", "/etc/hostname", HOST_ENV)
 Files = Mapping[str, tuple[bytes, int]]
 
 

@@ -33,6 +33,12 @@ def text(unit: Unit) -> str:
     return render.service(unit.name, [*lines, KUBELET_EXTRA], f"EnvironmentFile=-{KUBELET_DEFAULTS}\n")
 
 
+def of_the_labs(name: str) -> str | None:
+    """The file that a reader of the labs writes for a unit. It is no edit, so it stands for the plan."""
+    file = systemd.HERE / f"{name}.service"
+    return file.read_text() if file.exists() else None
+
+
 def resolve(name: str, directory: Path | None = None) -> str:
     """The unit that a name stands for. A real daemon's name means ours, unless it has a file of its own."""
     if ((directory or Path(systemd.DIRECTORY)) / f"{name}.service").exists():
@@ -65,7 +71,7 @@ def load(name: str, variables: dict[str, str], planned: Unit | None = None) -> U
     """
     texts = [_read(path) for path in files(name)]
     has_defaults = name == "kubelet" and Path(KUBELET_DEFAULTS).exists()
-    if planned is not None and texts == [text(planned)] and not has_defaults:
+    if planned is not None and texts in ([text(planned)], [of_the_labs(name)]) and not has_defaults:
         return planned
     unit = unitfile.parse(name, texts, _read, variables)
     if planned is None:

@@ -165,6 +165,15 @@ def test_edits_stay_and_the_rest_follows_the_plan(host: Quiet, base: Path) -> No
     assert [path.name for path in (base / "systemd").rglob("*.service")] == ["kubeproxy.service"]
 
 
+def test_the_file_of_a_lab_stays_and_overrides_nothing(base: Path) -> None:
+    files.prepare(base, {}, [])
+    file, text = base / "systemd/kubeproxy.service", services.of_the_labs("kubeproxy")
+    file.write_text(str(text))
+    files.prepare(base, {}, [PROXY])
+    assert file.read_text() == text and Edits(base).edited() == []
+    assert services.load("kubeproxy", {}, PROXY) is PROXY
+
+
 def test_no_link_of_a_host_leads_a_write_to_the_machine(tmp_path: Path) -> None:
     for name in ("host/etc", "machine"):
         (tmp_path / name).mkdir(parents=True)
