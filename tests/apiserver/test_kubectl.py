@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import time
 from collections.abc import Iterator
@@ -132,7 +133,7 @@ def test_secrets_are_unreadable_in_the_store(server: Running) -> None:
         capture_output=True,
         timeout=20,
         check=True,
-        env={"ETCDCTL_API": "3", "PATH": "/usr/bin:/bin"},
+        env={"ETCDCTL_API": "3", "PATH": os.environ["PATH"]},
     )
     assert b"k8s:enc:aescbc:v1:" in done.stdout and b"hunter2" not in done.stdout
 

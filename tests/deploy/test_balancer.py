@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field, replace
@@ -20,7 +19,6 @@ from tests.ports import free_port
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 PATIENCE = 60.0
-SYSTEM_PATH = "/usr/sbin:/usr/bin"
 
 pytestmark = pytest.mark.needs("haproxy")
 
@@ -109,9 +107,7 @@ async def balanced(directory: Path, machine: str = "") -> AsyncIterator[Lab]:
     path = directory / "haproxy.cfg"
     path.write_text(text)
     listening = [await server.serve(context) for server in lab.servers]
-    haproxy = await asyncio.create_subprocess_exec(
-        "haproxy", "-db", "-f", path, env={**os.environ, "PATH": SYSTEM_PATH}
-    )
+    haproxy = await asyncio.create_subprocess_exec("haproxy", "-db", "-f", path)
     try:
         yield lab
     finally:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import tomllib
 from dataclasses import replace
@@ -88,8 +87,7 @@ def test_haproxy_accepts_its_configuration(tmp_path: Path) -> None:
     path = tmp_path / "haproxy.cfg"
     path.write_text(text)
     command = ["haproxy", "-c", "-f", str(path)]
-    environment = {**os.environ, "PATH": "/usr/sbin:/usr/bin"}
-    done = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert "WARNING" not in done.stderr
     for controller in LAB.by_role("controller"):

@@ -6,7 +6,6 @@ Each test removes its cluster, and the machine must be as before.
 from __future__ import annotations
 
 import os
-import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import installed
 from tests import elsewhere
 from tests.e2e.lab import CommandFailed, Lab, eventually, small_topology
 
-SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-PROGRAMS = [shutil.which(name, path=SEARCH) for name in ("containerd", "runc", "crun")]
-ABSENT = [*(Path(path) for path in PROGRAMS if path), Path("/usr/lib/cni")]
+PROGRAMS = [Path(folder, name) for folder in os.get_exec_path() for name in ("containerd", "runc", "crun")]
+ABSENT = sorted({path.resolve() for path in (*PROGRAMS, installed.cni_folder())})
 
 
 @contextmanager

@@ -54,7 +54,7 @@ class Shell:
         # The packages that `make` has downloaded, where the system's own Python looks for them.
         (home / ".cache/hardway").mkdir(parents=True)
         (home / ".cache/hardway/debs").symlink_to(debs.SHARED)
-        search = f"{home / 'bin'}:{search}"
+        search = f"{home / 'bin'}:{search}:{Path(sys.executable).parent}"  # with the unpacked programs
         state = f"HARDWAY_STATE={home / 'state'}"
         who = elsewhere.as_user(home) if user else ["env", f"HOME={home}"]
         self.front = [*there.machine, *who, "env", "HARDWAY_OUTSIDE=", state, f"PATH={search}"]
