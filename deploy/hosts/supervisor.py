@@ -106,7 +106,7 @@ def run_warm(unit: Unit) -> int:
     sys.argv = [f"python -m {unit.package}", *unit.argv]
     titles.show([systemd.REAL_NAMES.get(unit.name, unit.name), *unit.argv])
     module = importlib.import_module(f"{unit.package}.app")
-    metrics.keep_own(unit.package)
+    metrics.keep_own(str(unit.package))
     result = module.main(list(unit.argv))
     return int(result or 0)
 

@@ -66,7 +66,7 @@ def test_a_command_that_did_not_run_has_no_exit_code() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.needs("root", *embedded.NEEDS)
+@pytest.mark.needs("root", "ip", *embedded.NEEDS)
 def test_a_container_is_listed_entered_stopped_and_removed(tmp_path: Path) -> None:
     async def crictl(*words: str, code: int = 0, given: bytes = b"") -> str:
         argv = [sys.executable, "-m", "kubelet.crictl", "-r", str(tmp_path / cri.PLACE), *words]
@@ -77,6 +77,8 @@ def test_a_container_is_listed_entered_stopped_and_removed(tmp_path: Path) -> No
         return said
 
     async def scenario(runtime: EmbeddedRuntime) -> None:
+        # The scenario has a new network, and the runtime's streaming server listens on its loopback.
+        assert await (await asyncio.create_subprocess_exec("ip", "link", "set", "lo", "up")).wait() == 0
         assert "Does the kubelet" in await crictl("ps", code=1)
         async with asyncio.TaskGroup() as group:
             server = group.create_task(cri.serve(runtime, tmp_path))
