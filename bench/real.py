@@ -107,8 +107,6 @@ async def go(program: Path, side: plane.Plane, measure: str, argument: int) -> f
 
 
 async def _go_rows(program: Path, planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
-    for side in planes:
-        await go(program, side, "prepare", PODS)
     for name in names:
         unit, *measure = GO[name]
         await _compare(name, unit, planes, lambda side, measure=measure: go(program, side, *measure))
@@ -155,9 +153,12 @@ def _api_rows(go_names: Sequence[str], json_names: Sequence[str]) -> None:
         plane.running(apiserver=_FLAGS) as ours,
     ):
         _memory("idle", (real, ours))
-        uvloop.run(_go_rows(program, (real, ours), go_names))
+        for side in (real, ours):
+            uvloop.run(go(program, side, "prepare", PODS))
         if json_names:
             uvloop.run(_json_rows((real, ours), json_names))
+        # Large definitions come last, since an apiserver goes on working on their OpenAPI afterwards.
+        uvloop.run(_go_rows(program, (real, ours), go_names))
         _memory("at the end", (real, ours))
 
 
