@@ -42,6 +42,7 @@ from kubelet.pods.config import NodeFacts
 from kubelet.pods.environment import Sources
 from kubelet.pods.hostports import conflict
 from kubelet.pods.isolation import require_users
+from kubelet.pods.placement import selects
 from kubelet.pods.resources import Rules, cgroup_parent, insufficient, qos_class
 from kubelet.pods.spec import about_container
 from kubelet.pods.static import is_mirror, is_static
@@ -424,10 +425,9 @@ class Kubelet:
             await self.node.refresh()
 
     def _selects(self, pod: Pod) -> bool:
-        """True if the pod's node selector matches this node, or if its labels are not known yet."""
+        """True if the pod's selector and affinity match this node, or if its labels are not known yet."""
         labels = self._labels()
-        selector = pod["spec"].get("nodeSelector") or {}
-        return not labels or all(labels.get(key) == value for key, value in selector.items())
+        return not labels or selects(pod["spec"], self.settings.node_name, labels)
 
     def refusal(self, pod: Pod) -> tuple[str, str] | None:
         """The reason and message if the node cannot admit the pod.

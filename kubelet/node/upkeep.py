@@ -51,7 +51,7 @@ Tell = Callable[[str, str], None]
 class Pods(Protocol):
     def pods(self) -> list[Pod]: ...
 
-    def evict(self, pod: Pod, message: str, grace: float, reason: str = ...) -> None: ...
+    def evict(self, pod: Pod, message: str, grace: float, *, over_limit: bool = ...) -> None: ...
 
 
 class Upkeep:
@@ -161,7 +161,7 @@ class Upkeep:
         volumes = await asyncio.to_thread(empty_dirs, self._root / "pods" / uid, pod)
         message = storage_excess(pod, volumes, await self._written(uid, stats.get(uid, [])))
         if message:
-            self._pods.evict(pod, message, MINIMUM_GRACE)
+            self._pods.evict(pod, message, MINIMUM_GRACE, over_limit=True)
         return bool(message)
 
     async def _written(self, uid: str, stats: Iterable[pb.ContainerStats]) -> dict[str, int]:

@@ -15,6 +15,7 @@ from kubelet.pods.expand import expand
 from kubelet.pods.security import sandbox_security, security_context
 
 MESSAGE_PATH = "/dev/termination-log"
+MOST_SERVERS, MOST_SEARCHES = 3, 32
 HOSTNAME_LIMIT = 63  # the maximum length of a DNS label
 KERNEL_LIMIT = 64  # the maximum length in the kernel (sethostname(2))
 
@@ -36,7 +37,28 @@ class NodeFacts:
 
 
 def dns(pod: Mapping[str, Any], node: NodeFacts) -> pb.DNSConfig:
-    """The pod's DNS configuration: by its dnsPolicy, with its dnsConfig added."""
+    """The pod's DNS configuration, within the limits of resolvers."""
+    whole = _whole_dns(pod, node)
+    return pb.DNSConfig(
+        servers=whole.servers[:MOST_SERVERS], searches=whole.searches[:MOST_SEARCHES], options=whole.options
+    )
+
+
+def dns_warnings(pod: Mapping[str, Any], node: NodeFacts) -> list[str]:
+    """A message for each part of the DNS configuration that `dns` has cut."""
+    whole, text = (
+        _whole_dns(pod, node),
+        "{0} limits were exceeded, some {1} have been omitted, the applied {2} line is: {3}",
+    )
+    parts = (
+        ("Nameserver", "nameservers", "nameserver", whole.servers, MOST_SERVERS),
+        ("Search Line", "search paths", "search", whole.searches, MOST_SEARCHES),
+    )
+    return [text.format(*words, " ".join(given[:most])) for *words, given, most in parts if len(given) > most]
+
+
+def _whole_dns(pod: Mapping[str, Any], node: NodeFacts) -> pb.DNSConfig:
+    """The DNS configuration by the pod's dnsPolicy, with its dnsConfig added."""
     spec = pod["spec"]
     policy = spec.get("dnsPolicy", "ClusterFirst")
     if policy == "ClusterFirst" and spec.get("hostNetwork"):
@@ -56,7 +78,7 @@ def dns(pod: Mapping[str, Any], node: NodeFacts) -> pb.DNSConfig:
     named = dict(option.partition(":")[::2] for option in options)
     named.update({option["name"]: option.get("value", "") or "" for option in extra.get("options", [])})
     options = [f"{name}:{value}" if value else name for name, value in named.items()]
-    return pb.DNSConfig(servers=servers[:3], searches=searches[:32], options=options)
+    return pb.DNSConfig(servers=servers, searches=searches, options=options)
 
 
 def hostname(pod: Mapping[str, Any], node: NodeFacts) -> str:
@@ -116,7 +138,7 @@ def hosts_file(pod: Mapping[str, Any], node: NodeFacts, pod_ips: Sequence[str], 
     aliases = spec.get("hostAliases") or []
     if aliases:
         lines += ["", "# Entries added by HostAliases."]
-        lines += ["\t".join([alias["ip"], *alias.get("hostnames", [])]) for alias in aliases]
+        lines += [alias["ip"] + "\t" + "\t".join(alias.get("hostnames", [])) for alias in aliases]
     return "\n".join(lines) + "\n"
 
 

@@ -14,8 +14,10 @@ from typing import Any
 
 from kubelet.pods import envfile
 from kubelet.pods.expand import expand
-from kubelet.pods.resources import milli, whole
+from kubelet.pods.resources import milli, of_pod, whole
 from kubelet.pods.spec import known_containers
+
+_ESCAPES = {raw: f"\\{letter}" for raw, letter in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
 
 
 class ConfigError(Exception):
@@ -202,6 +204,7 @@ def field_value(pod: Mapping[str, Any], path: str, sources: Sources) -> str:
         "metadata.namespace": metadata.get("namespace", ""),
         "metadata.uid": metadata.get("uid", ""),
         "spec.nodeName": spec.get("nodeName", ""),
+        "spec.host": spec.get("nodeName", ""),  # its old name
         "spec.serviceAccountName": spec.get("serviceAccountName", "default"),
         "status.hostIP": sources.host_ips[0] if sources.host_ips else "",
         "status.hostIPs": ",".join(sources.host_ips),
@@ -220,7 +223,17 @@ def field_value(pod: Mapping[str, Any], path: str, sources: Sources) -> str:
 
 
 def _escape(value: str) -> str:
-    return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
+    """A text as Go writes it between double quotes."""
+
+    def one(character: str) -> str:
+        code = ord(character)
+        if character in _ESCAPES:
+            return _ESCAPES[character]
+        if character.isprintable():
+            return character
+        return f"\\x{code:02x}" if code < 0x80 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
+
+    return "".join(map(one, value))
 
 
 def resource_value(
@@ -231,7 +244,7 @@ def resource_value(
 ) -> str:
     """A container's request or limit, divided by the divisor and rounded up.
 
-    A missing request is the limit. A missing limit is the node's allocatable amount.
+    A missing request is the limit. A limit of none or 0 is the pod's, or else the node's amount.
     """
     name = reference.get("containerName") or container["name"]
     everything = known_containers(pod["spec"])
@@ -245,8 +258,9 @@ def resource_value(
     amount = (resources.get(kind) or {}).get(resource)
     if amount is None and kind == "requests":
         amount = (resources.get("limits") or {}).get(resource, "0")
-    if amount is None:
-        amount = allocatable.get(resource, "0")
+    if kind == "limits" and not milli(amount or 0):
+        shared = of_pod(pod["spec"], "limits").get(resource)
+        amount = shared if milli(shared or 0) else allocatable.get(resource, "0")
     divisor = reference.get("divisor", "1")
     divisor = "1" if str(divisor) in ("", "0") else divisor
     if resource == "cpu":

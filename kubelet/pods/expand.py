@@ -18,3 +18,8 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
         return variables.get(match.group(1), match.group(0))
 
     return _REFERENCE.sub(value, text)
+
+
+def references(text: str) -> list[str]:
+    """The names of the variables that a text refers to."""
+    return [match[1] for match in _REFERENCE.finditer(text) if match[1] is not None]

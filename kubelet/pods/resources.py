@@ -130,8 +130,9 @@ def linux_resources(
 ) -> pb.LinuxContainerResources:
     """The cgroup values of one container. If it has no limit of its own, the pod-level limit applies."""
     limits = {**of_pod(spec, "limits"), **((container.get("resources") or {}).get("limits") or {})}
+    asked = _request({"resources": {**(container.get("resources") or {}), "limits": limits}}, "cpu")
     out = pb.LinuxContainerResources(
-        cpu_shares=cpu_shares(_request(container, "cpu")),
+        cpu_shares=cpu_shares(asked),
         oom_score_adj=oom_score(spec, container, rules.memory_capacity),
     )
     if rules.cpu_quota and (limit := milli(limits.get("cpu") or 0)):
@@ -228,10 +229,14 @@ def insufficient(
     most = whole(allocatable.get("pods", "110"))
     if len(held) + 1 > most:
         return Shortage("pods", 1, len(held), most)
-    for name, unit in (("cpu", 1), ("memory", 1000)):
-        wanted = pod_request(pod["spec"], name)
+    parts = [each.get("resources") or {} for each in (pod["spec"], *every_container(pod["spec"]))]
+    huge = sorted({name for part in parts for name in part.get("requests") or () if _huge(name)})
+    for name in ("cpu", "memory", "ephemeral-storage", *huge):
+        if not (wanted := pod_request(pod["spec"], name)):
+            continue
+        unit = 1 if name == "cpu" else 1000
         used = sum(pod_request(other["spec"], name) for other in held)
         free = milli(allocatable.get(name, "0"))
-        if wanted and wanted + used > free:
+        if wanted + used > free:
             return Shortage(name, wanted // unit, used // unit, free // unit)
     return None

@@ -7,6 +7,7 @@ from typing import Any
 
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.environment import ConfigError
+from kubelet.pods.spec import full_name
 
 MASKED_PATHS = (
     "/proc/asound",
@@ -153,7 +154,7 @@ def security_context(
     )
     _identify(out, {**of_pod, **own}, image)
     if {**of_pod, **own}.get("runAsNonRoot"):
-        _forbid_root(container["name"], out)
+        _forbid_root(f'(pod: "{full_name(pod)}", container: {container["name"]})', {**of_pod, **own}, out)
     return out
 
 
@@ -171,13 +172,13 @@ def _identify(out: pb.LinuxContainerSecurityContext, merged: Context, image: pb.
             out.run_as_user.value = 0
 
 
-def _forbid_root(name: str, context: pb.LinuxContainerSecurityContext) -> None:
+def _forbid_root(whom: str, merged: Context, context: pb.LinuxContainerSecurityContext) -> None:
     if context.run_as_username and context.run_as_username != "root":
         raise ConfigError(
             f"container has runAsNonRoot and image has non-numeric user ({context.run_as_username}), "
-            f'cannot verify user is non-root (container: "{name}")'
+            f"cannot verify user is non-root {whom}"
         )
-    if not context.HasField("run_as_user"):
-        raise ConfigError(f'container has runAsNonRoot and image will run as root (container: "{name}")')
+    if merged.get("runAsUser") == 0:
+        raise ConfigError(f"container's runAsUser breaks non-root policy {whom}")
     if context.run_as_user.value == 0:
-        raise ConfigError(f'container\'s runAsUser breaks non-root policy (container: "{name}")')
+        raise ConfigError(f"container has runAsNonRoot and image will run as root {whom}")

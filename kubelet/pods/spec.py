@@ -31,6 +31,12 @@ def field_path(spec: Mapping[str, Any], name: str) -> str:
     return ""
 
 
+def full_name(pod: Mapping[str, Any]) -> str:
+    """A pod as the messages of Kubernetes name it: `name_namespace(uid)`."""
+    metadata = pod["metadata"]
+    return f"{metadata['name']}_{metadata.get('namespace', 'default')}({metadata['uid']})"
+
+
 def about_container(pod: Mapping[str, Any], name: str) -> dict[str, Any]:
     """The object for an event about one container of a pod."""
     return {**pod, "fieldPath": field_path(pod["spec"], name)}

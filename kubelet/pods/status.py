@@ -20,6 +20,7 @@ from kubelet.pods.restarts import can_restart_all, init_policy, is_restarting, r
 OVER = ("Succeeded", "Failed")
 DISRUPTED = ("Evicted", "Terminated")
 RESIZE_CONDITIONS = (PENDING, IN_PROGRESS)
+OF_A_REJECTED_POD = ("phase", "qosClass", "startTime", "observedGeneration", "reason", "message")
 RESTARTING = {
     "reason": "RestartingAllContainers",
     "message": "The container is removed because RestartAllContainers in place",
@@ -60,6 +61,12 @@ class Facts:
     """The startup result, by container id. Only for containers with a startup probe."""
     failed: tuple[str, str] | None = None
     """The reason and message if the kubelet rejected or ended the pod (Evicted, OutOfcpu, ...)."""
+    over_limit: bool = False
+    """True if the pod was evicted for exceeding a limit of its own. That is no disruption."""
+    rejected: bool = False
+    """True if the pod has failed without being admitted."""
+    recursive_read_only: bool = False
+    """True if the runtime can make mounts read-only with all that is mounted below them."""
     terminating: bool = False
     finished: bool = False
     """True if nothing of the pod runs any more and nothing will."""
@@ -87,6 +94,8 @@ def pod_status(pod: Mapping[str, Any], view: PodView, facts: Facts) -> Status:
         "observedGeneration": pod["metadata"].get("generation"),
         "containerStatuses": main,
     }
+    if facts.finished and status["phase"] not in OVER:
+        status["phase"] = "Failed"  # it was ended before all its containers had run
     if not status["observedGeneration"]:
         del status["observedGeneration"]
     if init:
@@ -98,11 +107,11 @@ def pod_status(pod: Mapping[str, Any], view: PodView, facts: Facts) -> Status:
     if facts.given.pod:
         status["resources"] = dict(facts.given.pod)
         status["allocatedResources"] = dict(facts.given.pod.get("requests") or {})
-    if facts.failed and view.empty:
-        status["containerStatuses"] = []
-        status.pop("initContainerStatuses", None)
     if facts.failed:
         status["reason"], status["message"] = facts.failed
+    if facts.rejected:
+        others = [dict(each) for each in old.get("conditions") or () if each["type"] not in OWN_CONDITIONS]
+        return {name: status[name] for name in OF_A_REJECTED_POD if name in status} | {"conditions": others}
     _set_addresses(status, pod, view, facts)
     status["conditions"] = _conditions(pod, view, status, facts)
     return status
@@ -186,6 +195,8 @@ def _container_status(
         "lastState": {},
         "state": {"waiting": _default_waiting(pod)},
     }
+    if mounts := container.get("volumeMounts"):
+        status["volumeMounts"] = [_mount_status(mount, facts) for mount in mounts]
     if current is None:
         old = _old_status(pod, name, init)
         if old and (old.get("state") or {}).get("terminated") and facts.finished:
@@ -206,6 +217,14 @@ def _container_status(
     elif current.state == CREATED and name in facts.waiting:
         status["state"] = {"waiting": _waiting(facts.waiting[name])}
     return status
+
+
+def _mount_status(mount: Mapping[str, Any], facts: Facts) -> Status:
+    status = {"name": mount["name"], "mountPath": mount["mountPath"]}
+    if not mount.get("readOnly"):
+        return status
+    recursive = facts.recursive_read_only and mount.get("recursiveReadOnly", "Disabled") != "Disabled"
+    return status | {"readOnly": True, "recursiveReadOnly": "Enabled" if recursive else "Disabled"}
 
 
 def _ephemeral_status(
@@ -351,9 +370,8 @@ def _conditions(pod: Mapping[str, Any], view: PodView, status: Status, facts: Fa
     main, init = status["containerStatuses"], status.get("initContainerStatuses", [])
     over = status["phase"] in OVER
     pending_init = [] if any(_has_begun(s) for s in main) else _uninitialized(spec, init)
-    unready = [s["name"] for s in main if not s["ready"]]
     sidecars = {c["name"] for c in spec.get("initContainers", []) if restartable(c)}
-    unready += [s["name"] for s in init if s["name"] in sidecars and not s["ready"]]
+    unready = [s["name"] for s in (*(s for s in init if s["name"] in sidecars), *main) if not s["ready"]]
     made: list[Status] = [
         _condition("PodReadyToStartContainers", view.sandbox is not None and bool(status.get("podIP"))),
         _condition(
@@ -371,7 +389,7 @@ def _conditions(pod: Mapping[str, Any], view: PodView, status: Status, facts: Fa
     else:
         made += _readiness(spec, old, unready)
     made.append(_condition("PodScheduled", True))
-    if facts.failed and facts.failed[0] in DISRUPTED:
+    if facts.failed and facts.failed[0] in DISRUPTED and not facts.over_limit:
         said = {"reason": "TerminationByKubelet", "message": facts.failed[1]}
         made.append({"type": "DisruptionTarget", "status": "True", **said})
     if can_restart_all(spec):
@@ -423,16 +441,17 @@ def _readiness(spec: Mapping[str, Any], old: Mapping[str, Status], unready: list
     message = f"containers with unready status: [{' '.join(unready)}]"
     contained = _condition("ContainersReady", not unready, "ContainersNotReady", message)
     gates = [gate["conditionType"] for gate in spec.get("readinessGates") or []]
-    shut = [gate for gate in gates if old.get(gate, {}).get("status") != "True"]
+    shut = [_why_shut(gate, old.get(gate)) for gate in gates if old.get(gate, {}).get("status") != "True"]
     ready = {**contained, "type": "Ready"}
     if shut and not unready:
-        ready = _condition(
-            "Ready",
-            False,
-            "ReadinessGatesNotReady",
-            f'corresponding condition of pod readiness gate "{shut[0]}" does not exist.',
-        )
+        ready = _condition("Ready", False, "ReadinessGatesNotReady", ", ".join(shut))
     return [ready, contained]
+
+
+def _why_shut(gate: str, condition: Status | None) -> str:
+    if condition is None:
+        return f'corresponding condition of pod readiness gate "{gate}" does not exist.'
+    return f'the status of pod readiness gate "{gate}" is not "True", but {condition.get("status")}'
 
 
 def _condition(kind: str, true: bool, reason: str = "", message: str = "") -> Status:

@@ -178,7 +178,8 @@ class RuntimeCache:
         """Add the termination message: from its file, or with FallbackToLogsOnError from the log's end."""
         path = self._message_file(uid, view.name, view.attempt)
         try:
-            with path.open("rb") as file:  # the container may have written any amount
+            with path.open("rb") as file:  # the container may have written any amount: its end counts
+                file.seek(max(0, file.seek(0, 2) - MESSAGE_LIMIT))
                 text = file.read(MESSAGE_LIMIT).decode("utf-8", "replace")
         except OSError:
             text = ""

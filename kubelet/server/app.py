@@ -31,7 +31,7 @@ from kubelet.config.certificates import CertificateStore, renew, serving
 from kubelet.config.fields import CIPHER_SUITES
 from kubelet.config.file import KubeletConfig
 from kubelet.cri.port import RuntimeFailure
-from kubelet.pods.observed import CREATED, ContainerView
+from kubelet.pods.observed import CREATED, EXITED, ContainerView
 from kubelet.pods.spec import known_containers
 from kubelet.runtime.logs import LogError, LogOptions, parse_time, read_log
 from kubelet.server import nodelogs
@@ -230,16 +230,20 @@ class Server:
             if parts[-1] not in names:
                 raise Refused(404, f"container {parts[-1]} not found in pod {parts[1]}_{parts[0]}")
             where = f'container "{parts[-1]}" in pod "{parts[1]}"'
-            raise Refused(400, f"{where} is waiting to start: {self._why(pod, parts[-1])}")
+            raise Refused(400, f"{where} is waiting to start: {self._why(uid, parts[-1])}")
         return view
 
-    def _why(self, pod: Mapping[str, Any], container: str) -> str:
-        """The reason why a container has not started, in the words of Kubernetes' log errors."""
-        status = self._kubelet.statuses.latest(pod)
+    def _waiting(self, uid: str, container: str) -> Mapping[str, str]:
+        """The waiting state of a container in its pod's status; empty if it does not wait."""
+        pod = self._kubelet.workers.pod(uid)
+        status = self._kubelet.statuses.latest(pod) if pod is not None else {}
         kinds = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
         every = [held for kind in kinds for held in status.get(kind) or []]
-        waiting = (held["state"].get("waiting") for held in every if held["name"] == container)
-        reason = (next(waiting, None) or {}).get("reason", "ContainerCreating")
+        return next((held["state"].get("waiting") for held in every if held["name"] == container), None) or {}
+
+    def _why(self, uid: str, container: str) -> str:
+        """The reason why a container has not started, in the words of Kubernetes' log errors."""
+        reason = self._waiting(uid, container).get("reason", "ContainerCreating")
         if reason in ("ErrImagePull", "ImagePullBackOff"):
             return "trying and failing to pull image"
         return str(reason)
@@ -249,7 +253,9 @@ class Server:
         _, namespace, name, container = request.segments
         uid = self._find_pod(namespace, name)
         if request.flag("previous"):
-            previous = self._kubelet.cache.view(uid).previous(container)
+            # While a container waits for its restart, its last run is the previous one.
+            waits = view.state == EXITED and self._waiting(uid, container)
+            previous = view if waits else self._kubelet.cache.view(uid).previous(container)
             if previous is None:
                 raise Refused(400, f'previous terminated container "{container}" in pod "{name}" not found')
             view = previous

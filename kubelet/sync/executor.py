@@ -21,6 +21,7 @@ from kubelet.pods.config import (
     MESSAGE_PATH,
     NodeFacts,
     container_config,
+    dns_warnings,
     grace_period,
     hosts_file,
     sandbox_config,
@@ -30,7 +31,7 @@ from kubelet.pods.observed import PodView
 from kubelet.pods.spec import about_container, find_container
 from kubelet.pods.status import Waiting, pod_ips
 from kubelet.runtime.logfiles import LogFiles
-from kubelet.sync.hooks import Ask
+from kubelet.sync.hooks import Ask, as_hook
 from kubelet.sync.images import ImageError, ImagePuller, pull_secrets
 from kubelet.sync.startlimit import Rank, Turns
 from kubelet.sync.stopping import Stopper
@@ -154,6 +155,8 @@ class Executor:
         try:
             handler = await self._handler(pod)
             config = sandbox_config(pod, self._node, attempt, await self._host.own_users(pod, handler))
+            for text in dns_warnings(pod, self._node):
+                self._events.event(pod, "Warning", "DNSConfigForming", text)
             await self._logs.make_directory(pod)
             return await self._whole(pod, Rank.SANDBOX, lambda: self._runtime.run_sandbox(config, handler))
         except Exception as error:
@@ -358,7 +361,7 @@ class Executor:
         if not hook:
             return
         ip = next(iter(pod_ips(pod["spec"], view, self._node.ips)), "")
-        outcome = await self._ask(self._runtime, container, container_id, ip, hook, LONGEST_HOOK)
+        outcome = await self._ask(self._runtime, container, container_id, ip, as_hook(hook), LONGEST_HOOK)
         if not outcome.ok:
             about = about_container(pod, container["name"])
             # The event has no details, because they can contain secrets of the pod.

@@ -52,6 +52,11 @@ def port_number(container: Mapping[str, Any], port: object) -> int:
     return number
 
 
+def as_hook(action: Mapping[str, Any]) -> Mapping[str, Any]:
+    """A handler for `act` that runs as a lifecycle hook. Then any HTTP answer is a success."""
+    return {"httpGet": {**action["httpGet"], "hook": True}} if "httpGet" in action else action
+
+
 async def act(
     runtime: Runtime,
     container: Mapping[str, Any],
@@ -133,6 +138,8 @@ async def _http(
     except OSError as error:
         why = _not_connected(error, asked.authority)
     else:
+        if action.get("hook"):
+            return Outcome(True)
         doubt = f"Probe terminated redirects, Response body: {answer.body}" if answer.code // 100 == 3 else ""
         return Outcome(200 <= answer.code < 400, f"HTTP probe failed with statuscode: {answer.code}", doubt)
     return Outcome(False, f'Get "{asked.url}": {why}')

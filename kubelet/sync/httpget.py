@@ -85,7 +85,8 @@ def request(action: Mapping[str, Any], host: str, port: int) -> Request:
             raise ValueError(f"invalid header field value for {name!r}")
     named = next((value for name, value in asked if name.lower() == "host"), "")
     given = {name.lower() for name, _ in asked}
-    defaults = [("User-Agent", USER_AGENT), ("Accept", "*/*")]
+    agent = USER_AGENT.replace("probe", "lifecycle") if action.get("hook") else USER_AGENT
+    defaults = [("User-Agent", agent), ("Accept", "*/*")]
     headers = [default for default in defaults if default[0].lower() not in given]
     headers += [each for each in asked if each[0].lower() not in _OURS and each != ("Accept", "")]
     return Request(secure, host, port, encoded(str(action.get("path") or "/")), tuple(headers), named)

@@ -16,7 +16,7 @@ from kubelet.pods.observed import ContainerView, PodView
 from kubelet.pods.restarts import restartable
 from kubelet.pods.spec import about_container, known_containers
 from kubelet.runtime.logfiles import LogFiles
-from kubelet.sync.hooks import Ask
+from kubelet.sync.hooks import Ask, as_hook
 from kubelet.sync.work import Pod, Recorder
 
 log = logging.getLogger(__name__)
@@ -59,7 +59,7 @@ class Stopper:
         declared = known_containers(pod["spec"])
         spec = next((each for each in declared if each["name"] == container.name), {"name": container.name})
         hook = orjson.loads(container.annotations[observed.PRE_STOP])
-        outcome = await self._ask(self._runtime, spec, container.id, pod_ip, hook, seconds)
+        outcome = await self._ask(self._runtime, spec, container.id, pod_ip, as_hook(hook), seconds)
         if not outcome.ok:
             log.warning("preStop hook failed: %s", outcome.detail, extra={"container": container.name})
             about = about_container(pod, container.name)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from componentbase.backoff import Backoff as Delay
+from kubelet.cri.port import Handler
 from kubelet.pods.config import grace_period
 from kubelet.pods.plan import Backoff
 from kubelet.pods.status import Waiting
@@ -37,6 +38,9 @@ class Lifecycle(Protocol):
 
     def resize_refusal(self, pod: Pod) -> tuple[str, str] | None:
         """The reason (Infeasible, Deferred) and message if the pod's new resources do not fit."""
+
+    def handler(self, name: str) -> Handler:
+        """The features of one runtime handler."""
 
     async def prepare(self, pod: Pod, before: Pod | None = None) -> None:
         """Set the limits of the pod's cgroup. With `before`, set the larger of both. Raises OSError."""
@@ -68,6 +72,7 @@ class Work:
     gone: bool = False
     admitted: bool = False
     failed: tuple[str, str] | None = None
+    over_limit: bool = False
     kill_grace: float | None = None
     waiting: dict[str, Waiting] = field(default_factory=dict)
     held: dict[str, Hold] = field(default_factory=dict)

@@ -27,7 +27,7 @@ from kubelet.node import shutdown
 from kubelet.pods.observed import EXITED, PodView, fingerprint
 from kubelet.pods.plan import Backoff, KillContainer, PodActions, StartContainer, compute_pod_actions
 from kubelet.pods.restarts import RESTART_ALL, marked
-from kubelet.pods.spec import about_container, container_type, find_container
+from kubelet.pods.spec import about_container, container_type, find_container, full_name
 from kubelet.pods.status import OVER, Facts, Status, Waiting, held_back, pod_ips, pod_status
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.sync.executor import Executor, StartFailure, cause
@@ -121,8 +121,11 @@ class PodWorkers:
         if phase == "Failed" and status.get("reason"):
             # Rejected before a restart of the kubelet. This stays, even if something still runs.
             work.failed = status["reason"], status.get("message", "")
+            work.over_limit = all(
+                each["type"] != "DisruptionTarget" for each in status.get("conditions") or ()
+            )
         if not view.empty or phase != "Pending":
-            work.admitted = True
+            work.admitted, work.finished = True, phase in OVER and not view.alive
             work.counted = {each.id for each in view.containers if each.state == EXITED}
             self._resizer.recover(work, view)
 
@@ -155,13 +158,15 @@ class PodWorkers:
             except Exception as error:  # the caller may have other pods to wake
                 log.warning("pod status not told: %s", error, extra={"pod": o.key(work.pod)})
 
-    def evict(self, pod: Pod, message: str, grace: float, reason: str = EVICTED) -> None:
+    def evict(
+        self, pod: Pod, message: str, grace: float, reason: str = EVICTED, *, over_limit: bool = False
+    ) -> None:
         """Fail a pod that the node cannot keep. It has `grace` seconds to end."""
         work = self._work.get(pod["metadata"]["uid"])
         if work is None or work.failed or work.terminating:
             return
         self._events.event(work.pod, "Warning", reason, message)
-        work.failed, work.kill_grace = (reason, message), grace
+        work.failed, work.kill_grace, work.over_limit = (reason, message), grace, over_limit
         if work.step is not None:
             work.step.cancel()
         work.wake.set()
@@ -260,7 +265,7 @@ class PodWorkers:
 
     def _marked(self, work: Work, view: PodView) -> PodView:
         """The view with the reasons for restarts. A pod that ends shows its containers as they are."""
-        if work.terminating or work.failed or work.finished:
+        if work.terminating or work.failed or work.stopping or work.finished:
             return view
         return marked(work.pod["spec"], view, work.unhealthy.values())
 
@@ -278,6 +283,9 @@ class PodWorkers:
             ready=self._probes.ready(),
             started=self._probes.started(),
             failed=work.failed,
+            over_limit=work.over_limit,
+            rejected=bool(work.failed) and not work.admitted,
+            recursive_read_only=self._lifecycle.handler("").recursive_read_only,
             terminating=work.terminating,
             finished=work.finished,
             given=self._resizer.given(work.pod, view),
@@ -358,9 +366,7 @@ class PodWorkers:
         return replace(plan, start=tuple(due))
 
     def _tell_back_off(self, work: Work, view: PodView, name: str) -> None:
-        metadata = work.pod["metadata"]
-        pod = f"{metadata['name']}_{metadata['namespace']}({metadata['uid']})"
-        delay = format_duration(work.backoffs[name].seconds)
+        pod, delay = full_name(work.pod), format_duration(work.backoffs[name].seconds)
         waiting = Waiting(
             "CrashLoopBackOff", f"back-off {delay} restarting failed container={name} pod={pod}"
         )

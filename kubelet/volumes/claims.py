@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kubelet.objects.payload import CONTENT_KINDS, VolumeError
+from kubelet.pods.placement import any_term
 
 Object = Mapping[str, Any]
 
@@ -83,29 +84,7 @@ _NOT_SOURCES = ("capacity", "claimRef", "nodeAffinity")
 
 def reachable(spec: Object, labels: Mapping[str, str]) -> bool:
     """True if the volume's node affinity matches this node. All expressions of one term must match."""
-    required = (spec.get("nodeAffinity") or {}).get("required")
-    if not required:
-        return True
-    return any(
-        all(_matches(rule, labels) for rule in term.get("matchExpressions") or [])
-        for term in required.get("nodeSelectorTerms") or []
-    )
-
-
-def _matches(rule: Object, labels: Mapping[str, str]) -> bool:
-    held, values = labels.get(rule["key"]), rule.get("values") or []
-    match rule["operator"]:
-        case "In":
-            return held in values
-        case "NotIn":
-            return held not in values
-        case "Exists":
-            return held is not None
-        case "DoesNotExist":
-            return held is None
-        case "Gt" | "Lt" if held is not None and held.lstrip("-").isdigit():
-            return int(held) > int(values[0]) if rule["operator"] == "Gt" else int(held) < int(values[0])
-    return False
+    return any_term((spec.get("nodeAffinity") or {}).get("required"), labels)
 
 
 def read_only(spec: Object) -> frozenset[str]:

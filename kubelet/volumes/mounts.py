@@ -19,7 +19,7 @@ from componentbase.mounted import unmount
 from kubelet.base import beneath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.environment import ConfigError
-from kubelet.pods.expand import expand
+from kubelet.pods.expand import expand, references
 
 _PROPAGATION = {
     "": pb.PROPAGATION_PRIVATE,
@@ -54,7 +54,7 @@ def mounts(container: Mapping[str, Any], given: Given, env: Mapping[str, str], b
         raise ConfigError("volumeDevices is not supported")
     out = []
     for index, mount in enumerate(container.get("volumeMounts", [])):
-        sub = mount.get("subPath") or expand(mount.get("subPathExpr") or "", env)
+        sub = mount.get("subPath") or _expanded(mount.get("subPathExpr") or "", env)
         if mount["name"] in given.images:
             out.append(_image(mount, given.images[mount["name"]], sub))
             continue
@@ -76,6 +76,13 @@ def mounts(container: Mapping[str, Any], given: Given, env: Mapping[str, str], b
             )
         )
     return out
+
+
+def _expanded(expression: str, env: Mapping[str, str]) -> str:
+    """A subPathExpr with its variables. Raises `ConfigError` if one is unknown or empty."""
+    if missing := sorted({name for name in references(expression) if not env.get(name)}):
+        raise ConfigError(f"missing value for {', '.join(missing)}")
+    return expand(expression, env)
 
 
 def _target(mount: Mapping[str, Any]) -> str:

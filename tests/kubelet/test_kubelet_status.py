@@ -158,8 +158,8 @@ def test_an_ended_pod_keeps_its_address_and_tells_why_it_is_not_ready() -> None:
 
 
 def test_a_refused_pod_fails_with_its_reason_and_no_containers() -> None:
-    shown = status(pod(), failed=("OutOfcpu", "no room"))
-    assert (shown["phase"], shown["reason"], shown["containerStatuses"]) == ("Failed", "OutOfcpu", [])
+    shown = status(pod(), rejected=True, failed=("OutOfcpu", "no room"))
+    assert (shown["phase"], shown["reason"], shown.get("containerStatuses", [])) == ("Failed", "OutOfcpu", [])
 
 
 def test_a_container_lost_without_a_trace_counts_as_killed() -> None:

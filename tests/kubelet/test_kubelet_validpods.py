@@ -14,7 +14,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.linux import cgroups
 from kubelet.node import eviction
 from kubelet.objects import payload, watched
-from kubelet.pods import config, hostports, isolation, resize, resources, spec, sysctls
+from kubelet.pods import config, hostports, isolation, placement, resize, resources, spec, sysctls
 from kubelet.pods.environment import ConfigError, Sources, environment
 from kubelet.pods.plan import compute_pod_actions
 from kubelet.pods.restarts import marked
@@ -34,6 +34,7 @@ def admit(pod: Object) -> None:
     isolation.refusal(pod["spec"], ABLE, isolation.Guards())
     sysctls.forbidden_sysctl(pod["spec"], ())
     resources.insufficient(pod, [pod], ROOM)
+    placement.selects(pod["spec"], "n", {"a": "1"})
     hostports.conflict(pod, [pod])
     eviction.storage_excess(pod, {}, {})
     watched.referred(pod)
@@ -76,7 +77,7 @@ def plan(pod: Object) -> None:
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(25), pytest.param(range(25, 500), marks=pytest.mark.slow)], ids=["few", "many"]
+    "seeds", [range(15), pytest.param(range(15, 500), marks=pytest.mark.slow)], ids=["few", "many"]
 )
 def test_the_kubelet_can_read_every_valid_pod(seeds: range) -> None:
     for seed in seeds:
