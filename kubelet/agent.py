@@ -90,6 +90,7 @@ class Settings:
     runtime_name: str = "containerd"
     not_isolated: tuple[str, ...] = ()  # one sentence for each kind of isolation that the runtime lacks
     flags: Mapping[str, str] = field(default_factory=dict)  # as text
+    labels: Mapping[str, str] = field(default_factory=dict)  # --node-labels
     log_links: str = ""  # the directory with a link to each container's log
 
 
@@ -187,6 +188,7 @@ class Kubelet:
             config.max_images,
             config.controller_attaches,
             config.eviction_hard,
+            settings.labels,
         )
 
     def _volumes(self) -> VolumeManager:

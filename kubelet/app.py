@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from apimachinery import meta
 from componentbase import log as logs
 from componentbase.clock import RealClock
 from componentbase.flags import Flags
@@ -49,6 +50,9 @@ def declare_flags() -> Flags:
     made.string("hostname-override", "", "the node's name, instead of the host name")
     made.string(
         "node-ip", "", "the node's addresses, separated by commas (default: that of the default route)"
+    )
+    made.strings(
+        "node-labels", (), "labels for the node when it is registered: KEY=VALUE, separated by commas"
     )
     made.string("provider-id", "", "the node's id in the cloud")
     made.string(
@@ -102,8 +106,17 @@ def settings_from(values: Any) -> Settings:
         values.provider_id or config.provider_id,
         Path(values.cert_dir),
         flags=values.texts(),
+        labels=_node_labels(values.node_labels),
         log_links=str(Path(values.pod_log_dir or "/var/log/pods").with_name("containers")),
     )
+
+
+def _node_labels(pairs: Sequence[str]) -> dict[str, str]:
+    """The labels of `--node-labels`. Raises `ConfigurationError`."""
+    labels = dict(pair.strip().partition("=")[::2] for pair in pairs)
+    for cause in meta.validate_labels(labels, "--node-labels"):
+        raise ConfigurationError(f"--node-labels: {cause.message}")
+    return labels
 
 
 def _own_address() -> str:

@@ -50,6 +50,7 @@ class NodeSpec:
     max_images: int = 50  # the number of images in the status; -1: all
     controller_attaches: bool = True  # the attach-detach controller manages this node's volumes
     thresholds: Mapping[str, str] = field(default_factory=lambda: DEFAULT_HARD)  # evictionHard
+    labels: Mapping[str, str] = field(default_factory=dict)
 
 
 def node_object(spec: NodeSpec, machine: Machine) -> Object:
@@ -60,6 +61,7 @@ def node_object(spec: NodeSpec, machine: Machine) -> Object:
         "kubernetes.io/arch": machine.architecture,
         "beta.kubernetes.io/os": "linux",
         "beta.kubernetes.io/arch": machine.architecture,
+        **spec.labels,
     }
     annotations = {ATTACHED: "true"} if spec.controller_attaches else {}
     if spec.not_isolated:

@@ -157,8 +157,10 @@ class Server:
             return metrics.render(self._kubelet.probes.meters.registry)
         if name == "slis":
             return (await self.health.answer("/metrics/slis"))[1]
-        source = {"": kubelet_metrics, "resource": resource_metrics, "cadvisor": cadvisor_metrics}.get(name)
-        return await source(self._kubelet) if source else None
+        source = {"resource": resource_metrics, "cadvisor": cadvisor_metrics}.get(name)
+        if source is not None:
+            return await source(self._kubelet)
+        return None if name else await kubelet_metrics(self._kubelet)
 
     async def _unknown(self, _scope: Any, _receive: Any, send: Any) -> None:
         await respond(send, 404, "404 page not found")

@@ -199,3 +199,13 @@ def test_a_bad_configuration_ends_with_status_two(tmp_path: Path, capsys: pytest
     assert "KubeletConfiguration" in capsys.readouterr().err
     assert app.main([]) == 2
     assert "--kubeconfig is required" in capsys.readouterr().err
+
+
+def test_node_labels_come_from_their_flag() -> None:
+    def labels(text: str) -> object:
+        argv = ["--kubeconfig=k", "--node-ip=10.0.0.1", f"--node-labels={text}"]
+        return app.settings_from(app.declare_flags().parse(argv)).labels
+
+    assert labels("disk=ssd, example.org/empty=") == {"disk": "ssd", "example.org/empty": ""}
+    with pytest.raises(ConfigurationError, match="--node-labels"):
+        labels("disk=two words")

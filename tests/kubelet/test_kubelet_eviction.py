@@ -317,6 +317,7 @@ def test_a_volume_beyond_its_limit_ends_its_pod(
         place = world.root / "pods" / made["metadata"]["uid"] / "volumes/kubernetes.io~empty-dir/v"
         (place / "big").write_bytes(b"x" * (256 << 10))
         await world.api.until(lambda: world.status("p").get("reason") == "Evicted")
+        assert not world.condition("/api/v1/namespaces/default/pods/p", "DisruptionTarget")
         await eventually(lambda: not place.exists())
         await eventually(lambda: not world.runtime._containers and not world.runtime._sandboxes)
         assert world.status("p")["phase"] == "Failed"

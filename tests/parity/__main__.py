@@ -1,0 +1,73 @@
+"""Plays scenarios on a node of a running cluster, and compares with the record or replaces it.
+
+    python -m tests.parity --node worker-0 [--record] [TABLE or SCENARIO ...]
+
+KUBECONFIG names the cluster. `--hardway` is its command line, for restarts of units.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import shlex
+import sys
+from collections.abc import Sequence
+
+from kubeclient.resources import NODES
+from kubeclient.rest import RestClient
+from tests.parity import tables
+from tests.parity.play import play
+from tests.parity.tables import Scenario
+
+ALONE = "disturbances"  # the table that restarts units
+
+
+def batches(chosen: Sequence[Scenario]) -> list[list[Scenario]]:
+    found = [[each for each in chosen if (each.table == ALONE) is alone] for alone in (False, True)]
+    return [batch for batch in found if batch]
+
+
+async def describe(kubeconfig: str, node: str) -> str:
+    async with RestClient.from_kubeconfig(kubeconfig) as client:
+        about = (await client.get(NODES, node))["status"]["nodeInfo"]
+    return f"kubelet {about['kubeletVersion']} on {about['containerRuntimeVersion']}"
+
+
+async def main(arguments: argparse.Namespace) -> int:
+    async def hardway(*words: str) -> None:
+        command = await asyncio.create_subprocess_exec(*shlex.split(arguments.hardway), *words)
+        await command.wait()
+
+    def told(scenario: Scenario, result: tables.Result) -> None:
+        if arguments.record and "never" not in result:
+            records[scenario.table][scenario.name] = result
+            tables.record(scenario.table, records[scenario.table], kubelet)
+        found = tables.differences(scenario, result, records[scenario.table].get(scenario.name, {}))
+        print(
+            f"{'DIFFERS' if found else 'agrees'} {scenario.table}/{scenario.name}",
+            *found,
+            sep="\n  ",
+            flush=True,
+        )
+        wrong.extend(found[:1])
+
+    names, kubeconfig, wrong = set(arguments.names), os.environ["KUBECONFIG"], list[str]()
+    chosen = [each for each in tables.scenarios() if not names or names & {each.table, each.name}]
+    records = {table: tables.recorded(table) for table in {each.table for each in chosen}}
+    kubelet = await describe(kubeconfig, arguments.node)
+    for batch in batches(chosen):
+        await play(kubeconfig, arguments.node, batch, hardway, told)
+    print(f"{len(chosen) - len(wrong)} of {len(chosen)} scenarios agree with the record")
+    return int(bool(wrong))
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(prog="python -m tests.parity", description=__doc__)
+    parser.add_argument("names", nargs="*", help="tables or scenarios (default: all)")
+    parser.add_argument("--node", required=True)
+    parser.add_argument(
+        "--record", action="store_true", help="the node runs the real kubelet: store its results"
+    )
+    parser.add_argument("--hardway", default="hardway")
+    sys.exit(asyncio.run(main(parser.parse_args())))

@@ -1,0 +1,131 @@
+# Restarts, init containers, sidecars, probes, hooks and the end of pods. /d outlives containers, /j the pod.
+on-failure-fine: {sh: exit 0, pod: &failure {restartPolicy: OnFailure}, quick: true}
+on-failure-once: {sh: &once "[ -e /d/ran ] && exit 0; touch /d/ran; exit 1", pod: *failure, mount: &d {d: {emptyDir: {}}}, ignore: [c.last]}
+always-once:
+  sh: trap exit TERM; [ -e /d/ran ] || { touch /d/ran; echo first; exit 0; }; sleep 3600 & wait
+  pod: &always {restartPolicy: Always}
+  mount: *d
+  steps: [container c running; 1 restarts; ready, {previous: null}]
+crash-loop:
+  sh: echo >> /d/n; wc -l < /d/n; exit 1
+  pod: *always
+  mount: *d
+  steps: [container c back-off 20s, {previous: null}]
+  ignore: [c.volumeMounts]
+one-of-two-fails: {sh: exit 1, more: [{name: other}], steps: [container other running, container c terminated], quick: true}
+two-end: {sh: exit 1, more: [{name: other, sh: exit 0}], quick: true}
+own-policy-never: {sh: exit 1, c: {restartPolicy: Never}, pod: *always, quick: true}
+own-policy-on-failure: {sh: *once, c: {restartPolicy: OnFailure}, mount: *d, ignore: [c.last]}
+rule-matches:
+  sh: *once
+  mount: *d
+  c: {restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: NotIn, values: [0]}}]}
+  ignore: [c.last]
+rule-does-not-match: {sh: exit 1, c: {restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [42]}}]}, quick: true}
+new-image: {pod: *always, steps: [ready, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, container c running; 1 restarts; ready]}
+new-image-despite-never: {steps: [ready, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, container c running; 1 restarts; ready]}
+deadline: {pod: {activeDeadlineSeconds: 1000}, steps: [ready, {patch: {spec: {activeDeadlineSeconds: 1}}}, ended]}
+deadline-before-start: {pod: {activeDeadlineSeconds: 5}, c: {image: "absent:1", imagePullPolicy: Never}, ignore: [Failed, ErrImageNeverPull, has, c]}
+init-in-order: {sh: cat /d/f, mount: *d, init: [{name: i, sh: echo i >> /d/f}, {name: k, sh: echo k >> /d/f}]}
+init-done: {init: [{name: i, sh: exit 0}], steps: [ready], quick: true}
+init-runs: {init: [{name: i}, {name: k}], steps: [container i running], quick: true}
+init-fails: {init: [{name: i, sh: exit 2}, {name: k}], quick: true}
+init-second-fails: {init: [{name: i, sh: exit 0}, {name: k, sh: exit 2}], quick: true}
+init-fails-once: {init: [{name: i, sh: *once}], mount: *d, pod: *always, steps: [ready], ignore: [i.last]}
+init-no-image: {init: [{name: i, image: "absent:1", imagePullPolicy: Never}], steps: [container i ErrImageNeverPull], quick: true}
+sidecar-runs: {init: [&side {name: side, restartPolicy: Always}], steps: [ready], quick: true}
+sidecar-ends-with-pod: {sh: exit 0, init: [*side]}
+sidecar-before-failing-init: {init: [*side, {name: i, sh: exit 1}]}
+sidecar-restarts:
+  init: [{<<: *side, sh: "trap exit TERM; [ -e /d/go ] && { sleep 3600 & wait; }; until [ -e /d/go ]; do sleep 1; done"}]
+  mount: *d
+  steps: [ready, {touch: /d/go}, container side running; 1 restarts; ready, ready]
+sidecar-not-started:
+  init: [{<<: *side, startupProbe: {tcpSocket: {port: 1}, failureThreshold: 1000}}]
+  steps: [event Unhealthy]
+sidecar-not-ready:
+  init: [{<<: *side, readinessProbe: {tcpSocket: {port: 1}}}]
+  steps: [container c running, event Unhealthy]
+gate-absent: {pod: {readinessGates: [{conditionType: example.org/a}, {conditionType: example.org/b}]}, steps: [container c running; 0 restarts; ready], quick: true}
+gate-false-then-true:
+  pod: {readinessGates: [{conditionType: example.org/a}]}
+  steps:
+  - container c running; 0 restarts; ready
+  - status: {conditions: [{type: example.org/a, status: "False"}]}
+  - pause: 15
+  - look:
+  - status: {conditions: [{type: example.org/a, status: "True"}]}
+  - ready
+probe-exec-variables:
+  c:
+    env: [{name: A, value: x}, {name: B, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+    readinessProbe: {exec: {command: [sh, -c, "[ -e /said ] || echo '$(A) $(B) $(C)' > /proc/1/fd/1; touch /said"]}, timeoutSeconds: 30}
+  steps: [ready]
+probe-http:
+  sh: &web "trap exit TERM; mkdir -p /www/dir; echo > /www/index.html; echo > /www/dir/index.html; httpd -p 8080 -h /www; sleep 3600 & wait"
+  c: {ports: [{name: web, containerPort: 8080}], readinessProbe: {httpGet: {port: web, path: dir}, periodSeconds: 3, timeoutSeconds: 9}}
+  steps: [ready]
+  ignore: [Unhealthy]
+probe-http-not-found: {sh: *web, c: {readinessProbe: {httpGet: {port: 8080, path: /none}}}, steps: [container c running, event Unhealthy]}
+probe-http-headers:
+  sh: &listen "trap exit TERM; printf 'HTTP/1.1 200 OK\\r\\nContent-Length: 0\\r\\n\\r\\n' > /a; nc -l -p 8080 -e sh -c 'while read l && [ ${#l} -gt 1 ]; do echo $l; done > /r; cat /a'; sed 's,probe/.*,probe,' /r | tr -d '\\r' | sort; echo end; sleep 3600 & wait"
+  c: {startupProbe: {httpGet: {port: 8080, path: "/a b?c=d", httpHeaders: [{name: X-One, value: "1"}, {name: Host, value: example.org}]}, periodSeconds: 2, timeoutSeconds: 30, failureThreshold: 100}}
+  steps: [ready, {logs: end}]
+  ignore: [Unhealthy]
+probe-tcp: {sh: *web, c: {readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 3, successThreshold: 2}}, steps: [ready], ignore: [Unhealthy]}
+probe-no-such-port: {c: {readinessProbe: {httpGet: {port: none}}}, steps: [container c running, {pause: 15}]}
+probe-initial-delay: {c: {readinessProbe: {tcpSocket: {port: 1}, initialDelaySeconds: 1000}, livenessProbe: {tcpSocket: {port: 1}, initialDelaySeconds: 1000}}, steps: [container c running, {pause: 5}]}
+probe-turns-unready:
+  c: {readinessProbe: {exec: {command: [test, "!", -e, /go]}, periodSeconds: 4, failureThreshold: 1, timeoutSeconds: 30}}
+  steps: [ready, {touch: /go}, condition Ready False]
+liveness-never-restarts: {sh: &obeys "trap 'exit 0' TERM; sleep 3600 & wait", c: {livenessProbe: &dead {tcpSocket: {port: 1}, failureThreshold: 1, initialDelaySeconds: 5, periodSeconds: 2}}}
+liveness-on-failure:
+  sh: &second "trap 'exit 0' TERM; [ -e /d/ran ] && httpd -p 1; touch /d/ran; sleep 3600 & wait"
+  mount: *d
+  pod: *failure
+  c: {livenessProbe: {<<: *dead, failureThreshold: 3}}
+  steps: [container c running; 1 restarts; ready]
+startup-fails: {sh: *second, mount: *d, pod: *always, c: {startupProbe: {<<: *dead, failureThreshold: 3}}, steps: [container c running; 1 restarts; ready]}
+startup-holds-the-others: {c: {startupProbe: {tcpSocket: {port: 1}, failureThreshold: 1000}, livenessProbe: *dead}, steps: [event Unhealthy, {pause: 10}]}
+post-start: {sh: "until [ -s /f ]; do sleep 1; done; cat /f; sleep 5", c: {env: [{name: A, value: x}], lifecycle: {postStart: {exec: {command: [sh, -c, "echo '$(A)' $A > /f"]}}}}}
+post-start-sleep: {c: {lifecycle: {postStart: {sleep: {seconds: 1}}}}, steps: [ready]}
+post-start-fails: {sh: *obeys, c: {lifecycle: {postStart: {exec: {command: [sh, -c, sleep 2; exit 1]}}}}}
+post-start-holds-the-next:
+  mount: *d
+  c: {lifecycle: {postStart: {exec: {command: [sh, -c, sleep 3; echo hook > /d/f]}}}}
+  more: [{name: other, sh: cat /d/f}]
+  steps: [container other terminated]
+pre-stop-then-signal:
+  sh: &told "trap 'echo $N signal >> /j/j; exit' TERM; sleep 3600 & wait"
+  mount: &j {j: {hostPath: {path: "/var/log/parity/{namespace}/{name}", type: DirectoryOrCreate}}}
+  c: {lifecycle: {preStop: {exec: {command: [sh, -c, "sleep 1; echo hook >> /j/j"]}}}}
+  steps: &deleted [ready, {delete: null}, gone]
+pre-stop-fails: {sh: *told, mount: *j, c: {lifecycle: {preStop: {exec: {command: ["false"]}}}}, steps: *deleted}
+pre-stop-http-not-found: {sh: *web, c: {lifecycle: {preStop: {httpGet: {port: 8080, path: /none}}}}, steps: [ready, {pause: 3}, {delete: null}, gone]}
+pre-stop-http-refused: {c: {lifecycle: {preStop: {httpGet: {port: 1}}}}, steps: *deleted}
+pre-stop-http-headers:
+  sh: "trap exit TERM; printf 'HTTP/1.1 200 OK\\r\\nContent-Length: 0\\r\\n\\r\\n' > /a; nc -l -p 8080 -e sh -c 'while read l && [ ${#l} -gt 1 ]; do echo $l; done | grep -E \"GET|Agent|X-\" | cut -d/ -f1 > /j/j; cat /a' & sleep 3600 & wait"
+  mount: *j
+  c: {lifecycle: {preStop: {httpGet: {port: 8080, path: /stop, httpHeaders: [{name: X-One, value: "1"}]}}}}
+  steps: [ready, {pause: 3}, {delete: null}, gone]
+pre-stop-longer-than-grace: {sh: *told, mount: *j, pod: {terminationGracePeriodSeconds: 1000}, c: {lifecycle: {preStop: {sleep: {seconds: 900}}}}, steps: [ready, {delete: 2}, gone], ignore: [FailedPreStopHook]}
+pre-stop-not-after-exit: {sh: exit 0, mount: *j, c: {lifecycle: {preStop: {exec: {command: [sh, -c, echo hook > /j/j]}}}}}
+sidecars-end-last:
+  sh: "trap 'sleep 4; echo main signal >> /j/j; exit' TERM; sleep 3600 & wait"
+  mount: *j
+  pod: {terminationGracePeriodSeconds: 200}
+  init:
+  - {<<: *side, name: first, sh: *told, env: [{name: N, value: first}], lifecycle: {preStop: {exec: {command: [sh, -c, echo first hook >> /j/j]}}}}
+  - {<<: *side, name: second, sh: *told, env: [{name: N, value: second}]}
+  steps: *deleted
+no-grace-still-signals: {sh: *told, mount: *j, pod: {terminationGracePeriodSeconds: 0}, steps: [ready, {pause: 2}, {delete: null}, {wrote: signal}, gone]}
+deleted-and-killed: {sh: sleep 3600, meta: &kept {finalizers: [example.org/kept]}, steps: [ready, {delete: 1}, ended, {look: null}, &release {patch: {metadata: {finalizers: null}}}, gone]}
+deleted-and-obeys: {sh: *obeys, pod: *always, meta: *kept, steps: [ready, {pause: 2}, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-in-init: {init: [{name: i, sh: *obeys}, {name: k}], meta: *kept, steps: [container i running, {pause: 2}, {delete: null}, ended, {look: null}, *release, gone], differs: &failed {conditions: "we give PodFailed as the reason, as for every failed pod"}}
+deleted-without-image: {c: {image: "absent:1", imagePullPolicy: Never}, meta: *kept, steps: [container c ErrImageNeverPull, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
+deleted-without-volume: {mount: {v: {secret: {secretName: none}}}, meta: *kept, steps: [event FailedMount, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
+deleted-in-crash-loop: {sh: exit 1, pod: *always, meta: *kept, steps: [container c back-off 20s, {delete: null}, ended, {look: null}, *release, gone], ignore: [c.last]}
+deleted-after-its-end: {sh: exit 0, steps: [ended, {delete: null}, gone]}
+debug-container: {steps: [ready, {debug: {sh: echo debugging}}, container debug terminated]}
+debug-target: {steps: [ready, {debug: {sh: grep -c 3600 /proc/1/cmdline, targetContainerName: c}}, container debug terminated]}
+debug-during-init: {init: [{name: i}], steps: [container i running, {debug: {}}, container debug running]}

@@ -1,0 +1,54 @@
+# Identity, rights, namespaces, and the pods that a node rejects.
+user-root: {sh: id; umask; grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status}
+user-of-pod: {sh: id; echo $HOME, pod: {securityContext: {runAsUser: 1000, runAsGroup: 3000, supplementalGroups: [5, 6], fsGroup: 2000}}}
+user-of-container: {sh: id, pod: {securityContext: {runAsUser: 1000, runAsGroup: 3000}}, c: {securityContext: {runAsUser: 65534}}}
+group-only: {sh: id, c: {securityContext: {runAsGroup: 3000}}}
+non-root-fine: {sh: id -u, pod: {securityContext: {runAsNonRoot: true, runAsUser: 1}}}
+non-root-image: {pod: {securityContext: {runAsNonRoot: true}}, steps: [container c ConfigError], quick: true}
+non-root-user: {c: {securityContext: {runAsNonRoot: true, runAsUser: 0}}, steps: [container c ConfigError], quick: true}
+non-root-with-group: {c: {securityContext: {runAsNonRoot: true, runAsGroup: 5}}, steps: [container c ConfigError], quick: true}
+non-root-overridden: {sh: id -u, pod: {securityContext: {runAsNonRoot: true}}, c: {securityContext: {runAsNonRoot: false}}}
+capabilities: {sh: grep CapEff /proc/self/status, c: {securityContext: {capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN]}}}}
+no-escalation: {sh: grep NoNewPrivs /proc/self/status, c: {securityContext: {allowPrivilegeEscalation: false}}}
+read-only-root:
+  sh: touch /x 2>&1; for f in /etc/hosts /etc/resolv.conf /dev/termination-log /dev/shm; do grep " $f " /proc/mounts | grep -o ' r[ow]'; done
+  c: {securityContext: {readOnlyRootFilesystem: true}}
+masked-paths: {sh: "grep -oE ' /(proc|sys/firmware|sys/devices)\\S*' /proc/mounts | sort"}
+seccomp-unconfined: {sh: "grep Seccomp: /proc/self/status", pod: {securityContext: {seccompProfile: {type: Unconfined}}}}
+seccomp-of-container:
+  sh: "grep Seccomp: /proc/self/status"
+  pod: {securityContext: {seccompProfile: {type: Unconfined}}}
+  c: {securityContext: {seccompProfile: {type: RuntimeDefault}}}
+seccomp-no-file: {c: {securityContext: {seccompProfile: {type: Localhost, localhostProfile: none.json}}}, steps: [container c CreateContainerError]}
+selinux-without-selinux: {sh: exit 0, pod: {securityContext: {seLinuxOptions: {level: "s0:c1,c2"}, seLinuxChangePolicy: Recursive}}}
+apparmor-unconfined: {sh: exit 0, c: {securityContext: {appArmorProfile: {type: Unconfined}}}}
+sysctl-safe: {sh: cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/kernel/shm_rmid_forced, pod: {securityContext: {sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "80"}, {name: kernel/shm_rmid_forced, value: "1"}]}}}
+sysctl-unsafe: {pod: {securityContext: {sysctls: [{name: kernel.msgmax, value: "1000"}]}}, quick: true}
+own-processes: {sh: "echo $$$$"}
+shared-processes: {sh: "[ $$$$ != 1 ] && grep -c pause /proc/1/cmdline", pod: {shareProcessNamespace: true}}
+host-processes: {sh: "pidof containerd > /dev/null && echo sees", pod: {hostPID: true}}
+host-ipc: {sh: "grep -c ' /dev/shm ' /proc/mounts", pod: {hostIPC: true}}
+host-port:
+  sh: httpd -p 8080 -h /etc; nc -w 5 $NODE 18080 -e true && echo open
+  c: {ports: [{containerPort: 8080, hostPort: 18080}], env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]}
+own-users: {pod: {hostUsers: false}, steps: [event FailedCreatePodSandBox]}
+strict-groups: {pod: {securityContext: {supplementalGroupsPolicy: Strict}}}
+other-os: {pod: {os: {name: windows}}, quick: true}
+own-os: {sh: exit 0, pod: {os: {name: linux}}, quick: true}
+wrong-selector: {pod: {nodeSelector: {disk: tape}}, quick: true}
+wrong-affinity:
+  pod: {affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]}}}}
+  sh: exit 0
+  quick: true
+right-affinity:
+  pod: {affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}, {matchFields: [{key: metadata.name, operator: In, values: ["{node}"]}]}]}}}}
+  sh: exit 0
+too-much-cpu: {c: {resources: {requests: {cpu: "1000"}}}, quick: true}
+too-much-memory: {c: {resources: {requests: {memory: 100Ti}}}, quick: true}
+too-much-storage: {sh: exit 0, c: {resources: {requests: {ephemeral-storage: 1Pi}}}, quick: true}
+too-many-huge-pages: {sh: exit 0, c: {resources: {limits: {hugepages-2Mi: 100Gi, memory: 10Mi}}}, quick: true}
+unknown-resource: {sh: exit 0, c: {resources: {limits: {example.org/thing: 1}}}}
+no-such-handler:
+  objects: [{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: "{namespace}"}, handler: none}]
+  pod: {runtimeClassName: "{namespace}"}
+  steps: [event FailedCreatePodSandBox]

@@ -1,0 +1,157 @@
+"""Reads the tables of scenarios, and the results that the real kubelet gave for them.
+
+A table is a YAML file that maps names to scenarios. The name is also that of the pod. A scenario has:
+
+    sh       the script of the container `c`. In any container, `sh` is short for its command
+    c        more fields of `c`
+    pod      fields of the pod's spec; `more` are further containers, `init` the init containers
+    meta     labels and annotations
+    mount    volumes by name. Every container has each at /NAME, unless it has `volumeMounts`
+    objects  API objects to create first. `{name}` is the scenario's name, `{node}` that of the node
+    steps    what to do and wait for (`play.Player`); the default is to wait until the pod has ended
+    ignore   parts of the result that depend on timing
+    differs  parts in which we differ on purpose, each with the reason
+    quick    true if a simulated runtime can play it
+
+The restart policy is Never and no token is mounted, unless the scenario says otherwise.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from apimachinery.objects import Object
+
+HERE = Path(__file__).parent
+IMAGE = "busybox:1.35"
+FOREVER = "trap exit TERM; sleep 3600 & wait"
+Result = dict[str, str]
+SHARED: tuple[Object, ...] = (
+    {
+        "kind": "ConfigMap",
+        "metadata": {"name": "map"},
+        "data": {"a": "1", "b.c": "2"},
+        "binaryData": {"x": "AAE="},
+    },
+    {"kind": "Secret", "metadata": {"name": "secret"}, "data": {"user": "bWU=", "word": "b3Blbg=="}},
+    {"kind": "Service", "metadata": {"name": "my-db"}, "spec": {"ports": [{"name": "a-b", "port": 5432}]}},
+)
+"""The objects that every scenario can use."""
+
+
+@dataclass(frozen=True)
+class Scenario:
+    table: str
+    name: str
+    given: Mapping[str, Any]
+
+    @property
+    def steps(self) -> list[Any]:
+        return list(self.given.get("steps") or ["ended"])
+
+    def pod(self, node: str) -> Object:
+        given, volumes = self.given, dict(self.given.get("mount") or {})
+        mounts = [{"name": name, "mountPath": f"/{name}"} for name in volumes]
+        main = {"name": "c", "sh": given.get("sh", FOREVER), **given.get("c", {})}
+        spec = {
+            "nodeName": node,
+            "restartPolicy": "Never",
+            "automountServiceAccountToken": False,
+            "containers": [container(each, mounts) for each in (main, *given.get("more", ()))],
+            "initContainers": [container(each, mounts) for each in given.get("init", ())],
+            "volumes": [{"name": name, **source} for name, source in volumes.items()],
+            **given.get("pod", {}),
+        }
+        metadata = {"name": self.name, **given.get("meta", {})}
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+    def compared(self, result: Result) -> Result:
+        """The result without the parts that are left out. A part of a later look has its number in front."""
+        left_out = {*self.given.get("ignore", ()), *self.given.get("differs", ())}
+        kept = {key: value for key, value in result.items() if not {key, key.partition(" ")[2]} & left_out}
+        if "events" in kept:
+            kept["events"] = " ".join(
+                e for e in kept["events"].split() if e.partition(":")[2] not in left_out
+            )
+        return kept
+
+
+def container(given: Mapping[str, Any], mounts: list[Object]) -> Object:
+    made = {"image": IMAGE, "volumeMounts": mounts, **given}
+    script = made.pop("sh", FOREVER)
+    return made if script is None else {"command": ["sh", "-c", script], **made}
+
+
+def scenarios() -> list[Scenario]:
+    files = sorted((HERE / "scenarios").glob("*.yaml"))
+    declared = [
+        Scenario(file.stem, name, given)
+        for file in files
+        for name, given in yaml.load(file.read_text(), yaml.CSafeLoader).items()
+    ]
+    return [*declared, *combinations()]
+
+
+def combinations(count: int = 16, seed: int = 1) -> Iterator[Scenario]:
+    """Pods with a seeded choice of identity, volume and mount. Each shows its view of the volume."""
+    token = {"serviceAccountToken": {"path": "dir/token"}}
+    fields = [{"path": "dir/name", "fieldRef": {"fieldPath": "metadata.name"}}]
+    choices = itertools.product(
+        (
+            {},
+            {"runAsUser": 1000},
+            {"fsGroup": 2000},
+            {"runAsUser": 1000, "runAsGroup": 3000, "fsGroup": 2000},
+        ),
+        (
+            {"emptyDir": {}},
+            {"emptyDir": {"medium": "Memory"}},
+            {"configMap": {"name": "map", "defaultMode": 0o400, "items": [{"key": "a", "path": "dir/a"}]}},
+            {"secret": {"secretName": "secret", "items": [{"key": "user", "path": "dir/u", "mode": 0o600}]}},
+            {"downwardAPI": {"items": fields, "defaultMode": 0o755}},
+            {"projected": {"sources": [token, {"downwardAPI": {"items": fields}}]}},
+        ),
+        ({}, {"subPath": "dir"}, {"readOnly": True}),
+    )
+    script = "id; cd /v; touch new 2>&1; stat -Lc '%n %a %u:%g' . * */* 2>/dev/null; true"
+    for number, (context, volume, mount) in enumerate(random.Random(seed).sample(list(choices), count)):
+        mounts = [{"name": "v", "mountPath": "/v", **mount}]
+        given = {"sh": script, "pod": {"securityContext": context}, "mount": {"v": volume}}
+        yield Scenario("combinations", f"combination-{number}", {**given, "c": {"volumeMounts": mounts}})
+
+
+def recorded(table: str) -> dict[str, Result]:
+    """The results of the real kubelet, by scenario."""
+    file = HERE / "recorded" / f"{table}.yaml"
+    return dict(yaml.load(file.read_text(), yaml.CSafeLoader)) if file.exists() else {}
+
+
+def record(table: str, results: Mapping[str, Result], kubelet: str) -> None:
+    """Store the results of a table, by name."""
+    text = yaml.dump(
+        dict(sorted(results.items())), Dumper=_Blocks, sort_keys=False, width=1000, allow_unicode=True
+    )
+    (HERE / "recorded" / f"{table}.yaml").write_text(f"# Recorded from {kubelet}.\n{text}")
+
+
+class _Blocks(yaml.CSafeDumper):
+    """Writes texts of several lines as blocks."""
+
+    def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> yaml.ScalarNode:
+        return super().represent_scalar(tag, value, "|" if "\n" in value else style)
+
+
+def differences(scenario: Scenario, ours: Result, real: Result) -> list[str]:
+    ours, real = scenario.compared(ours), scenario.compared(real)
+    return [
+        f"{key}\n    ours: {ours.get(key)!r}\n    real: {real.get(key)!r}"
+        for key in {**real, **ours}
+        if ours.get(key) != real.get(key)
+    ]
