@@ -4,8 +4,8 @@
     root                  its user   a command that only reads runs as the user; any other asks sudo
     a user                root       the command runs as that user
 
-The owner of `<state>/hosts` runs the cluster. Its user is the owner of the state folder: after `sudo hardway
-up`, the one who typed that. The user gets the keys, the logs and the hosts' sockets; nobody else can enter.
+The owner of `<state>/hosts` runs the cluster. Its user is the one who has typed `sudo hardway up`. The user
+gets the state folder, the keys, the logs and the hosts' sockets; nobody else can enter.
 """
 
 from __future__ import annotations
@@ -66,18 +66,25 @@ def _ask_sudo(why: str) -> NoReturn:
     os.execv(sudo, [sudo, *keep, "--", sys.executable, *sys.orig_argv[1:]])
 
 
+def _user(root: Path, *, may_take: bool) -> invoker.Account | None:
+    """The account that has the cluster's keys, or gets them now. Owning the folder alone gives no claim."""
+    owner, keys, sudoer = root.stat().st_uid, root / "pki", invoker.sudoer()
+    if owner and keys.exists() and keys.lstat().st_uid == owner:
+        return invoker.account(owner)
+    return sudoer if sudoer and may_take and owner in (0, sudoer.uid) else None
+
+
 def share(state: State, *, starts: bool) -> None:
     """After a command of root, give the cluster to its user: the first who has started it with sudo."""
     root, hosts = state.root, state.root / "hosts"
     if os.geteuid() != 0 or rootless.inside() or not folder.is_state(root):
         return
-    owner = root.stat().st_uid
-    user = invoker.account(owner) if owner else invoker.sudoer() if starts or not hosts.exists() else None
+    user = _user(root, may_take=starts or not hosts.exists())
     if user is None:
         return
     if starts and hosts.is_dir() and state.run.is_dir():
         os.lchown(hosts, 0, 0)  # it may have run without root before
-    below = [path for pattern in SHARED for path in root.glob(pattern)]
+    below = [path for pattern in SHARED for path in root.glob(pattern) if path.resolve() == path]
     files = [root / folder.MARK, *(root / name for name in folder.OWN if (root / name).is_file())]
     sockets = [state.run, *state.run.glob("*.sock")] if state.run.is_dir() else []
     invoker.give([root, *files, *below, *sockets], user)

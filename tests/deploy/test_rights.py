@@ -72,6 +72,20 @@ def test_the_cluster_of_another_is_not_taken_by_a_command_with_sudo(
     assert (state.root / "pki/renewed.pem").stat().st_uid == state.root.stat().st_uid == USER
 
 
+def test_owning_the_folder_gives_no_keys(state: State) -> None:
+    os.chown(state.root, STRANGER, STRANGER)
+    rights.share(state, starts=True)
+    assert "Permission denied" in error_as(STRANGER, (state.root / SECRETS[0]).read_bytes)
+
+
+def test_what_a_link_leads_to_is_not_given_away(state: State, home: Path) -> None:
+    (home / "other").mkdir()
+    (home / "other/file").touch()
+    (state.root / "chaos").symlink_to(home / "other")
+    rights.share(state, starts=True)
+    assert (home / "other/file").stat().st_uid == 0
+
+
 @pytest.mark.parametrize(
     ("uid", "reads", "said"),
     [(USER, True, ""), (USER, False, "`verb` needs root"), (STRANGER, True, "run `verb` with sudo")],
