@@ -11,7 +11,7 @@ for the mounted version. Functions that access the file system block.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -146,18 +146,18 @@ def _make(hierarchy: Path, path: str, version: int) -> Path:
     return directory
 
 
-def sweep(root: str, keep: Iterable[str], mount: Path = MOUNT) -> bool:
+def sweep(root: str, keep: Container[str], mount: Path = MOUNT) -> bool:
     """Remove the cgroups of pods that are not in `keep`. True if there were any. Blocking.
 
     Cgroups that still have processes stay.
     """
-    known, found = set(keep), False
+    found = False
     for hierarchy in hierarchies(mount):
         for tier in TIERS:
             parent = hierarchy / root.strip("/") / "kubepods" / tier
             with contextlib.suppress(OSError):
                 for entry in parent.glob("pod*"):
-                    if entry.name.removeprefix("pod") not in known:
+                    if entry.name.removeprefix("pod") not in keep:
                         found = True
                         _remove(entry)
     return found

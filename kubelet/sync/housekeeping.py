@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase.clock import Clock
@@ -21,6 +22,18 @@ from kubelet.volumes.manager import VolumeManager
 log = logging.getLogger(__name__)
 
 SEARCH = 60.0  # seconds between searches for directories and cgroups, while no pod ends and none are found
+
+
+@dataclass(frozen=True)
+class _Living:
+    """The uids of the pods that need their cgroups. It has those that arrive during a sweep, too."""
+
+    workers: PodWorkers
+    in_runtime: set[str]
+    leaving: str = ""
+
+    def __contains__(self, uid: object) -> bool:
+        return uid != self.leaving and (uid in self.in_runtime or self.workers.pod(str(uid)) is not None)
 
 
 class Housekeeping:
@@ -55,7 +68,7 @@ class Housekeeping:
 
     async def released(self, uid: str) -> None:
         """Remove the cgroup of a pod that has left, and look for more at the next pass."""
-        await self._sweep_groups(self._workers.uids() - {uid})
+        await self._sweep_groups(_Living(self._workers, self._cache.uids(), uid))
         self._search_at = 0.0
 
     async def _remove_leftovers(self) -> None:
@@ -67,9 +80,9 @@ class Housekeeping:
                 await self._volumes.remove(uid)
             except Exception as error:
                 log.warning("volumes of a pod that is gone not removed: %s", error, extra={"uid": uid})
-        await self._sweep_groups(self._workers.uids() | self._cache.uids())
+        await self._sweep_groups(_Living(self._workers, self._cache.uids()))
 
-    async def _sweep_groups(self, keep: set[str]) -> None:
+    async def _sweep_groups(self, keep: _Living) -> None:
         config = self._config
         if config.cgroups_per_qos and await asyncio.to_thread(cgroups.sweep, config.cgroup_root, keep):
             self._search_at = 0.0

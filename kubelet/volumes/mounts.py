@@ -100,8 +100,8 @@ def _recursive(mount: Mapping[str, Any], possible: bool) -> bool:
     asked = mount.get("recursiveReadOnly") or "Disabled"
     if asked == "Enabled" and not possible:
         raise ConfigError(
-            f'volume "{mount["name"]}" requested recursive read-only mode, but it is not supported by the '
-            "runtime"
+            f'failed to resolve recursive read-only mode: volume "{mount["name"]}" requested recursive '
+            "read-only mode, but it is not supported by the runtime"
         )
     return possible and asked != "Disabled"
 
