@@ -21,6 +21,7 @@ from kubeclient.transport import Target
 from webui import files, heads
 from webui.heads import PAGE, Head, Malformed
 
+CONSOLE_PORT = 8443  # unless it is started with another one
 MAX_HEAD = 64 * 1024
 PATIENCE = 60.0
 """Seconds for the head of a request. Browsers open connections before they need them."""
@@ -51,8 +52,9 @@ class Static:
 class Relay(Static):
     """Sends the page, and passes requests on to the API as the user of `target`."""
 
-    def __init__(self, target: Target, guard: Guard) -> None:
+    def __init__(self, target: Target, guard: Guard, console_port: int = CONSOLE_PORT) -> None:
         self._target, self._guard = target, guard
+        self._elsewhere = {"/": PAGE, f"{PAGE}console": f"http://127.0.0.1:{console_port}/"}
 
     async def serve(self, client: RawStream) -> None:
         assert client.transport is not None
@@ -61,8 +63,8 @@ class Relay(Static):
         path = head.path
         if refusal := stranger or heads.refusal(head):
             await client.write(heads.answer("403 Forbidden", files.HEADERS, f"{refusal}\n".encode()))
-        elif path == "/":
-            await client.write(heads.answer("303 See Other", {"Location": PAGE}, b""))
+        elif path in self._elsewhere:
+            await client.write(heads.answer("303 See Other", {"Location": self._elsewhere[path]}, b""))
         elif path.startswith(PAGE):
             cookie = f"{heads.MARK}; Path=/; HttpOnly; SameSite=Strict"
             await client.write(self.answer(head, path.removeprefix(PAGE), ("Set-Cookie", cookie)))

@@ -16,7 +16,9 @@ from deploy.console.sources import Sources
 from deploy.console.watcher import Watcher
 from deploy.outside import router
 from deploy.topology import Topology
+from kubeclient import transport
 from kubeclient.rest import RestClient
+from webui.server import Relay, run
 
 
 def console(topology: Topology, admin: Path, watcher: Watcher, breaker: Breaker, port: int) -> int:
@@ -34,11 +36,17 @@ async def _serve(topology: Topology, admin: Path, watcher: Watcher, breaker: Bre
     async with RestClient.from_kubeconfig(admin, user_agent="hardway-console") as client:
         sources = Sources(topology, watcher, client, breaker)
         asking, owners = router.owners(os.environ)
-        page = Console(sources, breaker, Guard(Accounts(asking), owners))
+        guard = Guard(Accounts(asking), owners)
+        page = Console(sources, breaker, guard)
+
+        def objects(found: int) -> Relay:
+            page.objects = f"http://127.0.0.1:{found}/"
+            return Relay(transport.from_kubeconfig(admin), guard, port)
 
         def announce(_: int) -> None:
             print(f"The console is at http://127.0.0.1:{port}/ (Ctrl-C ends it)", flush=True)
 
         async with asyncio.TaskGroup() as group:
             group.create_task(sources.run(), name="sources")
+            group.create_task(run("127.0.0.1", 0, objects), name="objects")
             await http.serve(page.app, sock=listening, on_listening=announce)

@@ -17,6 +17,7 @@ from deploy.faults.fault import FaultError
 
 # CatalogueError, TargetError and TopologyError are ValueErrors.
 EXPECTED = (ValueError, FaultError, HostDown, SupervisorRefused, OSError)
+MAY_LAST = ("kill", "balancer")  # they happen once; with a duration, the daemon stays down that long
 
 
 @dataclass(frozen=True)
@@ -34,6 +35,7 @@ class LabFaults:
                 "name": entry.name,
                 "about": entry.summary,
                 "lasting": entry.lasting,
+                "mayLast": entry.name in MAY_LAST,
                 "targets": self._targets(entry),
                 "settings": [
                     {
@@ -76,7 +78,7 @@ class LabFaults:
             lasting = FAULTS[fault].lasting if fault in FAULTS else False
             if lasting and not seconds:
                 raise Refused(f"{fault}: say for how many seconds")
-            duration = seconds if lasting else None
+            duration = seconds if lasting or (seconds and fault in MAY_LAST) else None
             active.inject(self.lab, fault, Target(host, unit or None), duration, detached=True, **values)
         except EXPECTED as error:
             raise Refused(str(error)) from error

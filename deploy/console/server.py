@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from starlette.applications import Starlette
 from starlette.datastructures import Headers
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response, StreamingResponse
+from starlette.responses import JSONResponse, RedirectResponse, Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
@@ -60,9 +60,12 @@ class Console:
 
     def __init__(self, sources: Shown, breaker: Breaker, guard: portguard.Guard) -> None:
         self._sources, self._breaker, self._guard = sources, breaker, guard
+        self.objects = "/"
+        """The address of the page of the cluster's objects, once it has one."""
         self._routes = Starlette(
             routes=[
                 Route("/stream", self._stream),
+                Route("/objects", self._objects),
                 Route("/faults", self._inject, methods=["POST"]),
                 Route("/faults/{identifier}", self._undo, methods=["DELETE"]),
                 Route("/{file:path}", self._file),
@@ -84,6 +87,9 @@ class Console:
             return _problem(HTTPStatus.NOT_FOUND, "no such page")
         content = await asyncio.to_thread((PAGE / found[0]).read_bytes)
         return Response(content, media_type=found[1], headers=HEADERS)
+
+    async def _objects(self, request: Request) -> Response:
+        return RedirectResponse(self.objects, HTTPStatus.SEE_OTHER, HEADERS)
 
     async def _stream(self, request: Request) -> Response:
         return StreamingResponse(

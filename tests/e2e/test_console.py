@@ -127,6 +127,12 @@ def test_under_the_name_of_a_web_site_nothing_is_shown(address: str) -> None:
     assert httpx.get(address, headers={"Host": "site.example"}, trust_env=False).status_code == 421
 
 
+def test_console_and_page_lead_to_each_other(address: str) -> None:
+    objects = httpx.get(f"{address}objects", trust_env=False, follow_redirects=True)
+    assert "<title>Hardway objects" in objects.text
+    assert httpx.get(objects.url.join("console"), trust_env=False).headers["location"] == address
+
+
 def test_the_pictures_in_the_docs_are_there() -> None:
     """The pictures are taken by hand, so one could be missing."""
     docs = Path(__file__).parents[2] / "docs"

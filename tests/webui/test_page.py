@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
@@ -188,11 +189,102 @@ def test_create_filter_and_delete_a_custom_object(
     assert [each["metadata"]["name"] for each in namespace.list("example.com/v1", "Planet")] == ["venus"]
 
 
+def made(kind: str, name: str, version: str = "v1", **fields: object) -> dict[str, object]:
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def shows(page: Browser, address: str, *texts: str) -> None:
+    go(page, address)
+    wait(page, f"{texts} at {address}", lambda: all(text in page.text("#view") for text in texts))
+
+
+def test_pages_have_what_describe_has(page: Browser, namespace: Namespace) -> None:
+    here = namespace.name
+    namespace.apply(deployment())
+    for name, app in (("right", "shop"), ("misspelt", "shpo")):
+        namespace.apply(made("Service", name, spec={"selector": {"app": app}, "ports": [{"port": 81}]}))
+    secret = made("Secret", "s", stringData={"password": "sesame"})
+    applied = {"kubectl.kubernetes.io/last-applied-configuration": "sesame", "note": "kept"}
+    namespace.apply({**secret, "metadata": {"name": "s", "annotations": applied}})
+    [pod] = eventually(lambda: [e for e in namespace.list("v1", "Pod") if e["status"].get("podIP")], PATIENCE)
+    name, address = pod["metadata"]["name"], pod["status"]["podIP"]
+    shows(page, f"#/object/pods/{here}/{name}", address, "node-0", "tolerations", "terminationMessagePath")
+    shows(page, f"#/object/services/{here}/right", "81/TCP → 81", "app=shop", address)
+    shows(
+        page, f"#/object/services/{here}/misspelt", "has the labels app=shpo", "connections to it are refused"
+    )
+    shows(page, "#/object/nodes//node-0", "Allocatable", name, "Together")
+    shows(page, f"#/list/pods?ns={here}&wide=1", address)
+    shows(page, f"#/object/secrets/{here}/s", "password", "kept")
+    assert not {"sesame", "c2VzYW1l"} & set(re.findall(r"\w+", page.text("#view")))
+    click(page, "#skip")
+    assert page.run("return [document.activeElement.id, location.hash]") == [
+        "view",
+        f"#/object/secrets/{here}/s",
+    ]
+
+
+def test_an_edit_waits_and_a_wrong_type_leads_to_its_line(page: Browser, namespace: Namespace) -> None:
+    namespace.apply(deployment())
+    go(page, f"#/object/deployments.apps/{namespace.name}/shop?tab=yaml")
+    retype(page, "replicas: 1", "replicas: two")
+    click(page, ".tabs a", "State")
+    wait(page, "the other tab", lambda: "Details" in page.text("#view"))
+    click(page, ".tabs a", "YAML")
+    wait(page, "the draft", lambda: "still here" in page.text("#said"))
+    click(page, "button", "Save")
+    wait(page, "the field", lambda: page.text(".problems .link") == "spec.replicas")
+    click(page, "button", "Discard them")
+    retype(page, "replicas: 1", "replicas: 1")
+
+
+def test_a_deployment_that_a_quota_blocks_needs_attention(page: Browser, namespace: Namespace) -> None:
+    namespace.apply(made("ResourceQuota", "none", spec={"hard": {"pods": "0"}}))
+    eventually(lambda: namespace.get("v1", "ResourceQuota", "none").get("status", {}).get("used"), PATIENCE)
+    namespace.apply(deployment())
+    go(page, f"#/?ns={namespace.name}")
+    wait(page, "the cause", lambda: "exceeded quota" in page.text("[aria-label^=Others]"))
+    click(page, "[aria-label=Warnings] a", "ReplicaSet")
+    shows(page, f"#/object/namespaces//{namespace.name}", "Quota", "none", "Hard")
+
+
+def test_roll_back_run_and_drain(page: Browser, cluster: Cluster, namespace: Namespace) -> None:
+    def shop() -> Any:
+        return namespace.get("apps/v1", "Deployment", "shop")
+
+    def act(address: str, word: str, agree: str) -> None:
+        shows(page, address, word)
+        click(page, ".bar button", word)
+        click(page, "dialog button", agree)
+        wait(page, "the dialogue's end", lambda: not page.all("dialog"))
+
+    for revision, notes in (("1", {}), ("2", {"logs": "new"})):
+        namespace.apply(deployment(**notes))
+        eventually(lambda r=revision: r in shop()["metadata"].get("annotations", {}).values(), PATIENCE)  # type: ignore[misc]
+    act(f"#/object/deployments.apps/{namespace.name}/shop", "Roll back", "Roll back")
+    assert shop()["spec"]["template"]["metadata"] == {"labels": {"app": "shop"}}
+    pod = {"nodeName": "node-2", "restartPolicy": "Never", "containers": [{"name": "c", "image": BAD}]}
+    job = {
+        "schedule": "0 0 1 1 *",
+        "jobTemplate": {"spec": {"template": {"spec": {**pod, "nodeName": "node-1"}}}},
+    }
+    namespace.apply(made("CronJob", "yearly", "batch/v1", spec=job))
+    act(f"#/object/cronjobs.batch/{namespace.name}/yearly", "Run now", "Run")
+    assert [each["metadata"]["generateName"] for each in namespace.list("batch/v1", "Job")] == [
+        "yearly-manual-"
+    ]
+    namespace.apply(made("Pod", "alone", spec=pod))
+    act("#/object/nodes//node-2", "Drain", "Drain")
+    eventually(lambda: "alone" not in [e["metadata"]["name"] for e in namespace.list("v1", "Pod")], PATIENCE)
+    act("#/object/nodes//node-2", "Uncordon", "Uncordon")
+    assert "unschedulable" not in cluster.api.get("/api/v1/nodes/node-2")["spec"]
+
+
 def test_the_page_fits_a_phone(page: Browser) -> None:
     wide = "return document.documentElement.scrollWidth - document.documentElement.clientWidth"
     page.call("POST", "/window/rect", {"width": 500, "height": 800})
     try:
-        for address in ("#/", "#/list/nodes", "#/new"):
+        for address in ("#/", "#/list/nodes", "#/object/nodes//node-0", "#/new"):
             go(page, address)
             wait(page, address, lambda: page.text("#view h2"))
             assert page.run(wide) <= 0, address
@@ -261,6 +353,19 @@ PURE: list[tuple[str, str, object, object]] = [
         "m.documents(v).map((each) => [each.line, each.kind, each.namespace, each.name])",
         "# none\n---\nkind: A\nmetadata: {name: b, namespace: c}\n---\nkind: D\nmetadata:\n  name: 'e'\n",
         [[1, "A", "c", "b"], [4, "D", "", "e"]],
+    ),
+    (
+        "core/text",
+        "m.fieldsIn('into Go struct field S.spec.list.a of type int', v)",
+        YAML,
+        ["spec.list[0].a", "spec.list[1].a"],
+    ),
+    ("parts/logs", "m.plain(v)", "\x1b[1;32mINFO\x1b[0m [ok]", "INFO [ok]"),
+    (
+        "core/facts",
+        "m.fieldsOf('boards', v)",
+        {"metadata": {"name": "a"}, "status": {"a": 1}},
+        {"status": {"a": 1}, "metadata": {}},
     ),
     ("core/merge", "m.merged(...v)", ["a\nb\nc\nd", "A\nb\nc\nd", "a\nb\nd\nd"], "A\nb\nd\nd"),
     ("core/merge", "m.merged(...v)", ["a\nb", "a\nc", "a\nc"], "a\nc"),

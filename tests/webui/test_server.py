@@ -79,6 +79,7 @@ def test_the_page_has_no_secret_and_any_path_gets_an_answer() -> None:
     async def ask(client: httpx.AsyncClient) -> None:
         page = await client.get("/ui/")
         assert "<title>Hardway" in page.text and page.headers["set-cookie"].startswith("hardway-page=1;")
+        assert (await client.get("/ui/console")).headers["location"] == "http://127.0.0.1:8443/"
         assert (await client.get(f"{client.base_url}//[")).status_code == 201
 
     assert len(relayed(ok, ask)) == 1

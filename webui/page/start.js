@@ -1,7 +1,7 @@
 // Starts the page: the menu of kinds, the choice of a namespace, and the view that the address names.
 
-import { read } from "./core/api.js";
-import { at, element, say } from "./core/dom.js";
+import { read, Refused } from "./core/api.js";
+import { at, element, pause, say } from "./core/dom.js";
 import * as kinds from "./core/kinds.js";
 import { current, link } from "./core/route.js";
 import { create } from "./views/create.js";
@@ -16,6 +16,7 @@ const BUILT_IN = /^$|\.k8s\.io$|^(apps|batch|autoscaling|policy)$/;
 const WIDE = matchMedia("(min-width: 50rem)");
 const REDISCOVER = 30_000;
 const REFRESH = 60_000;
+const PATIENCE = 5000;  // for an answer of the API
 
 let leaving = new AbortController();
 
@@ -113,6 +114,16 @@ function shortcut(event) {
   target.focus();
 }
 
+// A watch of an API that hangs looks like one without changes. So the page asks now and then.
+async function listenToTheApi() {
+  for (;;) {
+    await pause(PATIENCE);
+    if (document.hidden) continue;
+    at("silent").hidden = await read("/version", { signal: AbortSignal.timeout(PATIENCE) })
+      .then(() => true, (error) => error instanceof Refused && error.code < 500);
+  }
+}
+
 function colours(theme) {
   document.documentElement.dataset.theme = theme;
   at("theme").setAttribute("aria-pressed", String(theme === "dark"));
@@ -126,6 +137,8 @@ function changeColours() {
 
 colours(localStorage.getItem("theme") ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light"));
 at("menu").open = WIDE.matches;
+at("console").hidden = !location.pathname.startsWith("/ui/");  // only the relay knows the way
+at("skip").addEventListener("click", (event) => { event.preventDefault(); at("view").focus(); });  // "#view" would be a route
 at("theme").addEventListener("click", changeColours);
 at("namespace").addEventListener("change", chooseNamespace);
 at("jump").addEventListener("submit", jump);
@@ -138,6 +151,7 @@ addEventListener("hashchange", () => {
   draw();
 });
 setInterval(refreshNamespaces, REFRESH);
+listenToTheApi();
 setInterval(() => kinds.discover().then(drawMenu, () => {}), REDISCOVER);
 try {
   await Promise.all([kinds.discover(), refreshNamespaces()]);

@@ -135,7 +135,10 @@ function drawFaults() {
   options(at("fault"), (picture.faults?.kinds ?? []).map((kind) => kind.name));
   const kind = offered(at("fault").value);
   options(at("target"), kind?.targets ?? []);
-  at("seconds").disabled = !(kind?.lasting ?? true);
+  const lasts = kind?.lasting ?? true;
+  at("seconds").disabled = !lasts && !kind.mayLast;
+  if (at("seconds").required !== lasts) at("seconds").value = lasts ? at("seconds").defaultValue : "";  // without one, it happens once
+  at("seconds").required = lasts;
   at("about").textContent = kind?.about ?? "";
   redraw(at("settings"), kind?.settings ?? [], (knob) => `${kind.name} ${knob.name}`, drawSetting);
   redraw(at("active"), picture.faults?.active ?? [], (each) => each.id, (each) => {

@@ -42,6 +42,14 @@ export function lineOf(text, path) {
   return -1;
 }
 
+// The fields that the API names in a message about a wrong type or an unknown field. The former have no indexes of lists.
+export function fieldsIn(message, text) {
+  const unknown = [...message.matchAll(/(?:unknown|duplicate) field "([^"]+)"/g)].map((found) => found[1]);
+  const [, mistyped] = /Go struct field \w*\.(\S+) of type/.exec(message) ?? [];
+  const alike = fields(text).map((field) => field.path).filter((path) => path.replace(/\[\d+\]/g, "") === mistyped);
+  return [...unknown, ...alike];
+}
+
 // Removes fields with everything below them.
 export function without(text, paths) {
   const lines = text.split("\n");

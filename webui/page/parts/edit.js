@@ -5,6 +5,7 @@ import { button, element, say } from "../core/dom.js";
 import { pathOf } from "../core/kinds.js";
 import { changes, merged } from "../core/merge.js";
 import { fields, withVersion, without } from "../core/text.js";
+import { draftOf } from "./drafts.js";
 import { Editor } from "./editor.js";
 
 const YAML = "application/yaml";
@@ -78,9 +79,14 @@ class Edit {
 }
 
 // `at` is the path of the field where the cursor begins.
-export async function edit(box, kind, metadata, at = "") {
+export async function edit(box, kind, metadata, signal, at = "") {
   const made = new Edit(kind, metadata);
   await made.load();
+  const draft = draftOf(metadata.uid, signal, () => made.editor.text !== made.base && { base: made.base, text: made.editor.text });
+  if (draft) {
+    [made.base, made.editor.text] = [draft.base, draft.text];
+    say("Your changes are still here. They are not saved yet.", "busy");
+  }
   box.append(element("div", { class: "bar" }, made.editor.saving, button("Show my changes", () => made.compare()), button("Discard them", () => made.load())),
     made.beside, made.editor.element);
   if (at) made.editor.selectField(at);

@@ -1,7 +1,7 @@
 // A text field for manifests: numbers of lines, and the API's errors with the lines that they are about.
 
 import { button, element } from "../core/dom.js";
-import { lineOf } from "../core/text.js";
+import { fieldsIn, lineOf } from "../core/text.js";
 
 export class Editor {
   // `save` gets the text. What it throws is shown.
@@ -91,7 +91,8 @@ export class Editor {
 
   // `start` is the line on which the refused document begins.
   refused(error, start = 0, text = this.text) {
-    const causes = (error.causes ?? []).map((cause) => ({ ...cause, line: cause.field ? lineOf(text, cause.field) : -1 }));
+    const named = error.causes?.length ? error.causes : fieldsIn(error.message, text).map((field) => ({ field }));
+    const causes = named.map((cause) => ({ ...cause, line: cause.field ? lineOf(text, cause.field) : -1 }));
     const parsed = /\bline (\d+)/.exec(error.message);
     if (parsed && !causes.length) causes.push({ message: `line ${start + Number(parsed[1])}`, line: Number(parsed[1]) - 1 });
     this.show([element("p", { class: "problem" }, error.message), causes.length > 0 && element("ul", { class: "plain" }, causes.map((cause) => {

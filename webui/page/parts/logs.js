@@ -11,10 +11,13 @@ const RETRY = 3000;
 
 const query = (options) => new URLSearchParams(Object.entries(options).filter(([, value]) => value));
 
+// A text without the codes for a terminal, such as its colours.
+export const plain = (text) => text.replace(/\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\))/g, "");
+
 // The last lines of a container, as text.
 export async function lastLines(pod, container, previous, signal, count = 20) {
   const path = pathOf(byId("pods"), pod.metadata.namespace, pod.metadata.name, "log");
-  return (await send(`${path}?${query({ container, previous, tailLines: count })}`, { accept: "*/*", signal })).text();
+  return plain(await (await send(`${path}?${query({ container, previous, tailLines: count })}`, { accept: "*/*", signal })).text());
 }
 
 // The containers of a pod with their states. A key changes when a container starts again.
@@ -93,7 +96,7 @@ class Logs {
           const [, time, text] = /^(\S+) ?(.*)$/.exec(line) ?? [];
           if (time === undefined || (since && time <= since)) continue;
           last = time;
-          if (!signal.aborted) add(text);
+          if (!signal.aborted) add(plain(text));
         }
       };
       open.onclose = () => resolve(last);

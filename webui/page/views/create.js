@@ -5,6 +5,7 @@ import { at, element } from "../core/dom.js";
 import { byId, byKind, discover, pathOf } from "../core/kinds.js";
 import { toObject } from "../core/route.js";
 import { documents } from "../core/text.js";
+import { draftOf } from "../parts/drafts.js";
 import { Editor } from "../parts/editor.js";
 
 const FIRST = `apiVersion: apps/v1
@@ -43,11 +44,13 @@ async function make(document, namespace) {
   return { kind, object: await answer.json(), said: warnings(answer) };
 }
 
-export async function create(box, route) {
+export async function create(box, route, signal) {
   document.title = "Create · Hardway";
   const made = element("ul", { class: "plain", "aria-live": "polite" });
   const done = new Set();  // what was created before another document was refused
-  const editor = new Editor(template(byId(route.query.get("kind"))), "Create", async (text) => {
+  const wanted = route.query.get("kind");
+  let settled = template(byId(wanted));  // a text whose loss does no harm
+  const editor = new Editor(settled, "Create", async (text) => {
     for (const next of documents(text).filter((each) => !done.has(each.text))) {
       try {
         const { kind, object, said } = await make(next, at("namespace").value);
@@ -58,8 +61,10 @@ export async function create(box, route) {
       }
       done.add(next.text);
     }
+    settled = text;
     return done.clear();
   });
+  editor.text = draftOf(`new ${wanted}`, signal, () => editor.text !== settled && editor.text) ?? settled;
   box.append(element("div", { class: "bar" }, element("h2", {}, "Create objects"), editor.saving), made, editor.element);
   editor.area.focus();
 }

@@ -46,16 +46,27 @@ function cell(column, row) {
   return chip(value, BAD.test(value) ? "bad" : GOOD.test(value) ? "good" : "busy");
 }
 
+// The arrow keys go from row to row.
+function step(event) {
+  const next = event.target.closest("tr")[{ ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" }[event.key]];
+  if (!next) return;
+  event.preventDefault();
+  next.querySelector(event.target.localName).focus();
+}
+
 class Listing {
-  constructor(kind, namespace, filter) {
+  constructor(kind, namespace, filter, wide) {
     Object.assign(this, { kind, namespace, rows: new Map(), columns: [], order: undefined, down: false, chosen: new Set() });
     this.filter = element("input", { id: "filter", type: "search", value: filter, placeholder: "words, app=web, -Completed",
-      "aria-label": "Filter (key /)", oninput: () => { remember("q", this.filter.value); this.draw(); } });
+      "aria-label": "Filter (key /)", oninput: () => { remember("q", this.filter.value); this.draw(); },
+      onkeydown: (event) => event.key === "ArrowDown" && this.body.querySelector("a")?.focus() });
+    this.wide = element("input", { type: "checkbox", checked: wide,
+      onchange: () => { remember("wide", this.wide.checked ? "1" : ""); this.drawHead(); this.draw(); } });
     this.count = element("p", { class: "legend", "aria-live": "polite" });
     this.problem = element("p", { class: "problem", role: "alert" });
     this.remove = button("Delete", () => this.removeChosen(), { class: "danger", hidden: true });
     this.head = element("tr");
-    this.body = element("tbody");
+    this.body = element("tbody", { onkeydown: step });
   }
 
   update(columns, rows) {
@@ -69,7 +80,7 @@ class Listing {
   }
 
   shown() {
-    return this.columns.filter((column) => !column.priority);
+    return this.columns.filter((column) => !column.priority || this.wide.checked);
   }
 
   drawHead() {
@@ -135,9 +146,10 @@ export async function list(box, route, signal) {
   if (!kind) throw new Error(`The API has no kind ${route.parts[0]}.`);
   const namespace = route.query.get("ns") ?? "";
   document.title = `${kind.kind} · Hardway`;
-  const listing = new Listing(kind, namespace, route.query.get("q") ?? "");
+  const listing = new Listing(kind, namespace, route.query.get("q") ?? "", route.query.has("wide"));
   const create = kind.verbs.has("create") && element("a", { class: "button", href: link("new", [], { kind: kind.id, ns: namespace }) }, `New ${kind.kind}`);
-  box.append(element("div", { class: "bar" }, element("h2", {}, kind.kind, " ", element("small", {}, kind.id)), listing.filter, listing.remove, create),
+  box.append(element("div", { class: "bar" }, element("h2", {}, kind.kind, " ", element("small", {}, kind.id)), listing.filter,
+    element("label", { class: "switch" }, listing.wide, "all columns"), listing.remove, create),
     listing.problem, listing.count,
     element("div", { class: "scroll tall", tabindex: 0, role: "region", "aria-label": kind.kind },
       element("table", {}, element("thead", {}, listing.head), listing.body)));

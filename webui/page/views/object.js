@@ -8,11 +8,13 @@ import { causes, isWell, state } from "../core/why.js";
 import { actionsFor } from "../parts/actions.js";
 import { charts, limitsOf } from "../parts/charts.js";
 import { data } from "../parts/data.js";
+import { details, summary } from "../parts/details.js";
 import { conditions, Diagnosis } from "../parts/diagnosis.js";
 import { edit } from "../parts/edit.js";
 import { eventTable, observeEvents } from "../parts/events.js";
 import { family } from "../parts/family.js";
 import { logs } from "../parts/logs.js";
+import { related } from "../parts/related.js";
 import { terminal } from "../parts/terminal.js";
 
 const METRICS = "/apis/metrics.k8s.io/v1beta1";
@@ -58,13 +60,13 @@ function metricsOf(kind, object) {
 }
 
 // The pods of a workload that are not well, each with its first cause.
-function podList(pods) {
+function podList(pods, selector) {
   const kind = byId("pods");
   const rows = [...pods].sort((one, other) => isWell(one) - isWell(other)).map((pod) => {
     const { word, tone } = state(pod);
     return [element("a", { href: toObject(kind, pod) }, pod.metadata.name), chip(word, tone), causes(pod)[0]?.title ?? ""];
   });
-  return rows.length ? table(["Pod", "State", "Cause"], rows, { label: "Pods" }) : element("p", { class: "legend" }, "It has no pods.");
+  return rows.length ? table(["Pod", "State", "Cause"], rows, { label: "Pods" }) : element("p", { class: "legend" }, `It has no pods: none in its namespace has the labels ${selector}.`);
 }
 
 function stateParts(kind, first, signal) {
@@ -74,12 +76,12 @@ function stateParts(kind, first, signal) {
   }
   const [described, content, pods, happened] = [element("div"), element("div"), element("div"), element("div")];
   observeEvents(first, signal, (events) => happened.replaceChildren(eventTable(events)));
-  if (podsOf(kind, first)) observe(podsOf(kind, first), signal, (found) => pods.replaceChildren(section("Pods", podList(found))));
+  if (podsOf(kind, first)) observe(podsOf(kind, first), signal, (found) => pods.replaceChildren(section("Pods", podList(found, selectorOf(first)))));
   const update = (object) => {
     described.replaceChildren(conditions(object) ? section("Conditions", conditions(object)) : "");
     content.replaceChildren(data(kind, object) || "");
   };
-  return { element: element("div", {}, pods, described, content, section("Events", happened)), update };
+  return { element: element("div", {}, pods, related(kind, first, signal), described, content, section("Events", happened)), update };
 }
 
 function overviewTab(box, kind, first, signal) {
@@ -87,18 +89,20 @@ function overviewTab(box, kind, first, signal) {
   const tree = element("div", {}, element("p", { class: "legend" }, "Looking in all kinds…"));
   const [metrics, limits] = metricsOf(kind, first);
   const curves = element("div");
-  box.append(parts.element, metrics ? section("CPU and memory", curves) : "", section("Owners and dependents", tree));
+  const [short, long] = [summary(kind), details(kind)];
+  box.append(short.element, parts.element, metrics ? section("CPU and memory", curves) : "", section("Details", long.element),
+    section("Owners and dependents", tree));
   if (metrics) charts(curves, metrics, limits, signal);
   // It asks for every kind, and browsers send six requests at a time. So it comes last.
   pause(LAST, signal).then(() => family(tree, kind, first, signal)).catch((error) => tree.replaceChildren(error.message));
-  return parts.update;
+  return (object) => [short, long, parts].forEach((part) => part.update(object));
 }
 
 // ---- the page ----------------------------------------------------------------------------------
 
 const TABS = {
   "": { title: "State", open: overviewTab },
-  yaml: { title: "YAML", open: (box, kind, object, signal, query) => edit(box, kind, object.metadata, query.get("at") ?? "") },
+  yaml: { title: "YAML", open: (box, kind, object, signal, query) => edit(box, kind, object.metadata, signal, query.get("at") ?? "") },
   logs: { title: "Logs", when: podsOf, open: (box, kind, object, signal) => logs(box, podsOf(kind, object), signal) },
   terminal: { title: "Terminal", when: (kind) => kind.id === "pods", open: terminal },
 };
@@ -118,7 +122,8 @@ export async function object(box, route, signal) {
   const [head, body, problem] = [element("div"), element("div"), element("p", { class: "problem", role: "alert" })];
   box.append(element("p", { class: "trail" }, element("a", { href: toList(kind, namespace) }, kind.kind), namespace && ` in ${namespace}`), head, problem, body);
   const only = `${pathOf(kind, namespace)}?${new URLSearchParams({ fieldSelector: `metadata.name=${name}` })}`;
-  let [uid, update, latest] = ["", undefined, undefined];
+  const bar = element("div", { class: "bar" });
+  let [uid, update, latest, cordoned] = ["", undefined, undefined, undefined];
   observe(only, signal, async ([found]) => {
     problem.textContent = "";
     if (!found) {
@@ -126,9 +131,13 @@ export async function object(box, route, signal) {
       return;
     }
     latest = found;
+    if (uid !== found.metadata.uid || cordoned !== found.spec?.unschedulable) {
+      cordoned = found.spec?.unschedulable;
+      bar.replaceChildren(element("h2", {}, name), ...actionsFor(kind, () => latest));
+    }
     if (uid !== found.metadata.uid) {
       uid = found.metadata.uid;
-      head.replaceChildren(element("div", { class: "bar" }, element("h2", {}, name), actionsFor(kind, { get metadata() { return latest.metadata; } })), facts(kind, found), tabs(kind, found, chosen));
+      head.replaceChildren(bar, facts(kind, found), tabs(kind, found, chosen));
       body.replaceChildren();
       update = undefined;
       try {

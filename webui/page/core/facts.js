@@ -1,0 +1,63 @@
+// The few facts about an object that people look up most, and why a workload, a claim or a node is not well. Pure.
+
+const pairs = (map) => Object.entries(map ?? {}).map(([key, value]) => `${key}=${value}`).join(", ");
+const each = (list, say) => (list ?? []).map(say).filter(Boolean).join(", ");
+const port = ({ name, port: number, targetPort, nodePort, protocol }) =>
+  `${name ? `${name} ` : ""}${number}/${protocol ?? "TCP"} → ${targetPort ?? number}${nodePort ? `, on nodes ${nodePort}` : ""}`;
+const outside = (status) => each(status.loadBalancer?.ingress, (one) => one.ip ?? one.hostname);
+
+const FACTS = {
+  pods: (spec, status) => ({
+    Node: spec.nodeName, IP: each(status.podIPs, (one) => one.ip) || status.podIP, Phase: status.phase,
+    "Service account": spec.serviceAccountName, "QoS class": status.qosClass,
+  }),
+  services: (spec, status) => ({
+    Type: spec.type, Address: each(spec.clusterIPs, String) || spec.externalName, Outside: outside(status),
+    Ports: (spec.ports ?? []).map(port).join("; "), Selector: pairs(spec.selector) || "none",
+  }),
+  nodes: (spec, status) => ({
+    Addresses: each(status.addresses, (one) => one.address), "Pod range": spec.podCIDR, Cordoned: spec.unschedulable && "yes",
+    Taints: each(spec.taints, (one) => `${one.key}${one.value ? `=${one.value}` : ""}:${one.effect}`),
+    Capacity: pairs(status.capacity), Allocatable: pairs(status.allocatable),
+  }),
+  persistentvolumeclaims: (spec, status) => ({
+    Phase: status.phase, Volume: spec.volumeName, Class: spec.storageClassName, Capacity: status.capacity?.storage,
+  }),
+  "ingresses.networking.k8s.io": (spec, status) => ({ Hosts: each(spec.rules, (one) => one.host), Outside: outside(status) }),
+  "cronjobs.batch": (spec, status) => ({ Schedule: spec.schedule, Suspended: spec.suspend && "yes", "Last run": status.lastScheduleTime }),
+};
+
+// How many pods a workload wants, and how many are ready.
+const counts = (spec, status) => [status.desiredNumberScheduled ?? spec.replicas, status.numberReady ?? status.readyReplicas ?? 0];
+
+function ofWorkload(spec, status) {
+  const [wanted, ready] = counts(spec, status);
+  const containers = spec.template?.spec?.containers;
+  return containers ? { Ready: wanted !== undefined && `${ready} of ${wanted}`, Images: each(containers, (one) => one.image) } : {};
+}
+
+// Pairs of a name and a text.
+export const factsOf = (id, { spec, status }) =>
+  Object.entries((FACTS[id] ?? ofWorkload)(spec ?? {}, status ?? {})).filter(([, value]) => value);
+
+const condition = (status, type, value) => status.conditions?.find((one) => one.type === type && one.status === value);
+const words = (found) => found && (found.message || found.reason || found.type);
+
+// Why an object needs attention, or "".
+export function troubleOf(id, { spec = {}, status = {} }) {
+  if (id === "nodes") return condition(status, "Ready", "True") ? "" : words(status.conditions?.find((one) => one.type === "Ready")) ?? "It has not reported yet.";
+  if (id === "persistentvolumeclaims") return status.phase === "Bound" ? "" : `It is ${status.phase ?? "new"}: it has no volume.`;
+  if (id === "jobs.batch") return words(condition(status, "Failed", "True")) ?? "";
+  const [wanted, ready] = counts(spec, status);
+  const stuck = words(condition(status, "ReplicaFailure", "True") ?? condition(status, "Progressing", "False"));
+  return stuck ?? (ready < wanted ? `${ready} of ${wanted} pods are ready.` : "");
+}
+
+// The fields of an object that the page lists. Those with the content of a Secret or a ConfigMap have their own part.
+export function fieldsOf(id, { apiVersion, kind, metadata, status, ...others }) {
+  const { managedFields, name, namespace, annotations, ...about } = metadata;
+  // kubectl's copy of the object repeats everything, also the content of a Secret.
+  const { "kubectl.kubernetes.io/last-applied-configuration": copy, ...notes } = annotations ?? {};
+  if (id === "secrets" || id === "configmaps") delete others.data;
+  return { ...(status && { status }), ...others, metadata: { ...about, ...(Object.keys(notes).length && { annotations: notes }) } };
+}

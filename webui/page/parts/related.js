@@ -1,0 +1,73 @@
+// What `kubectl describe` adds from other objects: a Service's endpoints, a node's pods, a claim's users, a namespace's limits.
+
+import { observe } from "../core/api.js";
+import { chip, element, section, table } from "../core/dom.js";
+import { byId, pathOf } from "../core/kinds.js";
+import { toObject } from "../core/route.js";
+import { state } from "../core/why.js";
+import { quantity } from "./charts.js";
+
+const listOf = (id, namespace, query = {}) => `${pathOf(byId(id), namespace)}?${new URLSearchParams(query)}`;
+const linkTo = (id, object) => element("a", { href: toObject(byId(id), object) }, object.metadata.name);
+const stateOf = (pod) => chip(state(pod).word, state(pod).tone);
+const tableOr = (none, names, rows) => (rows.length ? table(names, rows, { label: names[0] }) : element("p", { class: "legend" }, none));
+
+function endpoints(slices) {
+  const rows = slices.flatMap(({ endpoints: all, ports }) => (all ?? []).map(({ addresses, conditions, targetRef, nodeName }) => [
+    addresses.join(", "), (ports ?? []).map((each) => `${each.port}/${each.protocol}`).join(", "),
+    conditions?.ready === false ? chip("not ready", "busy") : chip("ready", "good"), targetRef?.name, nodeName]));
+  return tableOr("None: connections to it are refused.", ["Address", "Ports", "", "Pod", "Node"], rows);
+}
+
+// What a pod takes of a resource: its containers and sidecars, or its largest init container, and its overhead.
+export function taken({ spec }, side, name) {
+  const of = ({ resources }) => quantity(resources?.[side]?.[name] ?? "0");
+  let [sidecars, starting] = [0, 0];
+  for (const container of spec.initContainers ?? []) {
+    starting = Math.max(starting, sidecars + of(container));
+    if (container.restartPolicy === "Always") sidecars += of(container);
+  }
+  const running = spec.containers.reduce((sum, container) => sum + of(container), sidecars);
+  return (of(spec) || Math.max(running, starting)) + quantity(spec.overhead?.[name] ?? "0");
+}
+
+function podsOfNode(pods, node) {
+  const columns = ["cpu", "memory"].flatMap((name) => ["requests", "limits"].map((side) => [side, name]));
+  const shown = (amount, name) => {
+    const share = Math.floor((100 * amount) / quantity(node.status?.allocatable?.[name] ?? "0"));
+    const text = name === "cpu" ? `${Math.round(amount * 1000)}m` : `${Math.round(amount / 2 ** 20)}Mi`;
+    return Number.isFinite(share) ? `${text} (${share} %)` : text;
+  };
+  const amounts = (some) => columns.map(([side, name]) => shown(some.reduce((sum, pod) => sum + taken(pod, side, name), 0), name));
+  const rows = pods.map((pod) => [linkTo("pods", pod), pod.metadata.namespace, stateOf(pod), ...amounts([pod])]);
+  if (rows.length) rows.push([element("strong", {}, "Together"), "", "", ...amounts(pods)]);
+  return tableOr("It has no pods.", ["Pod", "Namespace", "State", "CPU requests", "CPU limits", "Memory requests", "Memory limits"], rows);
+}
+
+function users(pods, claim) {
+  const uses = (pod) => pod.spec.volumes?.some((volume) =>
+    (volume.ephemeral ? `${pod.metadata.name}-${volume.name}` : volume.persistentVolumeClaim?.claimName) === claim.metadata.name);
+  return tableOr("No pod uses it.", ["Pod", "State"], pods.filter(uses).map((pod) => [linkTo("pods", pod), stateOf(pod)]));
+}
+
+const quotas = (all) => tableOr("None.", ["Quota", "Resource", "Used", "Hard"], all.flatMap((quota) =>
+  Object.entries(quota.spec?.hard ?? {}).map(([name, hard]) => [linkTo("resourcequotas", quota), name, quota.status?.used?.[name], hard])));
+
+const ranges = (all) => tableOr("None.", ["Range", "Type", "Bounds"], all.flatMap((range) => (range.spec?.limits ?? []).map(({ type, ...bounds }) => [
+  linkTo("limitranges", range), type,
+  Object.entries(bounds).flatMap(([bound, values]) => Object.entries(values).map(([name, value]) => `${bound} ${name} ${value}`)).join(", ")])));
+
+// By kind: the title of each part, the list that it follows, and the function that draws it.
+const PARTS = {
+  services: ({ namespace, name }) =>
+    [["Endpoints", listOf("endpointslices.discovery.k8s.io", namespace, { labelSelector: `kubernetes.io/service-name=${name}` }), endpoints]],
+  nodes: ({ name }) => [["Pods", listOf("pods", "", { fieldSelector: `spec.nodeName=${name},status.phase!=Succeeded,status.phase!=Failed` }), podsOfNode]],
+  persistentvolumeclaims: ({ namespace }) => [["Used by", listOf("pods", namespace), users]],
+  namespaces: ({ name }) => [["Quotas", listOf("resourcequotas", name), quotas], ["Limit ranges", listOf("limitranges", name), ranges]],
+};
+
+export const related = (kind, object, signal) => (PARTS[kind.id]?.(object.metadata) ?? []).map(([title, path, draw]) => {
+  const box = element("div");
+  observe(path, signal, (found) => box.replaceChildren(draw(found, object)), (error) => box.replaceChildren(error.message));
+  return section(title, box);
+});
