@@ -35,7 +35,9 @@ def a_run(end: str, second: int) -> state.State:
         thing(f"for-{uid[:8]}"),
         thing(f"{name}-data"),
     ]
-    return state.state_of([owner, *others], {uid}, {name})
+    now = 1.8e9 + second
+    owner["spec"] = {"at": [now, int(now * 1000), f"at {now}"], "seenResourceVersion": str(second)}
+    return state.state_of([owner, *others], {uid}, {name}, now=now)
 
 
 def test_times_ids_and_generated_names_do_not_count() -> None:

@@ -184,6 +184,8 @@ def test_a_bad_direction_is_named(hardway: Namespace, method: str, path: str, bo
 def test_a_fault_that_never_matched_fails(hardway: Namespace) -> None:
     with pytest.raises(Unmatched, match="never matched: lose on create secrets"), hardway.client() as client:
         client.faults.lose("create", "secrets")
+    with pytest.raises(ValueError, match="only an operator"):
+        client.faults.crash()
     hardway.stop()
 
 

@@ -134,7 +134,7 @@ class Stage:
     def state(self) -> state.State:
         """What the run has changed."""
         objects = [_content(obj) for obj in self._changes().values()]
-        return state.state_of(objects, self._uids, self.generated, self._ignore)
+        return state.state_of(objects, self._uids, self.generated, self._ignore, time.time())
 
     def clean(self) -> bool:
         """Undo a run. Returns False if that is not possible."""

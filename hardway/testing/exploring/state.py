@@ -29,6 +29,8 @@ PATTERNS = (
     (re.compile(r"\bkube-api-access-\w{5}"), "kube-api-access-*"),
 )
 WORD = re.compile(r"[a-z0-9]{5,}")
+NUMBER = re.compile(r"\b\d{10,19}(\.\d+)?\b")
+NEAR = 24 * 3600.0
 RANDOM = 5  # characters at the end of a generated name
 LONGEST_PREFIX = 58
 MOST_FIELDS = 5
@@ -45,10 +47,17 @@ class Finding:
 
 
 def state_of(
-    objects: Sequence[Object], uids: Collection[str], generated: Collection[str], ignore: Sequence[str] = ()
+    objects: Sequence[Object],
+    uids: Collection[str],
+    generated: Collection[str],
+    ignore: Sequence[str] = (),
+    now: float = 0.0,
 ) -> State:
-    """The objects without times, ids, the random ends of `generated` names, and what `ignore` names."""
-    plain, found = _plainer(uids, generated), defaultdict(list)
+    """The objects without times, ids, the random ends of `generated` names, and what `ignore` names.
+
+    A number counts as a time if it is near `now`, the seconds since 1970.
+    """
+    plain, found = _plainer(uids, generated, now), defaultdict(list)
     for obj in objects:
         kind, metadata = obj["kind"], obj["metadata"]
         if not _ignored(kind, ignore):
@@ -68,7 +77,7 @@ def _ignored(path: str, patterns: Sequence[str]) -> bool:
     return any(fnmatchcase(path, each) or fnmatchcase(path, f"{each}.*") for each in patterns)
 
 
-def _plainer(uids: Collection[str], names: Collection[str]) -> Callable[[str], str]:
+def _plainer(uids: Collection[str], names: Collection[str], now: float) -> Callable[[str], str]:
     """A function that replaces what differs from run to run in a text."""
     generated = {re.split(r"[^a-z0-9]", name)[-1] for name in names}
     short_ids = {uid[:length] for uid in uids for length in range(RANDOM, 9)}
@@ -79,10 +88,14 @@ def _plainer(uids: Collection[str], names: Collection[str]) -> Callable[[str], s
             return f"{match[0][:-RANDOM]}*"
         return "<id>" if match[0] in short_ids else match[0]
 
+    def number(match: re.Match[str]) -> str:
+        is_near = any(abs(float(match[0]) / unit - now) < NEAR for unit in (1, 1e3, 1e6, 1e9))
+        return "<time>" if now and is_near else match[0]
+
     def plain(text: str) -> str:
         for pattern, stand_in in PATTERNS:
             text = pattern.sub(stand_in, text)
-        return WORD.sub(word, text)
+        return WORD.sub(word, NUMBER.sub(number, text))
 
     return plain
 
@@ -94,13 +107,15 @@ def _flat(value: Any, path: str, plain: Callable[[str], str], generation: Any) -
                 yield f"{path}{key}", "<chosen>"
             elif key == "observedGeneration":
                 yield f"{path}{key}", "<current>" if each == generation else "<old>"
-            elif key not in LEFT_OUT:
+            elif key not in LEFT_OUT and not key.endswith("ResourceVersion"):
                 yield from _flat(each, f"{path}{plain(key)}.", plain, generation)
     elif isinstance(value, list):
         for key, each in _keyed(value, path):
             yield from _flat(each, f"{path}{key}.", plain, generation)
+    elif isinstance(value, str):
+        yield path[:-1], plain(value)
     else:
-        yield path[:-1], plain(value) if isinstance(value, str) else value
+        yield path[:-1], "<time>" if plain(str(value)) == "<time>" else value
 
 
 def _keyed(items: list[Any], path: str) -> Iterator[tuple[Any, Any]]:

@@ -104,7 +104,8 @@ class SetFault:
 class Faults:
     """The faults of one client. Each method takes `name`, `skip` and `times` too. They raise ValueError."""
 
-    def __init__(self, proxy: Proxy, client: str) -> None:
+    def __init__(self, proxy: Proxy, client: str, restarts: bool) -> None:
+        self._restarts = restarts
         self._proxy, self._url = proxy, f"{client}/faults"
 
     def answer(self, status: int, verb: str = "", resource: str = "", **which: Any) -> SetFault:
@@ -144,6 +145,8 @@ class Faults:
         return self.add(Fault("crash", verb, resource, **which))
 
     def add(self, fault: Fault) -> SetFault:
+        if fault.do == "crash" and not self._restarts:
+            raise ValueError("only an operator that runs as a process can crash: use hardway.operator")
         made = self._proxy.call("POST", self._url, json.dumps(dataclasses.asdict(fault)).encode())
         return SetFault(self, made["number"])
 

@@ -34,6 +34,9 @@ class Client:
     The client is the administrator, or a ServiceAccount: `account`, or the one in the manifests `rbac`.
     """
 
+    restarts = False
+    """True if it can be killed and started again."""
+
     def __init__(self, namespace: Namespace, account: str = "", rbac: Any = None) -> None:
         self.namespace = namespace
         self.account = rights.install(namespace, account, rbac) if account or rbac else ""
@@ -42,7 +45,7 @@ class Client:
         given = json.dumps(namespace.config(token)).encode()
         made = self._proxy.call("POST", f"{self._proxy.url}/clients", given)
         self._control, self.url = made["url"], made["server"]
-        self.faults = Faults(self._proxy, self._control)
+        self.faults = Faults(self._proxy, self._control, self.restarts)
         descriptor, name = tempfile.mkstemp(".kubeconfig", "client-", namespace.cluster.folder)
         with os.fdopen(descriptor, "w") as file:
             file.write(made["kubeconfig"])

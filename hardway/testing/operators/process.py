@@ -30,6 +30,8 @@ Command = str | Sequence[str | Path]
 class Operator(Client):
     """It runs during a `with` block, or from `start` to the end of the test."""
 
+    restarts = True
+
     def __init__(
         self,
         namespace: Namespace,
