@@ -25,9 +25,12 @@ users: [{{name: a, user: {{{user}}}}}]
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("kind: [", "kubeconfig: not YAML"),
+        ("kind: [", "kubeconfig:1: not YAML"),
         (TEXT.format(port=1, user="token: t"), "kubeconfig needs .* a client certificate and its key"),
-        (TEXT.format(port=1, user="exec: {command: c}"), r"kubeconfig: users\[\].user.exec: not supported"),
+        (
+            TEXT.format(port=1, user="exec: {command: c}"),
+            r"kubeconfig:6: users\[0\].user.exec: not supported",
+        ),
         (TEXT.format(port=1, user="client-certificate: no.pem"), r"no\.pem"),
     ],
 )
