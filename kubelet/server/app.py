@@ -156,7 +156,8 @@ class Server:
         if name == "probes":
             return metrics.render(self._kubelet.probes.meters.registry)
         if name == "slis":
-            return (await self.health.answer("/metrics/slis"))[1]
+            _, body, _ = await self.health.answer("/metrics/slis")
+            return body
         source = {"resource": resource_metrics, "cadvisor": cadvisor_metrics}.get(name)
         if source is not None:
             return await source(self._kubelet)
