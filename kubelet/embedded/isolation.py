@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,8 +18,16 @@ ALWAYS = (
 NO_LIMITS = "CPU, memory and process limits are not enforced: no control group can be written"
 ONE_IDENTITY = (
     "users are not told apart: every container runs as the one user who started the cluster, whatever "
-    "runAsUser, runAsGroup and fsGroup say"
+    "runAsUser, runAsGroup and fsGroup say. For more users, install package uidmap and give your account a "
+    "range in /etc/subuid and /etc/subgid, or start the cluster with sudo"
 )
+# The words of programs that could not change their user, or the owner of a file, or that refuse to be root.
+WANTS_USERS = re.compile(
+    rb"(chown|set(res|re|e)?[ug]id|(set|init)groups|switching to).*(invalid argument|not permitted)"
+    rb"|(cannot|must not|not) be run as root|\"root\" execution",
+    re.IGNORECASE,
+)
+TAIL = 2048  # bytes of a log
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +51,20 @@ def examine(mount: Path = cgroups.MOUNT) -> Abilities:
         writable = False
     identities = several_identities(Path("/proc/self/uid_map").read_text())
     return Abilities(limits=writable, identities=identities)
+
+
+def cause_in(log: Path) -> str:
+    """For a failed container of a lab with one user: a message, if its log says that it needs more."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL))
+            return (
+                f"It seems to need another user, but {ONE_IDENTITY}"
+                if WANTS_USERS.search(file.read())
+                else ""
+            )
+    except OSError:
+        return ""
 
 
 def lacking(abilities: Abilities) -> Sequence[str]:

@@ -305,6 +305,8 @@ class EmbeddedRuntime:
         if (ended := container.ended) is not None:
             status.exit_code, status.finished_at = ended.code, ended.at
             status.reason, status.message = ended.reason, ended.message
+            if ended.code and not ended.message and not self.abilities.identities:
+                status.message = await asyncio.to_thread(isolation.cause_in, Path(container.log))
         return status
 
     async def create_container(

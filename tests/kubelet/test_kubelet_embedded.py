@@ -252,6 +252,21 @@ def test_a_failed_add_is_deleted_by_all_plugins(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("line", "named"),
+    [
+        ("chown: changing ownership of '/data': Invalid argument", True),
+        ('error: failed switching to "postgres": operation not permitted', True),
+        ("initdb: error: cannot be run as root", True),
+        ("open /data: invalid argument", False),
+    ],
+)
+def test_a_program_that_needs_more_users_is_told_so(tmp_path: Path, line: str, named: bool) -> None:
+    assert isolation.cause_in(tmp_path / "log") == ""
+    (tmp_path / "log").write_text(f"{'x' * 5000}\n{line}\n")
+    assert ("uidmap" in isolation.cause_in(tmp_path / "log")) == named
+
+
 def test_other_networks_need_the_plugins(tmp_path: Path) -> None:
     vlan = {"name": "n", "plugins": [{"type": "macvlan", "ipam": {"type": "dhcp"}}]}
     with pytest.raises(ValueError, match="only bridge with host-local is supported"):
