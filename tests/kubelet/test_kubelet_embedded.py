@@ -225,7 +225,7 @@ def test_a_pod_is_cabled_to_the_bridge(tmp_path: Path) -> None:
     bridge.mtu = 1450
     cable = "link add vethabcdef01 mtu 1450 type veth peer name eth0 mtu 1450 netns 42"
     assert network.cable_plan(bridge, LINK)[0] == cable
-    assert network.pod_plan(bridge, "10.9.0.2/29")[-1] == "route add default via 10.9.0.1"
+    assert network.pod_plan(bridge, "10.9.0.2/29")[-1] == "route add 0.0.0.0/0 via 10.9.0.1 dev eth0 onlink"
 
 
 def test_the_gateway_has_a_hardware_address_of_its_own(tmp_path: Path) -> None:
