@@ -145,7 +145,7 @@ class Import:
     def _take_back(self) -> None:
         """Remove names that this import has given to the new image. Others still have their old image."""
         there, new = present(self.control), self.archive.digest
-        names = [name for name in self.archive.references if there.get(name) == new != self.before.get(name)]
+        names = [name for name, digest in there.items() if digest == new != self.before.get(name)]
         if names:
             ctr(self.control, "images", "remove", "--sync", *names).communicate()
 

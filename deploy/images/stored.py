@@ -17,8 +17,8 @@ import os
 import shutil
 import tarfile
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
@@ -40,10 +40,11 @@ class Stored:
     references: tuple[str, ...]
     digest: str
     path: Path
+    pinned: tuple[str, ...] = ()  # its names with a digest
 
     def lacking(self, present: Mapping[str, str]) -> bool:
         """True if a node with the images `present` (name -> digest) needs this archive."""
-        return any(present.get(name) != self.digest for name in self.references)
+        return any(present.get(name) != self.digest for name in (*self.references, *self.pinned))
 
 
 class _Checked:
@@ -88,7 +89,7 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None]) -> Stor
     digest = image.digest
     mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
-    archive = Stored(image.references, digest, path)
+    archive = Stored(image.references, digest, path, _pinned(_names(image)))
     if path.exists():
         _make_newest(path)
         return archive
@@ -115,6 +116,10 @@ def _names(image: Image) -> list[str]:
     """The names of an image, and those with the digests by which pods may pin it."""
     pinned = (f"{parse(name).name}@{digest}" for name in image.references for digest in image.pins)
     return list(dict.fromkeys((*image.references, *pinned)))
+
+
+def _pinned(names: Iterable[str]) -> tuple[str, ...]:
+    return tuple(name for name in names if "@" in name)
 
 
 def _make_newest(path: Path) -> None:
@@ -180,7 +185,7 @@ def _images(path: Path) -> list[Image]:
 def _read(path: Path) -> Stored:
     image = _images(path)[0]
     tags = tuple(name for name in image.references if "@" not in name)
-    return Stored(tags or image.references, image.digest, path)
+    return Stored(tags or image.references, image.digest, path, _pinned(image.references))
 
 
 def parts_without(path: Path, digests: Collection[str]) -> list[range]:
@@ -206,7 +211,7 @@ def _claims(directory: Path) -> list[Stored]:
     for archive in reversed(archives(directory)):
         names = tuple(name for name in archive.references if name not in taken)
         taken.update(names)
-        found.append(Stored(names, archive.digest, archive.path))
+        found.append(replace(archive, references=names))
     return found[::-1]
 
 

@@ -129,9 +129,10 @@ def test_a_failed_import_leaves_nothing_of_the_new_image(
     (tmp_path / f"one.{trouble}").touch()
     assert load(archives.oci(tmp_path / "web.tar", text=b"new")) == 1
     assert f"one: {cause}" in capsys.readouterr().out
-    assert workers.images("one") == (old if trouble == "full" else {})
+    pinned = {name: digest for name, digest in old.items() if "@" in name}  # still of the old image
+    assert workers.images("one") == (old if trouble == "full" else pinned)
     [left] = stored.current(tmp_path / "images")
-    assert {archives.NAME: left.digest} == old
+    assert dict.fromkeys((archives.NAME, *pinned), left.digest) == old
 
 
 def test_a_worker_that_comes_later_catches_up(
