@@ -12,7 +12,7 @@ import pytest
 
 from tests.hardway.conftest import ROOT
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 BLOCK = re.compile(r"<!-- (?P<kind>file|run|fail): (?P<detail>.+?) -->\n```\w+\n(?P<text>.*?)```", re.DOTALL)
 """A file with its name, or a command that passes or fails with a text in its output."""
