@@ -37,6 +37,8 @@ PARTS = {
     "released": "checks today's code against released versions",
 }
 """`make test-NAME` runs a part. A test is in the part of its nearest mark, and without one it is `quick`."""
+FOLDERS = {"e2e": ("root", "kubectl"), "released": ("git-history",)}
+"""The folders that are a part, and what all their tests need."""
 
 # No example has a deadline, and every run has the same examples. `make test-random` draws new ones.
 settings.register_profile(
@@ -56,6 +58,14 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
     config.addinivalue_line("markers", "own_cluster: the file breaks its cluster, so it gets a new one")
     config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/needs.py)")
+
+
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    """Mark the folders whose tests are never quick. A test's own mark comes first."""
+    if isinstance(collector, pytest.Package) and collector.name in FOLDERS:
+        collector.add_marker(collector.name)
+        collector.add_marker(pytest.mark.timeout(900))
+        collector.add_marker(pytest.mark.needs(*FOLDERS[collector.name]))
 
 
 def part_of(item: pytest.Item) -> str:

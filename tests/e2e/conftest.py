@@ -66,12 +66,9 @@ class Clusters:
         self._stack.close()
 
 
-def pytest_collectstart(collector: pytest.Collector) -> None:
-    """A test of this folder may take minutes. It is in the part `e2e`, unless it names another one."""
-    if isinstance(collector, pytest.Package):
-        collector.add_marker(pytest.mark.e2e)
-        collector.add_marker(pytest.mark.timeout(900))
-        collector.add_marker(pytest.mark.needs("root", "kubectl"))
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Files with a cluster of their own run last, so that the shared one starts only once."""
+    items.sort(key=lambda item: item.get_closest_marker("own_cluster") is not None)
 
 
 @pytest.fixture(scope="session")

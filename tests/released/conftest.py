@@ -18,13 +18,6 @@ from tests.needs import RELEASES, ROOT
 from tests.released.version import Version
 
 
-def pytest_collectstart(collector: pytest.Collector) -> None:
-    if isinstance(collector, pytest.Package):
-        collector.add_marker(pytest.mark.released)
-        collector.add_marker(pytest.mark.timeout(1200))
-        collector.add_marker(pytest.mark.needs("git-history"))
-
-
 def _lacking(lock: str) -> list[str]:
     """The requirements of a lock file that today's environment does not meet."""
     locked = re.findall(r"(?m)^([\w.-]+)==(\S+)", lock)
