@@ -60,16 +60,21 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/needs.py)")
 
 
-def pytest_collectstart(collector: pytest.Collector) -> None:
-    """Mark the folders whose tests are never quick. A test's own mark comes first."""
-    if isinstance(collector, pytest.Package) and collector.name in FOLDERS:
-        collector.add_marker(collector.name)
-        collector.add_marker(pytest.mark.timeout(900))
-        collector.add_marker(pytest.mark.needs(*FOLDERS[collector.name]))
+def folder_of(item: pytest.Item) -> str:
+    return item.path.parent.name if item.path.parent.parent == needs.ROOT / "tests" else ""
 
 
 def part_of(item: pytest.Item) -> str:
-    return next((mark.name for mark in item.iter_markers() if mark.name in PARTS), "quick")
+    default = folder_of(item) if folder_of(item) in FOLDERS else "quick"
+    return next((mark.name for mark in item.iter_markers() if mark.name in PARTS), default)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if (folder := folder_of(item)) in FOLDERS:
+        item.add_marker(part_of(item))
+        item.add_marker(pytest.mark.needs(*FOLDERS[folder]))
+        if item.get_closest_marker("timeout") is None:
+            item.add_marker(pytest.mark.timeout(900))
 
 
 @pytest.hookimpl(trylast=True)
