@@ -15,7 +15,8 @@ from deploy.access.goals import Goal, pursue
 from deploy.bringup import crashloop as failing
 from deploy.bringup import doctor
 from deploy.bringup.crashloop import CannotStart, Watch
-from deploy.bringup.imagegoals import start_building
+from deploy.bringup.imagegoals import building
+from deploy.bringup.plan import Plan
 from deploy.hosts.restarts import Life, Phase
 from deploy.images import standard
 from deploy.plan.state import State
@@ -95,11 +96,10 @@ def test_the_router_gets_one_warning(tmp_path: Path) -> None:
 def test_an_image_that_cannot_be_built_ends_the_wait(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standard.installed, "busybox", lambda: None)
     monkeypatch.setattr(standard, "build_dns", lambda archive, root: None)
-    images = start_building(tmp_path, ROOT, all_daemons=False)
-    goal = Goal("imported", images.basic.work.lacking)
-    with pytest.raises(standard.ImageError, match="no static busybox"):
-        pursue([goal], timeout=60, on_reached=lambda _: None, checks=[images.check])
-    images.dns.work.abandon()
+    with building(Plan(load(TOPOLOGIES / "lab.yaml"), State("lab", tmp_path))) as images:
+        goal = Goal("imported", images.basic.work.lacking)
+        with pytest.raises(standard.ImageError, match="no static busybox"):
+            pursue([goal], timeout=60, on_reached=lambda _: None, checks=[images.check])
 
 
 def test_default_routes_and_own_addresses_are_no_overlap() -> None:

@@ -61,7 +61,9 @@ def test_commands_keep_their_options(release: Version) -> None:
 
 @pytest.mark.parametrize("daemon", DAEMONS)
 def test_daemons_keep_their_flags(release: Version, daemon: str) -> None:
-    assert lost(release, r"(?m)(?:^ {2,6}|^ +-\w, )(--[a-z][\w-]+)(?=[ ,=\n])", "-m", daemon, "--help") == set()
+    assert (
+        lost(release, r"(?m)(?:^ {2,6}|^ +-\w, )(--[a-z][\w-]+)(?=[ ,=\n])", "-m", daemon, "--help") == set()
+    )
 
 
 def test_documented_python_names_stay(release: Version) -> None:
