@@ -76,6 +76,7 @@ def settle_up(
     kept = root / KEPT
     before = read(kept if kept.exists() else DEFAULT)
     if (root / "hosts").exists():
+        folder.examine(root)  # a user's own folder may have such an entry, and is no cluster at all
         _refuse_foreign(before, name, root)
     wanted = sizes.sized(sizes.named(before, name or before["name"]), controllers, workers)
     if wanted == before:
