@@ -281,7 +281,7 @@ def test_a_large_list_arrives_whole() -> None:
     async def test(api: Harness) -> None:
         for number in range(8):
             await api.ok("POST", CONFIG_MAPS, config_map(f"large-{number}", x="y" * 60_000))
-        answer = await api.call("GET", CONFIG_MAPS)
+        answer = await api.call("GET", CONFIG_MAPS, headers={"Accept-Encoding": "identity"})
         assert int(answer.headers["content-length"]) == len(answer.content) > message.PIECE
         names = [each["metadata"]["name"] for each in answer.json()["items"]]
         assert [name for name in names if name.startswith("large-")] == [f"large-{n}" for n in range(8)]
