@@ -286,7 +286,7 @@ def _farewell(lab: Lab) -> Path:
 
 def _dismiss_keeper(lab: Lab) -> None:
     """End the keeper and wait until it has released its lock: `down` must leave no process behind."""
-    if not lab.folder.is_dir():
+    if not (lab.folder / "keeper.lock").exists():  # none has ever run, so nothing is written
         return
     _farewell(lab).touch()
     try:
