@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import gc
 import socket
 import subprocess
 import sys
@@ -59,13 +60,24 @@ def _caller(frame: FrameType | None) -> str | None:
     return None
 
 
+_collecting: set[int] = set()
+"""Threads in a garbage collection. Its finalizers run below any line, and are not that line's calls."""
+
+
+def _note_collection(phase: str, _: object) -> None:
+    (_collecting.add if phase == "start" else _collecting.discard)(threading.get_ident())
+
+
+gc.callbacks.append(_note_collection)
+
+
 def watch(patch: pytest.MonkeyPatch, found: list[str]) -> None:
     """From now on, each blocking call of the product on an event loop adds a line to `found`."""
 
     def watched(name: str, original: Callable[..., Any], waits: Callable[..., bool]) -> Callable[..., Any]:
         @functools.wraps(original)
         def call(*arguments: Any, **options: Any) -> Any:
-            on_loop = asyncio._get_running_loop() is not None
+            on_loop = asyncio._get_running_loop() is not None and threading.get_ident() not in _collecting
             if on_loop and waits(*arguments, **options) and (place := _caller(sys._getframe(1))):
                 found.append(f"{place} calls {name}")
             return original(*arguments, **options)

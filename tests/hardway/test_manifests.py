@@ -61,7 +61,8 @@ def test_configurations_may_have_tabs_after_values(tmp_path: Path) -> None:
     assert proxy.load(saved(f"{head}mode: iptables\n")).mode == "iptables"
     head = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"
     assert scheduler.load(saved(f"{head}profiles: [{{schedulerName: x}}]\n")).profiles
-    pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: c, args: [12:30]}]}\n"
+    head = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n"
+    pod = head + "spec: {containers: [{name: c, image: i, args: [12:30]}]}\n"
     static, _ = static_pod(saved(pod).read_bytes(), "a", "n")
     assert static["spec"]["containers"][0]["args"] == ["12:30"]
     access = """\

@@ -6,20 +6,18 @@ Directories replace the hosts. They get all files of the bring-up, then the test
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from deploy import systemd
-from deploy.access.goals import Reporter
 from deploy.bringup import doctor
+from deploy.bringup.plan import Plan
 from deploy.hosts.start import write_files
 from deploy.labs import commandlines
 from deploy.labs.check import Check, lacks, text_difference
 from deploy.labs.commandlines import difference
-from deploy.labs.prepare import Prepare
 from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.plan.steps import CERTIFICATES, CONTROL_PLANE, ENCRYPTION, HOSTS, KUBECONFIGS, STEPS, STORE, Step
@@ -32,18 +30,37 @@ LAB = load(TOPOLOGIES / "lab.yaml")
 PID = 77
 
 
-@dataclass
-class OnFolders(Check):
-    """The check with directories in place of hosts. The (host, unit) pairs in `stopped` do not run."""
-
-    roots: Path = Path()
-    stopped: set[tuple[str, str]] = field(default_factory=set)
+class OnFolders(Plan):
+    """The plan with directories in place of hosts."""
 
     def root(self, host: Host) -> Path:
-        return self.roots / host.name
+        return self.state.root.parent / "roots" / host.name
+
+
+class Work:
+    """A lab in which every step is complete."""
+
+    def __init__(self, folder: Path) -> None:
+        self.state = State("lab", folder / "state")
+        self.roots = folder / "roots"
+        layout.generate(self.state.root, LAB.cluster_names())
+        plan = Plan(LAB, self.state)
+        for host in LAB.hosts:
+            root = self.roots / host.name
+            write_files(root, plan.files(host, doctor.machine()))
+            wants = root / systemd.WANTS.lstrip("/")
+            wants.mkdir(parents=True)
+            for unit in plan.units(host):
+                (wants / f"{unit.name}.service").symlink_to("/etc")
+                (wants.parent / f"{unit.name}.service").write_text("")
+        self.stopped: set[tuple[str, str]] = set()  # these units of these hosts do not run
+        for host in LAB.hosts:
+            for name, state in self.states(host).items():
+                unit = next(unit for unit in plan.units(host) if unit.name == name)
+                self.write_command_line(host.name, state["pid"], ("python", *commandlines.wanted(unit)))
 
     def states(self, host: Host) -> Mapping[str, Mapping[str, Any]]:
-        names = [path.stem for path in (self.root(host) / "etc/systemd/system").glob("*.service")]
+        names = [path.stem for path in self.on(host.name, "/etc/systemd/system").glob("*.service")]
         return {
             name: {
                 "state": "waiting" if (host.name, name) in self.stopped else "running",
@@ -53,36 +70,13 @@ class OnFolders(Check):
             for name in names
         }
 
-
-class Work:
-    """A lab in which every step is complete."""
-
-    def __init__(self, folder: Path) -> None:
-        self.state = State("lab", folder / "state")
-        self.roots = folder / "roots"
-        inventory = layout.generate(self.state.root, LAB.cluster_names())
-        plan = Prepare(LAB, self.state, Reporter(), steps=STEPS)
-        for host in LAB.hosts:
-            root = self.roots / host.name
-            write_files(root, plan.files(host, inventory, doctor.machine()))
-            wants = root / systemd.WANTS.lstrip("/")
-            wants.mkdir(parents=True)
-            for unit in plan.units(host):
-                (wants / f"{unit.name}.service").symlink_to("/etc")
-                (wants.parent / f"{unit.name}.service").write_text("")
-        self.check = OnFolders(LAB, self.state, Reporter(), roots=self.roots)
-        for host in LAB.hosts:
-            for name, state in self.check.states(host).items():
-                unit = next(unit for unit in plan.units(host) if unit.name == name)
-                self.write_command_line(host.name, state["pid"], ("python", *commandlines.wanted(unit)))
-
     def write_command_line(self, host: str, pid: int, words: tuple[str, ...]) -> None:
         process = self.roots / host / "proc" / str(pid)
         process.mkdir(parents=True, exist_ok=True)
         (process / "cmdline").write_text("\0".join(words) + "\0")
 
     def pid(self, host: str, unit: str) -> int:
-        return int(self.check.states(LAB.host(host))[unit]["pid"])
+        return int(self.states(LAB.host(host))[unit]["pid"])
 
     def pki(self, name: str) -> Path:
         return self.state.root / "pki" / name
@@ -91,12 +85,14 @@ class Work:
         return self.roots / host / path.lstrip("/")
 
     def findings(self, step: Step) -> list[str]:
-        return list(self.check.findings(step))
+        return list(Check(OnFolders(LAB, self.state, (step,))).findings())
 
 
 @pytest.fixture
-def work(tmp_path: Path) -> Work:
-    return Work(tmp_path)
+def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Work:
+    made = Work(tmp_path)
+    monkeypatch.setattr("deploy.labs.check.states", lambda _, host: made.states(host))
+    return made
 
 
 def test_nothing_is_wrong_with_what_the_bring_up_does(work: Work) -> None:
@@ -158,7 +154,7 @@ def no_identity(work: Work) -> None:
 
 
 def not_started(work: Work) -> None:
-    work.check.stopped.add(("controller-1", "etcdlite"))
+    work.stopped.add(("controller-1", "etcdlite"))
 
 
 def service_absent(work: Work) -> None:
