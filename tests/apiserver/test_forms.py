@@ -52,7 +52,7 @@ def test_a_large_list_is_indented_whole() -> None:
     async def test(api: Harness) -> None:
         for number in range(5):
             await api.ok("POST", CONFIG_MAPS, config_map(f"m{number}", k="x" * 100_000))
-        answer = await api.call("GET", CONFIG_MAPS, headers=CURL)
+        answer = await api.call("GET", CONFIG_MAPS, headers={**CURL, "Accept-Encoding": "identity"})
         assert len(answer.text) > 500_000 and answer.text.startswith("{\n")
         assert len(answer.content) == int(answer.headers["content-length"])
 

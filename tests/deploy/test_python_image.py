@@ -71,7 +71,7 @@ def test_the_fingerprint_follows_the_sources(tmp_path: Path) -> None:
 
 @pytest.mark.needs("root")
 def test_the_packed_interpreter_needs_nothing_of_the_machine(tmp_path: Path) -> None:
-    entries = python.python_entries(["pki.layout"], ["pki"], ROOT)
+    entries = python.python_entries(["pki.layout"], ["apimachinery", "pki"], ROOT)
     compiled = {entry.path for entry in entries if entry.path.endswith(".pyc")}
     assert importlib.util.cache_from_source(f"{python.SITE}/pki/layout.py") in compiled
     assert not any("/setuptools/" in entry.path for entry in entries)
