@@ -49,34 +49,26 @@ def importing(monkeypatch: pytest.MonkeyPatch) -> Run:
     return make
 
 
-def test_a_worker_without_images_is_not_asked_for_them(importing: Run) -> None:
-    goal, given = importing(0)
-    goal.begin()
+def test_an_import_runs_once(importing: Run) -> None:
+    goal, given = importing(0, 0)
+    assert goal() == "importing x.tar"
     assert goal() is None and goal.done
-    assert given == ["import"]
+    assert given == ["list", "import"]
 
 
-def test_an_early_import_that_fails_is_repeated(importing: Run) -> None:
-    goal, given = importing(1, 0, 0)
-    goal.begin()
+def test_an_import_that_fails_is_repeated(importing: Run) -> None:
+    goal, given = importing(0, 1, 0, 0)
+    assert goal() == "importing x.tar"
     assert goal() == "ctr import failed (1): "
     assert goal() == "importing x.tar"
     assert goal() is None
-    assert given == ["import", "list", "import"]
+    assert given == ["list", "import", "list", "import"]
 
 
 def test_nothing_begins_before_the_archive_is_built(importing: Run) -> None:
     goal, given = importing(lacking="it is not finished")
-    goal.begin()
     assert goal() == "it is not finished"
     assert given == []
-
-
-def test_an_import_begins_only_once(importing: Run) -> None:
-    goal, given = importing(0)
-    goal.begin()
-    goal.begin()
-    assert given == ["import"]
 
 
 def test_a_command_runs_even_if_the_socket_never_comes(tmp_path: Path) -> None:
