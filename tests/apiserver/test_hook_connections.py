@@ -9,6 +9,7 @@ import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -85,8 +86,11 @@ def test_calls_share_a_connection_until_it_is_unused(tmp_path: Path, monkeypatch
         async with hook(tmp_path) as one:
             assert [await one.call() for _ in range(5)] == [{}] * 5 and one.accepted == 1
         async with hook(tmp_path) as one:
-            monkeypatch.setattr(hookconnections, "UNUSED", 0.01)
+            periods: asyncio.Queue[None] = asyncio.Queue()  # the test says when a period is over
+            steered = SimpleNamespace(**vars(asyncio) | {"sleep": lambda _: periods.get()})
+            monkeypatch.setattr(hookconnections, "asyncio", steered)
             await one.call()
+            periods.put_nowait(None)
             await one.ended.wait()
             assert await one.call() == {} and one.accepted == 2
 
