@@ -17,7 +17,7 @@ ROOMS = PROJECT["tool"]["importlinter"]["root_packages"]
 DECLARED = {
     canonicalize_name(each.name): each for each in map(Requirement, PROJECT["project"]["dependencies"])
 }
-NOT_NEEDED = {"pytest"}  # it loads our plugin, so it is there
+NOT_NEEDED = {"pytest", "kopf"}  # the user brings these: one loads our plugin, one fixture runs the other
 NAMESPACES = {"google": "protobuf"}
 IMPORT = re.compile(
     r"^ *(?:import (\w+)[\w.]*(?: as \w+)?(?: +#.*)?$|from (\w+)[\w.]* import )", re.MULTILINE
