@@ -76,6 +76,7 @@ async def scenario(client: RestClient, first: Manager, second: Manager, folder: 
     await until(gone, second)
 
 
+@pytest.mark.slow
 def test_the_next_leader_repairs_what_the_killed_one_cannot(
     server: devserver.Running, tmp_path: Path
 ) -> None:

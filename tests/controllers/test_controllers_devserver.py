@@ -126,6 +126,7 @@ async def _delete_everything(client: RestClient, manager: Manager) -> None:
     await until(absent, manager)
 
 
+@pytest.mark.slow
 def test_the_manager_keeps_a_cluster_through_kills_and_a_lost_node(
     server: devserver.Running, tmp_path: Path
 ) -> None:

@@ -128,6 +128,7 @@ async def scenario(server: devserver.Running, managers: list[Manager]) -> None:
             task.cancel()
 
 
+@pytest.mark.slow
 def test_a_paused_leader_makes_nothing_twice(server: devserver.Running, tmp_path: Path) -> None:
     managers = [controller_manager(server, tmp_path / f"manager-{number}.log") for number in range(2)]
     try:

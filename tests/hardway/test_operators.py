@@ -91,5 +91,6 @@ def run_suites(folder: Path, *options: str) -> None:
     assert "LeftOver" not in ran.stdout
 
 
+@pytest.mark.slow
 def test_the_operator_of_a_package(tmp_path: Path) -> None:
     run_suites(tmp_path)

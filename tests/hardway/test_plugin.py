@@ -32,6 +32,7 @@ def test_custom_resources_are_installed(hardway):
 
 
 @pytest.mark.parametrize("workers", [(), ("-n", "2")], ids=["one process", "two workers"])
+@pytest.mark.slow
 def test_a_suite_of_a_new_user(python: Path, tmp_path: Path, workers: tuple[str, ...]) -> None:
     for name in ("controllers", "deploy"):
         (tmp_path / name).mkdir()

@@ -47,6 +47,7 @@ def test_leaves_nothing(hardway, hardway_kubernetes):
 """
 
 
+@pytest.mark.slow
 def test_failures_and_left_overs_are_explained(tmp_path: Path) -> None:
     (tmp_path / "test_mine.py").write_text(SUITE)
     ran = subprocess.run(

@@ -89,6 +89,7 @@ def try_operation(runner: asyncio.Runner, api: Harness, operation: Any, mode: Ge
 
 @pytest.mark.timeout(3600 if LONG else 300)
 @pytest.mark.filterwarnings("ignore")  # schemathesis' own, about patterns that it cannot turn into examples
+@pytest.mark.slow
 def test_no_request_is_answered_with_a_5xx(runner: asyncio.Runner, api: Harness) -> None:
     tried = 0
     for path in sorted(document(runner, api, "")["paths"]):
