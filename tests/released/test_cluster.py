@@ -101,7 +101,8 @@ def test_its_state_and_its_backup_open(release: Version, lab: Lab) -> None:
         lambda: inside(lab, "echo $word; cat /data/file") == "released\nwritten\n",
         120,
     )
-    eventually("every route is served", lambda: routes(lab) >= served)
+    eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(lab))
+    assert served - routes(lab) == set()
     run_its_blocks(release, lab)
 
     if has_backups:

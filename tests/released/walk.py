@@ -16,7 +16,7 @@ from tests.e2e import machine
 from tests.e2e.lab import eventually, run
 from tests.released.version import TODAY, Version
 
-TYPED = re.compile(r"etcdctl |curl |hardway etcd |python -m etcdlite ")
+TYPED = re.compile(r"ETCDCTL_ENDPOINTS=|etcdctl |curl |hardway etcd |python -m etcdlite ")
 MEMBERS = {"a": 1, "b": 2, "c": 3}
 
 
@@ -24,6 +24,8 @@ class Terminal:
     """Runs lines of the page, each found by its beginning. `left` has those that have not run."""
 
     def __init__(self, page: str, front: Sequence[str], folder: Path) -> None:
+        # The pages of releases give both the variable and the flag, which etcdctl itself refuses.
+        page = re.sub(r"etcdctl --endpoints=(\S+)", r"ETCDCTL_ENDPOINTS=\1 etcdctl", page)
         self.lines, self.front, self.folder = pages.code_lines(page), front, folder
         self.left = {line for line in self.lines if TYPED.match(line)}
         self.version = TODAY
@@ -38,7 +40,7 @@ class Terminal:
         python = shlex.join(self.version.python())
         command = re.sub("^python ", f"{python} ", re.sub("^hardway ", "python -m deploy ", command))
         script = [f"cd {shlex.quote(str(self.folder))}", self.line("cluster="), self.line("export ETCDCTL")]
-        return [*self.front, "bash", "-ec", "\n".join([*script, f"exec {command}"])]
+        return [*self.front, "bash", "-ec", "\n".join([*script, f"exec env {command}"])]
 
     def run(self, command: str, code: int | None = 0) -> str:
         return run(self._argv(command), code=code)
@@ -121,11 +123,11 @@ def _replace_and_restore(there: Terminal) -> None:
     assert "added to cluster" in there.type("etcdctl member add")
     there.start("c", there.line("python -m etcdlite --name c"))
     there.wait("c")
-    assert there.type("etcdctl --endpoints=http://127.0.0.1:23793 get") == "/greeting\nhello\n"
+    assert there.type("ETCDCTL_ENDPOINTS=http://127.0.0.1:23793") == "/greeting\nhello\n"
     there.stop(*MEMBERS)
     there.start("b", there.line("python -m etcdlite --name b"))
     there.wait("b")
-    assert len(there.type("etcdctl --endpoints=http://127.0.0.1:23792 member").splitlines()) == 1
+    assert len(there.type("ETCDCTL_ENDPOINTS=http://127.0.0.1:23792").splitlines()) == 1
     assert "revision 1000002, compacted 1000002" in there.type("hardway etcd snapshot restore")
     there.start("a", "python -m etcdlite --name a --data-dir new-a ...")
     there.wait("a")
