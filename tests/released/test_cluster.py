@@ -16,6 +16,7 @@ from tests.ports import free_port
 from tests.released.version import Version
 
 pytestmark = pytest.mark.needs("root", "containerd", "kubectl")
+UNLISTED = "admissionregistration.k8s.io/v1beta1"  # served, but not in discovery (docs/api.md)
 KEPT = """
 apiVersion: v1
 kind: Secret
@@ -102,7 +103,8 @@ def test_its_state_and_its_backup_open(release: Version, lab: Lab) -> None:
         120,
     )
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(lab))
-    assert served - routes(lab) == set()
+    assert served - routes(lab) <= {UNLISTED}
+    lab.kubectl("get", "--raw", f"/apis/{UNLISTED}/mutatingadmissionpolicies")
     run_its_blocks(release, lab)
 
     if has_backups:

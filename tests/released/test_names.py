@@ -11,6 +11,7 @@ import pytest
 from deploy import topology
 from deploy.chaos import schema
 from tests import pages
+from tests.e2e.lab import run
 from tests.released.version import TODAY, Version
 
 DAEMONS = (
@@ -104,4 +105,4 @@ def test_the_operator_test_of_its_manual_passes(release: Version, tmp_path: Path
     for name, text in files:
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
-    assert "1 passed" in TODAY.output("-m", "pytest", str(tmp_path))
+    assert "1 passed" in run(["env", "-C", str(tmp_path), *TODAY.python("-m", "pytest")])
