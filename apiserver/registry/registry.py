@@ -161,7 +161,7 @@ class Registry:
         `compute` may run several times. It gets an empty object if none is stored and the update may create
         one (if the kind allows it, or with `create_missing`). Returns the object, and True if it was created.
         """
-        current, live = await self._stored(call.kind, call.namespace, call.name)
+        current, live = await self._stored(call)
         for _ in range(MAX_SWAPS):
             if current is None:
                 made = await self._make_missing(call, compute, create_missing)
@@ -210,7 +210,7 @@ class Registry:
     async def delete(self, call: Call, options: DeleteOptions) -> tuple[Object, bool]:
         """Delete or mark an object. Returns its last state, and True if it is gone."""
         kind = call.kind
-        current, live = await self._stored(kind, call.namespace, call.name)
+        current, live = await self._stored(call)
         for _ in range(MAX_SWAPS):
             if current is None:
                 raise errors.not_found(kind.group, kind.resource, call.name)
@@ -265,13 +265,17 @@ class Registry:
             if not errors.is_not_found(error):
                 raise
 
-    async def _stored(self, kind: Kind, namespace: str, name: str) -> tuple[Object | None, bool]:
-        """The object, and True if it was read from the store instead of the cache."""
+    async def _stored(self, call: Call) -> tuple[Object | None, bool]:
+        """The object, and True if it was read from the store instead of the cache.
+
+        A dry run reads the store, because it has no swap that would notice an old object.
+        """
+        kind, namespace, name = call.kind, call.namespace, call.name
         cache, key = self.cacher.of(kind), relative_key(kind, namespace, name)
         entry = cache.get(key)
         if key in cache.unreadable:
             raise faults.unreadable(kind, [cache.unreadable[key]])
-        if entry is not None:
+        if entry is not None and not call.dry_run:
             return entry.decoded(), False
         return await self._live(kind, namespace, name), True
 
@@ -398,7 +402,7 @@ class Registry:
         if call.dry_run:
             return new
         key = storage_key(kind, call.namespace, call.name)
-        if new == old and not removes and not await self.store.is_stale(key):
+        if new == old and not removes and await self.store.is_current(key, expected):
             return old
         value = await encode_converted(kind, new)
         if removes:

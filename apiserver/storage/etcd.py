@@ -30,7 +30,7 @@ from apiserver.storage.interface import (
     Undecodable,
     WriteOutcomeUnknown,
 )
-from apiserver.storage.transform import PLAIN, Transformer
+from apiserver.storage.transform import Transformer
 from etcdlite import client as etcd
 from etcdlite.pb import kv_pb2
 
@@ -72,12 +72,11 @@ class EtcdStore:
         found = self._open(answer.kvs[0]) if answer.kvs else None
         return found, revision or int(answer.header.revision)
 
-    async def is_stale(self, key: str) -> bool:
-        transformer = self._transformer_of(key)
-        if transformer is PLAIN:
-            return False
+    async def is_current(self, key: str, revision: int) -> bool:
         answer = await self._read(self._client.range(key.encode()))
-        return bool(answer.kvs) and transformer.is_stale(bytes(answer.kvs[0].value))
+        if not answer.kvs or answer.kvs[0].mod_revision != revision:
+            return False
+        return not self._transformer_of(key).is_stale(bytes(answer.kvs[0].value))
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
         request = self._client.range(

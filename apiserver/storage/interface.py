@@ -118,9 +118,9 @@ class Store(Protocol):
     async def get(self, key: str, *, revision: int = 0) -> tuple[Stored | None, int]:
         """The key (None if it does not exist) and the revision of the read."""
 
-    async def is_stale(self, key: str) -> bool:
-        """True if the stored value uses an outdated encryption, for example after a key rotation.
-        An update then writes the object even if it has not changed.
+    async def is_current(self, key: str, revision: int) -> bool:
+        """True if the key is still at `revision`, and has the encryption that a new value would get.
+        Only then may an update that changes nothing leave out its swap.
         """
         ...
 
