@@ -17,6 +17,7 @@ from deploy.plan.configs import HOST_ENV
 from deploy.systemd import services
 
 RECORD = "/etc/hardway/written.json"
+FORMAT = 1
 ALWAYS_OURS = (".pem", ".kubeconfig", "/encryption-config.yaml", "/etc/hostname", HOST_ENV)
 Files = Mapping[str, tuple[bytes, int]]
 
@@ -41,8 +42,8 @@ class Edits:
     def written(self) -> dict[str, str]:
         """The digests of what was written last, by path."""
         try:
-            return dict(json.loads(self.place(RECORD).read_bytes()))
-        except (OSError, ValueError, TypeError):
+            return dict(json.loads(self.place(RECORD).read_bytes())["files"])
+        except (OSError, ValueError, TypeError, KeyError):
             return {}
 
     def services(self) -> list[str]:
@@ -73,7 +74,8 @@ class Edits:
         """The new RECORD, as a file to write after these."""
         digests = {path: _digest(entry[0]) for path, entry in files.items() if not path.endswith(ALWAYS_OURS)}
         kept = {path: digest for path, digest in self.written().items() if path not in set(gone)}
-        return {RECORD: (json.dumps(kept | digests, indent=1, sort_keys=True).encode(), 0o644)}
+        record = {"format": FORMAT, "files": kept | digests}
+        return {RECORD: (json.dumps(record, indent=1, sort_keys=True).encode(), 0o644)}
 
     def edited(self) -> list[str]:
         """The files that override what `up` has written."""

@@ -162,10 +162,11 @@ def shims() -> dict[int, str]:
 
 
 def record() -> dict[str, Any]:
-    """What was changed here. Releases without this record had only their manifest."""
+    """The record of our changes here. Releases without this record had only their manifest."""
     installed = read(INSTALLED, {"files": {}, "units": []})
     environments = [each.get("environment") for each in (installed, read(BEFORE / "manifest.json", {}))]
     made: dict[str, Any] = {
+        "format": 1,
         "ca": (content(Path(CA)) or b"").decode() if CA in installed["files"] else "",
         "units": {unit["name"]: [] for unit in installed["units"]},  # each with what it was before
         "files": dict.fromkeys(installed["files"], False),  # true if it has replaced one
@@ -177,7 +178,7 @@ def record() -> dict[str, Any]:
 
 
 def obstacles() -> dict[str, str]:
-    """What of other programs is in the way: unit -> sentence. The unit "" stands for all."""
+    """The parts of other programs that are in the way: unit -> sentence. The unit "" stands for all."""
     others = ", ".join(sorted(set(shims().values())))
     found = {
         "": (KEPT / "pki").exists() and f"{KEPT} is the state folder of a cluster",
