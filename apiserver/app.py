@@ -98,19 +98,7 @@ class Server:
         self.rbac = RBAC(self.cacher, self.scheme)
         self.authorizer = Union(self._authorizers())
         self.settings = Settings(event_ttl=int(values.event_ttl))
-        self.registry = Registry(
-            store,
-            self.cacher,
-            allocators={
-                "services": ServiceAllocator(
-                    store,
-                    values.service_cluster_ip_range,
-                    values.service_node_port_range,
-                    lambda default: ready_ranges(self.cacher, self.scheme, default),
-                )
-            },
-            settings=self.settings,
-        )
+        self.registry = self._registry()
         self.registry.admission = plugins.build(
             values.enable_admission_plugins, values.disable_admission_plugins, self._admission_context()
         )
@@ -121,6 +109,15 @@ class Server:
         self.health = self._health()
         self.auditing = Auditing(values)
         self.app = self._app(authenticator or self._authenticator())
+
+    def _registry(self) -> Registry:
+        services = ServiceAllocator(
+            self.store,
+            self.values.service_cluster_ip_range,
+            self.values.service_node_port_range,
+            lambda default: ready_ranges(self.cacher, self.scheme, default),
+        )
+        return Registry(self.store, self.cacher, allocators={"services": services}, settings=self.settings)
 
     def _admission_context(self) -> plugins.Context:
         file = self.values.admission_control_config_file

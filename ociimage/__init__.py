@@ -1,1 +1,1 @@
-"""What a container image is: its names, its platforms, its layouts and its layers."""
+"""Container images: their names, platforms, layouts and layers."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-# What the kernel and some tools say -> architecture and variant, as images name them.
+# The name in the kernel and in some tools -> architecture and variant, as images name them.
 _ALIASES = {
     "x86_64": ("amd64", ""),
     "x86-64": ("amd64", ""),

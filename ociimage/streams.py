@@ -27,7 +27,7 @@ DAMAGED = (
     *(EOFError, zlib.error, lzma.LZMAError, tarfile.TarError),
     *(ValueError, IndexError, OverflowError, MemoryError, RecursionError),  # of absurd headers of a tar
 )
-"""What Python's readers raise for damaged input. gzip and bzip2 also raise OSError without a number."""
+"""Python's readers raise these for damaged input. gzip and bzip2 also raise OSError without a number."""
 
 
 def compression(file: IO[bytes]) -> str:

@@ -32,7 +32,7 @@ _MARKS = (
 _UNDECODED = "\ufffd"
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ufffe\uffff]")
 _BREAK = re.compile("\r\n|[\n\r\x85\u2028\u2029]")
-# What editors and web pages bring along, and what is hard to see.
+# Characters that editors and web pages bring along, and that are hard to see.
 _STOWAWAYS = {
     "\t": "a tab",
     "\xa0": "a no-break space",

@@ -21,7 +21,7 @@ class Shape(Protocol):
 
     @property
     def title(self) -> str:
-        """What a value must be, for messages and for the reference."""
+        """The rule for a value in words, for messages and for the reference."""
 
     def read(self, node: Node, where: str) -> Any:
         """The value of the node whose path is `where`. Raises Invalid."""

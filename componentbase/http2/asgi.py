@@ -44,7 +44,7 @@ _FAILED: Final = {"type": "http.response.start", "status": 500, "headers": [(b"c
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """What the connections of one server share. The server ends `connections` and `tasks` at its shutdown."""
+    """The shared state of one server. The server ends `connections` and `tasks` at its shutdown."""
 
     app: App
     connections: set[Any]

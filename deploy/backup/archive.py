@@ -50,7 +50,7 @@ class BackupError(ValueError):
 
 @dataclass(frozen=True)
 class About:
-    """What a backup says of itself. `loaded` and `pushed` name the images, also if they were left out."""
+    """The description of a backup. `loaded` and `pushed` name the images, also if they were left out."""
 
     format: int
     cluster: str

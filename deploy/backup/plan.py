@@ -112,7 +112,7 @@ def _images(pods: Sequence[Object]) -> set[str]:
 
 
 def losses(about: About, stored: Mapping[str, Object] | None, registry: str) -> Iterator[str]:
-    """What is gone besides volumes of the default class. `registry` names the new local one, if any."""
+    """The losses besides volumes of the default class. `registry` names the new local one, if any."""
     if stored is None and (about.format == 1 or VOLUMES in about.without):
         yield "all volumes of the default class: delete their claims, so that new ones are made"
     pods = _pods(stored)

@@ -1,4 +1,4 @@
-"""What a cluster must have after some steps: certificates, files, units, static pods and add-ons.
+"""The content of a cluster after some steps: certificates, files, units, static pods and add-ons.
 
 `up` makes it so, `hardway lab check` compares a reader's work with it, and machines get a part of it.
 """

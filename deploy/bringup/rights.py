@@ -22,7 +22,7 @@ from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.system import debs, invoker, rootless
 
-# What the user of a cluster gets below its state folder.
+# The user of a cluster gets these paths below its state folder.
 SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*", f"hosts/*{ADDONS}/**/*")
 PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH")
 

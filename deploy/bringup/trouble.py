@@ -27,7 +27,7 @@ WANTED_BYTES = 2 << 30
 
 @dataclass(frozen=True)
 class Room:
-    """What a file system can still take. `files` is None if it has no such limit."""
+    """The free room of a file system. `files` is None if it has no such limit."""
 
     size: int
     files: int | None

@@ -1,4 +1,4 @@
-"""What the table says about one command of `hardway`."""
+"""One entry in the table of the commands of `hardway`."""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ def script(arguments: argparse.Namespace) -> int:
 
 
 def candidates(main: argparse.ArgumentParser, words: Sequence[str]) -> list[str]:
-    """What may stand for the last word, which is begun or empty."""
+    """The candidates for the last word, which is begun or empty."""
     *before, begun = words or [""]
     line = parsing.Line(main, before[1:] if before[:1] == ["help"] else before)
     return sorted({word for word in _possible(line, begun) if word.startswith(begun)})

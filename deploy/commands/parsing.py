@@ -21,7 +21,7 @@ SHARED: Mapping[str, tuple[Any, str, str]] = {
     "--state": (Path, "FOLDER", "state directory (default: $HARDWAY_STATE, or one for each name)"),
 }
 ARROW = "->"  # of `trace a '->' b`; argparse would take it for an option
-# What similar tools call our commands. `start` and `stop` are here for a line that names no unit.
+# The names of our commands in similar tools. `start` and `stop` are here for a line that names no unit.
 SYNONYMS = {
     **dict.fromkeys(("start", "create", "init"), "up"),
     **dict.fromkeys(("stop", "halt", "shutdown"), "down"),

@@ -78,7 +78,7 @@ def up(context: Context) -> int:
 
 
 def _advice(context: Context) -> str:
-    """What may have stopped `up`, and how to go on."""
+    """The likely causes of a failed `up`, and how to go on."""
     causes = render(trouble.found(context.topology, context.state))
     return f"{causes}\n{WAYS_ON}".strip()
 

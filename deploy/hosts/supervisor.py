@@ -353,6 +353,9 @@ class Supervisor:
             return self._command_release()
         if action == "reload":
             return self._command_reload()
+        return self._command_on_unit(action, request)
+
+    def _command_on_unit(self, action: object, request: Mapping[str, Any]) -> dict[str, Any]:
         name = str(request.get("unit"))
         if action == "start" and name not in self.units and systemd.is_name(name):
             try:

@@ -310,7 +310,7 @@ def _attach(path: Path, bind: Bind) -> None:
     linux.bind(source, path)
     if bind.writable:
         return
-    # What the machine mounts there later would be writable.
+    # A later mount of the machine would be writable there.
     linux.mount("none", path, flags=linux.MS_REC | linux.MS_PRIVATE)
     for mount in layers.visible(mounts.read()):
         if mount.writable and mount.place.is_relative_to(path.resolve()):

@@ -177,7 +177,7 @@ def archives(directory: Path) -> list[Stored]:
 
 
 def _images(path: Path) -> list[Image]:
-    """What an archive says of its images. Their blobs cannot be opened afterwards."""
+    """The descriptions of the images in an archive. Their blobs cannot be opened afterwards."""
     with files.opened(path) as opened:
         return read_images(opened)
 

@@ -7,6 +7,7 @@ its certificates from the API, and `approval` decides about the one for its serv
 from __future__ import annotations
 
 import argparse
+import functools
 import ipaddress
 import json
 import logging
@@ -131,65 +132,66 @@ class Chunks:
         return len(data)
 
 
-def handler(door: Door, ca: Path) -> type[BaseHTTPRequestHandler]:
-    """The handler of requests from new workers."""
-    texts: dict[str, Callable[[], bytes]] = {
-        "/ca.pem": ca.read_bytes,
-        "/join.py": SCRIPT.read_bytes,
-        "/install.py": INSTALLER.read_bytes,
-        "/programs": lambda: json.dumps(door.programs()).encode(),
-    }
+class Handler(BaseHTTPRequestHandler):
+    """The handler of requests from new workers. The server passes `connection`."""
 
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-        timeout = 60
+    protocol_version = "HTTP/1.1"
+    timeout = 60
 
-        def do_GET(self) -> None:
-            text = texts.get(self.path)
-            self.answer(*((200, text()) if text else (404, b"there is no such file")))
+    def __init__(self, door: Door, ca: Path, *connection: Any) -> None:
+        self.door = door
+        self.texts: dict[str, Callable[[], bytes]] = {
+            "/ca.pem": ca.read_bytes,
+            "/join.py": SCRIPT.read_bytes,
+            "/install.py": INSTALLER.read_bytes,
+            "/programs": lambda: json.dumps(door.programs()).encode(),
+        }
+        super().__init__(*connection)
 
-        def do_POST(self) -> None:
-            url = urllib.parse.urlsplit(self.path)
-            name, address = dict(urllib.parse.parse_qsl(url.query)).get("name", ""), self.client_address[0]
-            try:
-                found = self.facts()
-                token = self.headers.get("Authorization", "").removeprefix("Bearer ")
-                package = door.package(name, address, token, found)
-            except (Refused, Unreachable, APIError, OSError, LookupError, TypeError, ValueError) as error:
-                logger.warning("%s at %s may not join: %s", name, address, error)
-                self.answer(403, str(error).encode())
-                return
-            logger.info("%s at %s joins", name, address)
-            self.send_response(200)
-            self.send_header("Transfer-Encoding", "chunked")
-            self.end_headers()
-            package.write(cast(IO[bytes], Chunks(self.wfile.write)), present=found["blobs"])
-            self.wfile.write(b"0\r\n\r\n")
+    def do_GET(self) -> None:
+        text = self.texts.get(self.path)
+        self.answer(*((200, text()) if text else (404, b"there is no such file")))
 
-        def facts(self) -> dict[str, Any]:
-            """The facts of the machine, from the request's body. Raises Refused, ValueError."""
-            size = int(self.headers.get("Content-Length", "0"))
-            if not 0 < size < MOST:
-                raise Refused("the facts of the machine are missing")
-            found: dict[str, Any] = json.loads(self.rfile.read(size))
-            return found
+    def do_POST(self) -> None:
+        url = urllib.parse.urlsplit(self.path)
+        name, address = dict(urllib.parse.parse_qsl(url.query)).get("name", ""), self.client_address[0]
+        try:
+            found = self.facts()
+            token = self.headers.get("Authorization", "").removeprefix("Bearer ")
+            package = self.door.package(name, address, token, found)
+        except (Refused, Unreachable, APIError, OSError, LookupError, TypeError, ValueError) as error:
+            logger.warning("%s at %s may not join: %s", name, address, error)
+            self.answer(403, str(error).encode())
+            return
+        logger.info("%s at %s joins", name, address)
+        self.send_response(200)
+        self.send_header("Transfer-Encoding", "chunked")
+        self.end_headers()
+        package.write(cast(IO[bytes], Chunks(self.wfile.write)), present=found["blobs"])
+        self.wfile.write(b"0\r\n\r\n")
 
-        def answer(self, code: int, text: bytes) -> None:
-            """Send a whole answer."""
-            self.send_response(code)
-            self.send_header("Content-Length", str(len(text)))
-            self.send_header("Connection", "close")
-            self.end_headers()
-            self.wfile.write(text)
+    def facts(self) -> dict[str, Any]:
+        """The facts of the machine, from the request's body. Raises Refused, ValueError."""
+        size = int(self.headers.get("Content-Length", "0"))
+        if not 0 < size < MOST:
+            raise Refused("the facts of the machine are missing")
+        found: dict[str, Any] = json.loads(self.rfile.read(size))
+        return found
 
-        def log_message(self, format: str, *args: object) -> None:
-            """Log only what `do_POST` says."""
+    def answer(self, code: int, text: bytes) -> None:
+        """Send a whole answer."""
+        self.send_response(code)
+        self.send_header("Content-Length", str(len(text)))
+        self.send_header("Connection", "close")
+        self.end_headers()
+        self.wfile.write(text)
 
-    return Handler
+    def log_message(self, format: str, *args: object) -> None:
+        """Log only what `do_POST` says."""
 
 
 def serve(
-    address: tuple[str, int], pair: tuple[Path, Path], made: type[BaseHTTPRequestHandler]
+    address: tuple[str, int], pair: tuple[Path, Path], made: Callable[..., BaseHTTPRequestHandler]
 ) -> ThreadingHTTPServer:
     """Answer new workers, in threads. Handshakes happen there too, so nobody can hold up the others."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -213,7 +215,11 @@ def main(argv: Sequence[str]) -> int:
     log.setup("joining", 0)
     door = Door(values.worker_template.read_text(), lambda: Api.from_kubeconfig(values.kubeconfig))
     pair = (values.tls_cert_file, values.tls_private_key_file)
-    serve((values.bind_address, values.secure_port), pair, handler(door, values.client_ca_file))
+    serve(
+        (values.bind_address, values.secure_port),
+        pair,
+        functools.partial(Handler, door, values.client_ca_file),
+    )
     api, trouble, reserved = door.api(), "", json.loads(door.text)["reserved"]
     while True:
         before, trouble = trouble, ""

@@ -1,1 +1,1 @@
-"""What a cluster consists of: its steps, units, files and paths."""
+"""The plan of a cluster: its steps, units, files and paths."""

@@ -44,7 +44,7 @@ KEY_NAMES = (
     *("controller-manager", "cloud-controller-manager", "scheduler", "kube-proxy"),
     *("addon-manager", "metrics-server"),
 )
-# What the releases without a mark put into these folders. They took any folder, so a user's files may lie
+# Releases without a mark put these into the folders. They took any folder, so a user's files may lie
 # between theirs.
 RELEASED: Mapping[str, tuple[str, ...]] = {
     "addons": (),

@@ -15,7 +15,7 @@ from deploy.system.debs import DebError
 INSTALL = ("install", "--no-install-recommends")
 # A line of `apt-get --simulate`. The version in brackets is the one that is installed.
 CHANGE = re.compile(r"^(Inst|Remv|Purg) ([^\s:]+)\S*( \[)?", re.MULTILINE)
-# What the scripts of a package call if it has a service.
+# The scripts of a package call these if it has a service.
 SERVICE = re.compile(rb"deb-systemd-(helper|invoke)|(invoke|update)-rc\.d|systemctl\b[^\n]*\b(enable|start)")
 LOCK_SECONDS = 300  # a new machine is often busy with its own updates
 
@@ -42,7 +42,7 @@ def changes(simulation: str) -> tuple[list[str], list[str]]:
 
 
 def objection(names: Sequence[str], archives: Path) -> str:
-    """What installing these packages would do to the machine besides adding files, or "".
+    """The effect of installing these packages on the machine, besides new files, or "".
 
     The caller vouches for the packages that it names. Those that they need are downloaded and looked at.
     """

@@ -1,4 +1,4 @@
-"""What `systemctl` prints about units, in systemd's words."""
+"""The output of `systemctl` about units, in systemd's words."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the kernel has counted for a cgroup, a network namespace and a whole node. Blocking.
+"""The kernel's counters for a cgroup, a network namespace and a whole node. Blocking.
 
 An `Account` has the same names and units (seconds, bytes) for both cgroup versions. A figure that the kernel
 does not have is left out.

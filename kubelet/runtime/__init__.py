@@ -1,1 +1,1 @@
-"""What the container runtime reports: the state of pods, and their logs."""
+"""The reports of the container runtime: the state of pods, and their logs."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 import hashlib
 import io
 import ipaddress
@@ -215,7 +216,7 @@ def served(host: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[str, b
     script, folder, port = host / "join.py", host / "pki", free_port()
     script.write_text("def join(at, token, ca, name='-'):\n    print(token, name)\n")
     monkeypatch.setattr(joining, "SCRIPT", script)
-    made = joining.handler(_door(), folder / "ca.pem")
+    made = functools.partial(joining.Handler, _door(), folder / "ca.pem")
     server = joining.serve(
         ("127.0.0.1", port), (folder / "apiserver.pem", folder / "apiserver-key.pem"), made
     )

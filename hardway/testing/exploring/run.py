@@ -40,7 +40,7 @@ class Program:
 
 @dataclass(slots=True)
 class Outcome:
-    """What a run has shown. The lists of steps begin with the start of the operator."""
+    """The result of a run. The lists of steps begin with the start of the operator."""
 
     trial: Trial | None
     states: list[State] = field(default_factory=list)

@@ -132,7 +132,7 @@ class Stage:
         return changed
 
     def state(self) -> state.State:
-        """What the run has changed."""
+        """The changes of the run."""
         objects = [_content(obj) for obj in self._changes().values()]
         return state.state_of(objects, self._uids, self.generated, self._ignore, time.time())
 

@@ -1,4 +1,4 @@
-"""What a fault is, which requests it concerns, and the record of a request. Pure."""
+"""Faults, the requests that they concern, and the record of a request. Pure."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """What to `do` with the requests that match. An empty text matches all. Raises ValueError."""
+    """`do` happens to the requests that match. An empty text matches all. Raises ValueError."""
 
     do: str
     verb: str = ""

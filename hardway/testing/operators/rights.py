@@ -107,7 +107,7 @@ def _need(request: Request, verb: str, namespace: str) -> Need:
 
 
 def needs(requests: Iterable[Request], namespace: str) -> set[Need]:
-    """What the requests need, also those that were refused."""
+    """The rights that the requests need, also the refused ones."""
     found = set()
     for each in requests:
         if each.resource in OWN_REVIEWS or (not each.resource and PUBLIC.match(each.path)):
