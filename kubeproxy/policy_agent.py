@@ -23,8 +23,6 @@ log = logging.getLogger(__name__)
 _sync_seconds = metrics.histogram("hardway_policy_sync_duration_seconds", "Seconds to program policies.")
 _isolated = metrics.gauge("hardway_policy_isolated_pods", "Pods of this node that a policy isolates.")
 _RESOURCES = (PODS, NAMESPACES, NETWORKPOLICIES)
-FORBIDDEN_RETRY = 60.0
-"""Seconds until missing permissions are checked again."""
 
 
 class PolicyAgent:
@@ -73,9 +71,12 @@ class PolicyAgent:
         self._reconciler.touch()
 
     async def _permitted(self) -> None:
-        """Wait until all resources may be read. Missing permissions are logged once."""
+        """Wait until all resources may be read. Missing permissions are logged once.
+
+        In a new cluster, the add-on manager may grant them a moment after the proxy has started.
+        """
         told: set[str] = set()
-        backoff = Backoff(1.0, 30.0)
+        backoff = Backoff(1.0, 10.0)
         while True:
             missing: list[str] = []
             try:
@@ -97,7 +98,7 @@ class PolicyAgent:
                     "NetworkPolicies are not enforced: get, list and watch are forbidden",
                     extra={"resources": ",".join(missing)},
                 )
-            await self._clock.sleep(FORBIDDEN_RETRY)
+            await self._clock.sleep(backoff.next())
 
     async def _sync(self) -> None:
         started = self._clock.monotonic()

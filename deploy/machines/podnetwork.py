@@ -25,6 +25,7 @@ from deploy.access.api import Api, APIError, Unreachable
 from deploy.hosts import network
 from deploy.hosts import start as hosts
 from deploy.plan import configs
+from deploy.system import kernel
 
 logger = logging.getLogger(__name__)
 INTERVAL = 2.0
@@ -97,7 +98,7 @@ def settle(nodes: Iterable[Object], name: str, configuration: Path | None, tunne
     known = ranges(nodes)
     own = known.pop(name, None)
     if own is not None and configuration is not None:
-        content = configs.cni_conflist(own[0], _mtu(tunnels)).encode()
+        content = configs.cni_conflist(own[0], _mtu(tunnels), routed=not kernel.filters_bridges()).encode()
         hosts.write_files(Path("/"), {str(configuration): (content, configs.mode(str(configuration)))})
     commands = changes({} if tunnels else dict(known.values()), _present())
     if commands:

@@ -483,6 +483,16 @@ def test_routes_follow_the_nodes() -> None:
     ]
 
 
+@pytest.mark.parametrize(("filters", "routes"), [(True, 1), (False, 3)])
+def test_a_machine_without_the_bridge_filter_routes_between_its_pods(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, filters: bool, routes: int
+) -> None:
+    monkeypatch.setattr(podnetwork.kernel, "filters_bridges", lambda: filters)
+    monkeypatch.setattr(podnetwork, "_present", dict)
+    podnetwork.settle([_node("a", "10.200.0.0/24", "10.0.0.20")], "a", tmp_path / "cni")
+    assert len(json.loads((tmp_path / "cni").read_text())["plugins"][0]["ipam"]["routes"]) == routes
+
+
 SETTLE = """
 import json, sys
 from pathlib import Path
