@@ -39,7 +39,9 @@ ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "SHA256SUMS",
 )
 VOLUMES, IMAGES = "volumes", "images"
-KEYS = ("ca.pem", "ca-key.pem", "service-account.pem", "service-account-key.pem", "encryption-config.yaml")
+SIGNING = ("ca.pem", "ca-key.pem", "service-account.pem", "service-account-key.pem")
+ENCRYPTION = "encryption-config.yaml"
+KEYS = (*SIGNING, ENCRYPTION)
 SINGLE = (ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS, *KEYS)
 SEVERAL = re.compile(r"volumes/[a-z0-9][a-z0-9.-]*\.tar|images/loaded-[0-9a-f]+\.tar")
 

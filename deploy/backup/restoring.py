@@ -49,12 +49,9 @@ class Restoration:
         return [done, *self.placement.moves, *names, *gone]
 
 
-def refuse_existing(topology: Topology, state: State) -> None:
-    """Raise BackupError if there is a cluster already."""
-    if (state.root / "pki").exists() or (state.root / "hosts").exists():
-        raise BackupError(
-            f"restore: cluster {topology.name!r} exists already; `hardway clean` removes it with its data"
-        )
+def has_cluster(root: Path) -> bool:
+    """True if a state folder has a cluster already, so that no backup can be restored there."""
+    return (root / "pki").exists() or (root / "hosts").exists()
 
 
 def check(about: archive.About, topology: Topology) -> None:
@@ -70,7 +67,10 @@ def check(about: archive.About, topology: Topology) -> None:
 @contextlib.contextmanager
 def prepared(file: Path, topology: Topology, state: State) -> Iterator[Restoration]:
     """Unpack and check a backup in the state folder, until the block ends. Raises BackupError, OSError."""
-    refuse_existing(topology, state)
+    if has_cluster(state.root):
+        raise BackupError(
+            f"restore: cluster {topology.name!r} exists already; `hardway clean` removes it with its data"
+        )
     state.make()
     scratch = state.root / SCRATCH
     folder.remove(scratch)  # of a restore that was killed

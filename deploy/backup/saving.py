@@ -58,7 +58,7 @@ def addresses(topology: Topology) -> dict[str, str]:
 def save(source: Source, file: Path, without: Collection[str], say: Callable[[str], None]) -> About:
     """Write a backup. Raises BackupError, OSError."""
     topology, state = source.topology, source.state
-    keys = {name: (state.root / "pki" / name).read_bytes() for name in archive.KEYS}
+    keys = {name: (state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
     with (
         stored.alone(state.images, lambda: say("a load is under way: waiting")),
         archive.writing(file) as writer,

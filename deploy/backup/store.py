@@ -13,9 +13,9 @@ from pathlib import Path
 from apimachinery.objects import Object
 from deploy.access.control import HostDown
 from deploy.backup import programs
-from deploy.backup.archive import SNAPSHOT, BackupError, Writer
+from deploy.backup.archive import ENCRYPTION, SNAPSHOT, BackupError, Writer
 from deploy.backup.programs import Failed, Way
-from deploy.plan.units import ETCDCTL, Unit, units_for
+from deploy.plan.units import ETC, ETCDCTL, Unit, units_for
 from deploy.topology import Host, Topology
 
 # A member answers this read only with a quorum, and only once it has applied all acknowledged writes.
@@ -31,13 +31,25 @@ REVISIONS = 1_000_000_000
 
 
 def save(topology: Topology, way: Way, writer: Writer, say: Callable[[str], None]) -> None:
-    """Add a snapshot of the first member that is known to be up to date. Raises BackupError, OSError."""
+    """Add a snapshot of the first member that is known to be up to date. Raises BackupError, OSError.
+
+    The key of its Secrets comes from the same host, where the user may have rotated it.
+    """
+    host = _save_snapshot(topology, way, writer, say)
+    try:
+        with writer.member(ENCRYPTION) as file:
+            programs.append(way(host, f"cat {ETC}/{ENCRYPTION}"), file)
+    except (HostDown, Failed) as error:
+        raise BackupError(f"{host.name}: its encryption key cannot be read: {error}") from None
+
+
+def _save_snapshot(topology: Topology, way: Way, writer: Writer, say: Callable[[str], None]) -> Host:
     troubles: dict[str, str] = {}
     for host in list(topology.by_role("controller")) * ROUNDS:
         try:
             with writer.member(SNAPSHOT) as file:
                 programs.append(way(host, SAVE), file)
-            return
+            return host
         except HostDown:
             troubles[host.name] = "it is down"
         except Failed as error:

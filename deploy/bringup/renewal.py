@@ -11,8 +11,9 @@ from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from deploy.access.control import Control
-from deploy.hosts import start as hosts
 from deploy.hosts import staticpods
+from deploy.hosts.edits import Edits
+from deploy.hosts.files import write_unedited
 from deploy.plan.units import Unit
 
 
@@ -52,8 +53,9 @@ def renew(
 
     Raises HostDown, Refused, OSError.
     """
-    fresh = outdated(root, files)
-    hosts.write_files(root, fresh)
+    edits = Edits(root, runs=True)
+    fresh = edits.without_edited(outdated(root, files))
+    write_unedited(edits, fresh)
     names = users(root, units, fresh) if fresh else []
     restart(control, names)
     pods = users(root, static, fresh) if fresh else []

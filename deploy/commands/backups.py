@@ -8,6 +8,7 @@ from pathlib import Path
 from deploy.access.goals import Reporter
 from deploy.backup import archive, restoring, saving
 from deploy.commands.context import Context
+from deploy.hosts.edits import Edits
 from deploy.machines import backup as on_machines
 from deploy.machines.up import Up
 from deploy.system import invoker
@@ -48,6 +49,10 @@ def _save(context: Context, source: saving.Source) -> int:
 
 
 def save(context: Context) -> int:
+    for host in context.topology.hosts:
+        edited = Edits(context.state.host(host.name)).edited()
+        if lost := [path for path in edited if not path.endswith(f"/{archive.ENCRYPTION}")]:
+            print(f"{host.name}: a backup does not have your edits of {', '.join(lost)}")
     return _save(context, saving.of_lab(context.topology, context.state))
 
 

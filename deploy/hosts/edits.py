@@ -1,7 +1,7 @@
 """Tells the files that `up` has written on a host from those that someone has edited there. Edits stay.
 
-The host keeps a digest of each such file in RECORD. Keys, certificates and kubeconfigs are not among them:
-`up` must be able to renew those.
+The host keeps a digest of each such file in RECORD. Certificates, their keys and kubeconfigs are not among
+them: `up` must be able to renew those. The encryption key is: without it, Secrets would be lost.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from deploy.systemd import services
 
 RECORD = "/etc/hardway/written.json"
 FORMAT = 1
-ALWAYS_OURS = (".pem", ".kubeconfig", "/encryption-config.yaml", "/etc/hostname", HOST_ENV)
+ALWAYS_OURS = (".pem", ".kubeconfig", "/etc/hostname", HOST_ENV)
 Files = Mapping[str, tuple[bytes, int]]
 
 

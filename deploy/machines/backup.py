@@ -16,6 +16,7 @@ from deploy.hosts.start import write_files
 from deploy.machines import addonfolders, roster
 from deploy.machines.ssh import Remote, command_line
 from deploy.machines.up import Up, ask, authority
+from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
@@ -45,6 +46,7 @@ def restore(run: Up, file: Path) -> list[str]:
         content, controllers = made.content, topology.by_role("controller")
         for host in controllers:
             store.make_member(content.snapshot, topology, host, content.folder / "members" / host.name)
+        folder.claim(state.root, machines=True)
         restoring.write_keys(content, state.root / "pki")  # by them, `clean` knows the machines as ours
         for host in controllers:
             ask(host, "reserve", authority(state))

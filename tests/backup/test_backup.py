@@ -53,6 +53,8 @@ class Old:
     def way(self, host: Host, script: str) -> Sequence[str]:
         if host.role != "controller":
             raise HostDown(host.name)
+        if script.endswith(archive.ENCRYPTION):
+            return ["cat", str(self.state.root / "pki" / archive.ENCRYPTION)]
         assert script.index(" get ") < script.index("snapshot save")
         good = f"cat {self.snapshot}"
         return ["sh", "-c", good if host.name == "controller-2" else "echo half; echo no answer >&2; exit 1"]
@@ -132,6 +134,15 @@ def test_a_new_cluster_has_all_of_the_old_one(
     assert list(Folders(LAB, state).where()) == ["mine.yaml"]
     assert restore(tmp_path, old.file) == 1
     assert "cluster 'lab' exists already; `hardway clean`" in capsys.readouterr().err
+
+
+def test_the_encryption_key_is_the_one_that_the_controller_uses(old: Old, tmp_path: Path) -> None:
+    def way(host: Host, script: str) -> Sequence[str]:
+        is_key = script == "cat /etc/kubernetes/encryption-config.yaml"
+        return ["echo", f"rotated on {host.name}"] if is_key else old.way(host, script)
+
+    assert restore(tmp_path, old.save(tmp_path / "lab.tar", way=way)) == 0
+    assert (tmp_path / "new/pki/encryption-config.yaml").read_text() == "rotated on controller-2\n"
 
 
 def test_other_tools_read_the_file(old: Old, tmp_path: Path) -> None:

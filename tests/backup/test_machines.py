@@ -12,6 +12,7 @@ from deploy.backup import volumes
 from deploy.images import stored
 from deploy.machines import backup, ssh
 from deploy.machines.up import Up
+from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host
 from tests.backup.test_backup import LAB, Old, old
@@ -41,4 +42,5 @@ def test_machines_get_their_parts_and_keep_older_volumes(
     assert (tmp_path / "controller-1/etcd/member/db").is_file()
     assert len(stored.current(state.images)) == 2
     assert backup.source(LAB, state, with_volumes=False).addons == {"mine.yaml": b"kind: List"}
+    assert folder.examine(state.root).machines, "`clean` without the topology would lose their keys"
     assert said[0].endswith("`hardway up` starts it.")

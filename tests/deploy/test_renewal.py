@@ -12,7 +12,9 @@ import pytest
 from deploy.access.control import Control
 from deploy.bringup import doctor, renewal
 from deploy.bringup.plan import Plan
+from deploy.hosts import files
 from deploy.hosts import start as hosts
+from deploy.hosts.edits import Edits
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from pki import layout
@@ -78,3 +80,27 @@ def test_daemons_get_certificates_that_replace_expiring_ones(
     assert certificates
     assert [path for path in certificates if load_certificate(path).not_valid_after_utc < soon] == []
     assert renew() == []
+
+
+def test_an_encryption_key_that_was_changed_on_a_host_is_never_replaced(tmp_path: Path) -> None:
+    """Secrets that it has encrypted would be lost."""
+    run, root, host = Plan(LAB, State("lab", tmp_path / "state")), tmp_path / "root", LAB.hosts[0]
+    inventory = layout.generate(run.state.root, LAB.cluster_names())
+    key, source = root / "etc/kubernetes/encryption-config.yaml", inventory.path("encryption-config.yaml")
+
+    def start() -> None:
+        files.prepare(root, run.files(host, doctor.machine()), ())
+
+    def renew() -> list[str]:
+        given = inventory.host_files(host.name)
+        return renewal.renew(cast(Control, Supervisor()), root, run.units(host), given)
+
+    start()
+    for comment in ("# changed in the state folder\n", "# once more\n"):
+        source.write_text(source.read_text() + comment)
+        assert renew() == ["apiserver"] and key.read_text() == source.read_text()
+    key.write_text("rotated on the host")
+    assert renew() == []
+    start()
+    assert key.read_text() == "rotated on the host"
+    assert Edits(root).edited() == ["/etc/kubernetes/encryption-config.yaml"]
