@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import ipaddress
 import itertools
@@ -14,7 +15,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from apimachinery.userfiles.nodes import Invalid, Node, reading
+from apimachinery import yamldoc
+from apimachinery.userfiles.nodes import Invalid, Node, content_of, reading
 from deploy.topologyfields import MACHINE, SHORT_NAME, TOPOLOGY, UNITS, USUAL_PODS
 from pki.layout import ClusterNames
 
@@ -28,6 +30,7 @@ REGISTRY_PORT, REGISTRY_PORTS = 5000, range(12000, 15000)
 OVERLAY_MTU = 1500 - 50
 SERVERS = {"docker.io": "registry-1.docker.io"}  # where a server is not called as in the names of its images
 TOPOLOGIES = Path(__file__).parent / "topologies"
+KEPT_BY_A_RELEASE = b"# Written by `hardway`; "  # later files name their format here
 
 
 class TopologyError(ValueError):
@@ -445,14 +448,28 @@ def _check_machines(topology: Topology, balancer: Host) -> None:
         raise Invalid("outside", f"must be {balancer.address}:{API_PORT}, the balancer, or absent")
 
 
-def _read(source: Path | Node) -> Topology:
+def _read(source: Path | Node, base: Path) -> tuple[Topology, Node]:
     with reading(source, TopologyError) as root:
-        return _topology(TOPOLOGY.read(root, ""), source.parent if isinstance(source, Path) else Path())
+        return _topology(TOPOLOGY.read(root, ""), base), root
+
+
+def opened(path: Path) -> tuple[Topology, Node]:
+    """The topology of a file, and its document. Raises TopologyError, OSError.
+
+    A file that a release has kept for a cluster may have blank values and repeated keys, as it could then.
+    """
+    try:
+        return _read(path, path.parent)
+    except TopologyError:
+        if path.is_file() and (content := content_of(path)).startswith(KEPT_BY_A_RELEASE):
+            with contextlib.suppress(ValueError):
+                return _read(Node.of(yamldoc.load(content)), path.parent)
+        raise
 
 
 def parse(document: object) -> Topology:
     """Parse the content of a topology file. Raises TopologyError."""
-    return _read(Node.of(document))
+    return _read(Node.of(document), Path())[0]
 
 
 def closed_by(topology: Topology, word: str) -> Topology:
@@ -467,4 +484,4 @@ def load(path: Path) -> Topology:
 
     Raises TopologyError (with file, line and field), OSError.
     """
-    return closed_by(_read(path), os.environ.get(OUTSIDE_VARIABLE, ""))
+    return closed_by(opened(path)[0], os.environ.get(OUTSIDE_VARIABLE, ""))

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
+from typing import Any
 
 import yaml
 
-from apimachinery.userfiles import nodes
+from apimachinery.userfiles.nodes import Node
 from deploy import topology
 from deploy.plan import folder, sizes
 from deploy.plan.state import State
@@ -20,12 +21,13 @@ from deploy.topology import TOPOLOGIES, TopologyError
 
 DEFAULT = TOPOLOGIES / "lab.yaml"
 KEPT = "topology.yaml"
+HEAD = folder.KEPT_TOPOLOGY + b" in format 2. All commands for this cluster read it.\n"
 
 
 def read(path: Path) -> sizes.Document:
     """Read and check a topology file. Raises TopologyError, OSError."""
-    loaded = topology.load(path)
-    document: sizes.Document = nodes.document(nodes.content_of(path)).plain()
+    loaded, root = topology.opened(path)
+    document: sizes.Document = _plain(root)
     # `sizes` needs these values, however the file spells them.
     document["name"] = loaded.name
     document["network"] = {**(document.get("network") or {}), "router": str(loaded.network.router)}
@@ -34,16 +36,22 @@ def read(path: Path) -> sizes.Document:
     return document
 
 
+def _plain(node: Node, *, in_flags: bool = False) -> Any:
+    """The value of a node. A number in a flag keeps its spelling: 1.30 is another version than 1.3."""
+    if isinstance(node.value, dict):
+        return {key: _plain(each, in_flags=in_flags or key == "flags") for key, each in node.value.items()}
+    if isinstance(node.value, list):
+        return [_plain(each, in_flags=in_flags) for each in node.value]
+    return node.text if in_flags and type(node.value) in (int, float) else node.value
+
+
 def write(root: Path, document: sizes.Document) -> Path:
     """Save a topology in the state directory; return the file. Raises TopologyError, OSError."""
     topology.parse(document)
     folder.claim(root)
     path = root / KEPT
     fresh = path.with_suffix(".new")
-    fresh.write_text(
-        "# Written by `hardway`; all commands for this cluster read it.\n"
-        + yaml.safe_dump(document, sort_keys=False)
-    )
+    fresh.write_bytes(HEAD + yaml.safe_dump(document, sort_keys=False).encode())
     fresh.replace(path)
     return path
 

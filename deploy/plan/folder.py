@@ -206,6 +206,8 @@ def remove(path: Path) -> None:
 
 def _removable(root: Path, mark: Mark) -> Iterator[Path]:
     for name in _names(root):
+        if name == "topology.yaml" and _is_doubtful(root / name):
+            continue  # the user has put it there, so that commands find it
         if fnmatch(name, f".{MARK}.*") or (name in OWN and name not in mark.foreign):
             if any(path.startswith(f"{name}/") for path in mark.foreign):
                 inner = (f"{name}/{each}" for each in _names(root / name))

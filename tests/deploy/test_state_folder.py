@@ -145,3 +145,13 @@ def test_every_path_and_name_of_a_folder_give_one_cluster(tmp_path: Path) -> Non
             pass
     shutil.copytree(first.root, tmp_path / "copy")
     assert State("one", tmp_path / "copy").id != first.id
+
+
+@pytest.mark.parametrize("marked", [False, True])
+def test_a_topology_that_the_user_has_written_stays(tmp_path: Path, marked: bool) -> None:
+    root = fill(tmp_path / "state", LAB)
+    if marked:
+        folder.claim(root)
+    assert folder.empty(fill(root, ["topology.yaml"])) == ["topology.yaml"]
+    (root / "topology.yaml").write_bytes(folder.KEPT_TOPOLOGY)
+    assert folder.empty(root) == []
