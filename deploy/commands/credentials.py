@@ -40,6 +40,8 @@ def pki(context: Context) -> int:
     if context.arguments.action == "generate":
         context.state.make()
         print("\n".join(layout.generate(root, names).changed) or "nothing to do")
+        if advice := userconfig.advice(context.admin_kubeconfig, context.topology.name):
+            print(advice)
         return 0
     now = utc_now()
     found = rows(layout.Inventory(root / "pki", names), now)

@@ -28,7 +28,7 @@ from deploy.machines import roster
 from deploy.machines.place import Machine
 from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask
-from deploy.operate import workers
+from deploy.operate import userconfig, workers
 from deploy.outside import reach, router
 from deploy.plan import sizes
 from deploy.system import offers, packages
@@ -95,6 +95,8 @@ def _with_advice(context: Context) -> Iterator[None]:
 
 
 def _stands(context: Context, report: Reporter, *more: str) -> None:
+    if advice := userconfig.advice(context.admin_kubeconfig, context.topology.name):
+        print(f"\n{advice}")
     print(f"\nThe cluster stands after {report.elapsed:.1f} s. Use it:\n")
     if (kubectl := packages.which("kubectl")) and offers.is_ours(Path(kubectl)):
         print(f"    export PATH=$PATH:{shlex.quote(str(Path(kubectl).parent))}")

@@ -7,8 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import yaml
-
+from apimachinery import yamldoc
 from deploy.system import invoker
 from pki import kubeconfig
 
@@ -71,8 +70,8 @@ def _write(file: Path, document: Document) -> None:
     fresh = target.with_name(f".{target.name}.hardway")
     fresh.unlink(missing_ok=True)
     descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    with os.fdopen(descriptor, "w") as stream:
-        yaml.safe_dump(document, stream, sort_keys=False)
+    with os.fdopen(descriptor, "wb") as stream:
+        stream.write(yamldoc.write(document))  # it quotes text that kubectl would read as a number
     fresh.replace(target)
 
 
@@ -85,11 +84,31 @@ def merge(admin: Path, cluster: str) -> tuple[Path, str]:
     return file, name
 
 
+def _entry(document: Mapping[str, Any], inner: str, name: str) -> Any:
+    """The content of the cluster or user with this name, or None."""
+    return next(
+        (each.get(inner) for each in document.get(f"{inner}s") or () if each.get("name") == name), None
+    )
+
+
+def advice(admin: Path, cluster: str) -> str:
+    """A sentence if the user's context for this cluster has other certificates than the cluster has now."""
+    name = context_name(cluster)
+    try:
+        file = path(admin)
+        found, wanted = _read(file), merged({}, _read(admin), name)
+        is_ours = _entry(found, "cluster", name)["server"] == _entry(wanted, "cluster", name)["server"]
+    except (ValueError, OSError, KeyError, TypeError):  # there is no such context
+        return ""
+    if not is_ours or _entry(found, "user", name) == _entry(wanted, "user", name):
+        return ""
+    return f"The context {name} in {file} has older certificates: `hardway kubeconfig --merge` renews it."
+
+
 def forget(admin: Path, cluster: str) -> None:
     """Remove the context if it belongs to this cluster. Raises ValueError, OSError."""
     file, name = path(admin), context_name(cluster)
     found, ours = _read(file), _read(admin)
-    mine = next((each["user"] for each in found.get("users") or () if each.get("name") == name), None)
-    if mine is not None and ours and mine == ours["users"][0]["user"]:
+    if ours and _entry(found, "user", name) == ours["users"][0]["user"]:
         with invoker.acting():
             _write(file, without(found, name))

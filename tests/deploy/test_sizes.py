@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from apimachinery import yamldoc
 from deploy.bringup import clusters, doctor
 from deploy.cli import main
 from deploy.labs import text
@@ -18,7 +19,7 @@ from deploy.operate import userconfig
 from deploy.outside import claim
 from deploy.plan import sizes
 from deploy.plan.state import Busy, State
-from deploy.topology import TOPOLOGIES, TopologyError, parse
+from deploy.topology import TOPOLOGIES, TopologyError, load, parse
 from tests.ports import free_port
 
 LAB = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
@@ -192,3 +193,69 @@ def test_the_labs_refuse_another_number_of_controllers(tmp_path: Path) -> None:
     small = parse(sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
     with pytest.raises(ValueError, match="for 3 controllers; this cluster has 1"):
         prepare(small, State("lab", tmp_path), text.load()[7])
+
+
+def test_a_resized_topology_keeps_the_spelling_of_flags(tmp_path: Path) -> None:
+    flags = "units: {apiserver: {flags: {emulated-version: 1.30, modes: [0644, 1e3]}}}\n"
+    file = clusters.write(tmp_path, sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
+    file.write_text(file.read_text().replace("units: {}\n", "") + flags)
+    grown = load(clusters.settle_up(None, None, tmp_path, None, 2))
+    assert grown.units["apiserver"].flags == {"emulated-version": "1.30", "modes": "0644,1e3"}
+
+
+@pytest.mark.parametrize(
+    "edit", ["units:\n  kubelet:\n    flags:\n      v:\n", "runtime: auto\nruntime: embedded\n"]
+)
+def test_a_topology_that_a_release_kept_opens_as_it_did_there(tmp_path: Path, edit: str) -> None:
+    file = clusters.write(tmp_path, sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
+    head, _, rest = file.read_text().replace("units: {}\n", "").partition("\n")
+    file.write_text(f"{head}\n{rest}{edit}")
+    with pytest.raises(TopologyError, match=r"topology.yaml:\d+: "):
+        load(file)
+    file.write_text(f"# Written by `hardway`; all commands for this cluster read it.\n{rest}{edit}")
+    as_released = parse(yaml.safe_load(file.read_text()))
+    assert parse(clusters.read(clusters.find(None, None, tmp_path))) == as_released
+    assert (load(file).units, load(file).runtime) == (as_released.units, as_released.runtime)
+    file.write_text(f"{file.read_text()}colour: red\n")
+    with pytest.raises(TopologyError, match=r"topology.yaml:\d+: "):
+        load(file)
+
+
+def test_a_refused_restore_leaves_the_topology_alone(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = clusters.write(tmp_path, sizes.sized(clusters.read(clusters.DEFAULT), 1, 2))
+    before = file.read_text()
+    (tmp_path / "pki").mkdir()
+    assert main(["--state", str(tmp_path), "restore", "lab.tar", "--workers=3"]) == 1
+    assert "exists already" in capsys.readouterr().err and file.read_text() == before
+
+
+@pytest.mark.parametrize("word", ["y", "n", "012345678901", "1e3", "0o17", "on", "2026-01-01"])
+def test_text_in_the_users_kubeconfig_stays_text_for_kubectl(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, word: str
+) -> None:
+    own, cluster = tmp_path / "config", tmp_path / "admin"
+    own.write_text(f'users: [{{name: "{word}", user: {{exec: {{args: ["{word}"]}}}}}}]')
+    cluster.write_text(yaml.safe_dump(admin("lab")))
+    monkeypatch.setenv("KUBECONFIG", str(own))
+    userconfig.merge(cluster, "lab")
+    assert yamldoc.load(own.read_bytes())["users"][0] == {"name": word, "user": {"exec": {"args": [word]}}}
+
+
+def test_a_context_with_old_certificates_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def said(*words: str) -> str:
+        assert main(["--state", str(tmp_path / "state"), *words]) == 0
+        return capsys.readouterr().out
+
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    clusters.write(tmp_path / "state", sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
+    assert "--merge" not in said("pki", "generate")
+    said("kubeconfig", "--merge")
+    assert "--merge" not in said("pki", "generate")
+    (tmp_path / "state/pki/admin.pem").unlink()
+    assert "hardway-lab" in (advice := said("pki", "generate")) and "`hardway kubeconfig --merge`" in advice
+    said("kubeconfig", "--merge")
+    assert "--merge" not in said("pki", "generate")

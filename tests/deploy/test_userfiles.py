@@ -272,6 +272,22 @@ def test_base64_may_be_wrapped(style: str, file: Path) -> None:
     assert KINDS["kubeconfig"].of(file, CONFIG.replace(encoded, wrapped)).ca_pem == b"CA" * 90
 
 
+def test_a_kubeconfig_may_have_every_field_of_client_go(file: Path) -> None:
+    def blank(names: str) -> dict[str, object]:
+        return {**dict.fromkeys(names.split()), "extensions": [{"name": "a", "extension": {"b": 1}}]}
+
+    document = yaml.safe_load(CONFIG) | blank("preferences")
+    document["contexts"][0]["context"] |= blank("namespace")
+    document["clusters"][0]["cluster"] |= blank(
+        "tls-server-name insecure-skip-tls-verify certificate-authority proxy-url disable-compression"
+    )
+    document["users"][0]["user"] |= blank(
+        "client-certificate client-key token tokenFile as as-uid as-groups as-user-extra username password "
+        "auth-provider exec"
+    )
+    assert KINDS["kubeconfig"].of(file, yaml.safe_dump(document)) == KINDS["kubeconfig"].of(file, CONFIG)
+
+
 def test_entries_of_a_kubeconfig_for_other_tools_do_no_harm(file: Path) -> None:
     other = "users:\n- {name: cloud, user: {exec: {command: login}, new-field: 1}}\n"
     assert KINDS["kubeconfig"].of(file, CONFIG.replace("users:\n", other)).key_pem == b"KEY"
