@@ -4,3 +4,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 """The folder that has all rooms: a checkout, or a part of the installed package."""
+UMASK = 0o022
+"""Hosts and their daemons inherit it. With a caller's 077, containers could read their files only as root.
+
+Keys, and the folders that have some, get their modes explicitly.
+"""

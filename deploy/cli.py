@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
+from deploy import UMASK
 from deploy.access import runtimes
 from deploy.access.api import APIError, Unreachable
 from deploy.access.control import HostDown, Refused
@@ -119,6 +120,7 @@ def main(argv: Sequence[str] | None = None, others: Mapping[str, str] = NONE) ->
     arguments = parsing.parse(parser(others), words)
     commands = {command.name: command for group in _groups(others).values() for command in group}
     os.environ["PATH"] = packages.search_path(os.environ.get("PATH", ""))
+    callers_umask = os.umask(UMASK)
     try:
         return _run(commands[arguments.verb], arguments, lambda: main(argv, others))
     except EXPECTED as error:
@@ -129,6 +131,7 @@ def main(argv: Sequence[str] | None = None, others: Mapping[str, str] = NONE) ->
         return 130
     finally:
         rights.give_back()
+        os.umask(callers_umask)
 
 
 if __name__ == "__main__":

@@ -113,12 +113,13 @@ def read_images(files: Files, machine: Platform | None = None) -> list[Image]:
     """The images for a machine, by default this one. Raises BadImage, OSError."""
     machine = machine or platforms.ours()
     with _well_formed():
-        if files.has("index.json"):
-            found = _of_index(files, machine)
-        elif files.has("manifest.json"):
-            found = [_of_docker(files, entry, machine) for entry in _json(files, "manifest.json")]
-        else:
+        if not files.has("index.json") and not files.has("manifest.json"):
             raise BadImage("no image is in there: neither index.json (OCI) nor manifest.json (Docker)")
+        found = _of_index(files, machine) if files.has("index.json") else []
+        if not found and files.has(
+            "manifest.json"
+        ):  # Docker 25 leaves an image without a tag out of the index
+            found = [_of_docker(files, entry, machine) for entry in _json(files, "manifest.json")]
     if not found:
         raise BadImage("no image is in there: its index lists none")
     return found

@@ -15,6 +15,8 @@ from typing import IO
 
 from deploy.images.errors import LoadError
 from deploy.images.folder import EXAMPLE
+from deploy.system import invoker
+from deploy.system.invoker import Account
 from ociimage import streams
 from ociimage.files import Files, Folder, Tar
 from ociimage.reference import full_name
@@ -28,17 +30,21 @@ class ToolError(LoadError):
 
 @dataclass(frozen=True)
 class Tool:
-    """A program that stores images, and its command that writes one to standard output."""
+    """A program that stores images, and its command that writes one to standard output.
+
+    One that is `personal` may have a store for each account.
+    """
 
     name: str
     save: tuple[str, ...]
     full_names: bool = False
+    personal: bool = False
 
 
 _CTR = ("ctr", "--connect-timeout", "2s", "-n")
 TOOLS = (
-    Tool("docker", ("docker", "image", "save")),
-    Tool("podman", ("podman", "save", "--quiet", "--format", "docker-archive")),
+    Tool("docker", ("docker", "image", "save"), personal=True),
+    Tool("podman", ("podman", "save", "--quiet", "--format", "docker-archive"), personal=True),
     Tool("containerd", (*_CTR, "default", "images", "export", "-"), full_names=True),
     Tool("containerd (k8s.io)", (*_CTR, "k8s.io", "images", "export", "-"), full_names=True),
 )
@@ -102,19 +108,27 @@ def _spooled(
     return file
 
 
+def _stores() -> Iterator[tuple[Tool, Account | None]]:
+    """The installed tools. Under sudo, the user's own store comes before that of root."""
+    user = invoker.sudoer()
+    for tool in TOOLS:
+        if shutil.which(tool.save[0]):
+            if user and tool.personal:
+                yield tool, user
+            yield tool, None
+
+
 def _saved(
     name: str, directory: Path, on_bytes: Callable[[int], None], stack: contextlib.ExitStack
 ) -> IO[bytes]:
     """The archive of an image, from the first container tool that has it."""
     said: list[str] = []
-    for tool in TOOLS:
-        if shutil.which(tool.save[0]) is None:
-            continue
+    for tool, user in _stores():
         command = [*tool.save, full_name(name) if tool.full_names else name]
         try:
-            return _output(command, tool.name, directory, on_bytes, stack)
+            return _output(command, user, directory, on_bytes, stack)
         except ToolError as error:
-            said.append(f"  {error}")
+            said.append(f"  {tool.name} as {user.name}: {error}" if user else f"  {tool.name}: {error}")
     reasons = "\n".join(said) or "  neither docker, podman nor containerd is installed"
     if Path(name).is_dir():
         raise LoadError(f"this folder is no OCI layout. To put its files on a base image, add: {EXAMPLE}")
@@ -123,14 +137,17 @@ def _saved(
 
 def _output(
     command: list[str],
-    trouble: str,
+    user: Account | None,
     directory: Path,
     on_bytes: Callable[[int], None],
     stack: contextlib.ExitStack,
 ) -> IO[bytes]:
     """The whole output of a program. Raises ToolError with the last line of its error output."""
     words = stack.enter_context(tempfile.TemporaryFile(dir=directory))  # noqa: SIM115
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=words) as process:
+    rights = invoker.running_as(user) if user else {}
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=words, **rights
+    ) as process:
         assert process.stdout is not None
         try:
             file = _spooled(process.stdout, directory, on_bytes, stack)
@@ -140,5 +157,5 @@ def _output(
     if process.returncode != 0:
         words.seek(0)
         last = words.read().decode(errors="replace").strip().splitlines()[-1:] or ["no reason given"]
-        raise ToolError(f"{trouble}: {last[0]}")
+        raise ToolError(last[0])
     return file

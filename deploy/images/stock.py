@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from componentbase import installed
+from deploy import UMASK
 from deploy.images import nodes, shared, standard
 from deploy.images.standard import Archive, ImageError
 
@@ -115,6 +116,7 @@ def _run(*command: str) -> None:
 
 
 if __name__ == "__main__" and os.geteuid() == 0 and sys.prefix != sys.base_prefix:
+    os.umask(UMASK)
     try:
         build(Path(__file__).resolve().parents[2])
     except (ImageError, OSError) as error:

@@ -52,7 +52,10 @@ def objection(names: Sequence[str], archives: Path) -> str:
             return f"that would replace or remove {', '.join(replaced)}"
         debs.run([*debs.APT, "-o", f"Dir::Cache::archives={archives}", "--download-only", *INSTALL, *names])
         files = debs.files_in(archives)
-        services = [name for name in added if name not in names and _has_service(files[name])]
+        others = [name for name in added if name not in names]
+        if unseen := [name for name in others if name not in files]:  # apt copies none of a `file:` source
+            return f"it is not known whether {', '.join(unseen)} would add a service"
+        services = [name for name in others if _has_service(files[name])]
     except DebError as error:
         return str(error)
     return f"that would add the services of {', '.join(services)}" if services else ""

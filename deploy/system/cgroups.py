@@ -140,13 +140,13 @@ def join(hierarchies: Hierarchies, path: str) -> None:
 
 
 def processes(hierarchies: Hierarchies, path: str) -> set[int]:
-    """All processes at or below `path`."""
+    """All processes at or below `path`. Version 2 lists those of another PID namespace as 0."""
     found: set[int] = set()
     for root in hierarchies.everywhere:
         for directory, _, _ in os.walk(root / path.lstrip("/")):
             with contextlib.suppress(OSError):
                 found.update(int(pid) for pid in (Path(directory) / "cgroup.procs").read_text().split())
-    return found
+    return found - {0}
 
 
 def kill(hierarchies: Hierarchies, path: str) -> int:

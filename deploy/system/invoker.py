@@ -8,6 +8,7 @@ import pwd
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 
 @dataclass(frozen=True)
@@ -22,6 +23,11 @@ class Account:
     @property
     def groups(self) -> list[int]:
         return os.getgrouplist(self.name, self.gid)
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """The variables that tell programs whose they are."""
+        return {"USER": self.name, "LOGNAME": self.name, "HOME": str(self.home or "/")}
 
 
 def account(uid: int) -> Account:
@@ -76,7 +82,14 @@ def become(user: Account) -> None:
     os.setgroups(user.groups)
     os.setgid(user.gid)
     os.setuid(user.uid)
-    os.environ.update(USER=user.name, LOGNAME=user.name, HOME=str(user.home or "/"))
+    os.environ.update(user.variables)
+
+
+def running_as(user: Account) -> dict[str, Any]:
+    """The arguments of `subprocess` with which root starts a program as this user."""
+    session = Path(f"/run/user/{user.uid}")
+    variables = os.environ | user.variables | ({"XDG_RUNTIME_DIR": str(session)} if session.is_dir() else {})
+    return {"user": user.uid, "group": user.gid, "extra_groups": user.groups, "env": variables, "cwd": "/"}
 
 
 def make_folders(path: Path) -> None:

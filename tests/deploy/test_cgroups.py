@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, remove
+from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, processes, remove
 from tests.needs import require
 
 V1 = """\
@@ -65,3 +65,10 @@ def test_what_is_frozen_dies_too(frozen: tuple[str, subprocess.Popen[bytes]]) ->
     assert kill(find(), path) == 1
     assert process.wait(60) == -9
     assert remove(find(), path) == []
+
+
+def test_a_process_of_another_pid_namespace_is_not_taken_for_our_own_group(tmp_path: Path) -> None:
+    """Version 2 lists it as 0, and a signal to 0 reaches the caller's pipeline or script."""
+    (tmp_path / "lab").mkdir()
+    (tmp_path / "lab/cgroup.procs").write_text("0\n17\n")
+    assert processes(Hierarchies(2, (tmp_path,)), "/lab") == {17}

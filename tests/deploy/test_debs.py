@@ -131,6 +131,15 @@ def test_only_a_package_that_just_adds_files_is_installed(monkeypatch: pytest.Mo
     assert [apt.candidate(name) for name in ("old", "absent", "ol.")] == ["1", "", ""]
 
 
+def test_a_package_that_cannot_be_looked_at_is_not_installed(
+    repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "etc/sources.list").write_text(f"deb [trusted=yes] file:{repository} ./\n")
+    monkeypatch.setattr(apt, "_install", lambda *_: pytest.fail("nothing may be installed"))
+    apt.update()
+    assert apt.add(["client"]) == {"client": "it is not known whether daemon would add a service"}
+
+
 @pytest.mark.usefixtures("repository")
 @pytest.mark.parametrize(("uid", "way"), [(0, Way.UNPACK), (1000, Way.EITHER)])
 def test_a_service_and_the_packages_of_a_user_are_unpacked_and_run_with_their_libraries(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -10,9 +11,13 @@ from pathlib import Path
 import pytest
 
 from deploy.bringup import rights
+from deploy.cli import main
+from deploy.images import sources
+from deploy.images.errors import LoadError
 from deploy.operate import userconfig
 from deploy.plan.state import State
 from deploy.system import invoker, trials
+from tests.deploy import archives
 
 pytestmark = pytest.mark.needs("root")
 
@@ -118,3 +123,35 @@ def test_folders_of_root_are_given_back_unless_they_are_closed(home: Path) -> No
     invoker.give_back(home, invoker.account(USER), "__pycache__")
     given = sorted(str(each.relative_to(home)) for each in home.rglob("*") if each.stat().st_uid == USER)
     assert given == ["room/__pycache__", "room/__pycache__/file"]
+
+
+def test_an_image_comes_from_the_store_of_the_user_behind_sudo(
+    home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """podman has a store for each account, and so has Docker without root."""
+    archive = archives.oci(home / "web.tar", "localhost/web:1")
+    (home / "podman").write_text(
+        f'#!/bin/sh\n[ "$5" = "of-$(/usr/bin/id -u)" ] && exec /bin/cat "$HOME/{archive.name}"\n'
+        "echo unknown >&2; exit 1\n"
+    )
+    (home / "podman").chmod(0o755)
+    monkeypatch.setenv("PATH", str(home))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    with sources.opened(f"of-{USER}", tmp_path, lambda _: None) as files:
+        assert files.has("index.json")
+    shutil.copy(archive, tmp_path)
+    with sources.opened("of-0", tmp_path, lambda _: None) as files:
+        assert files.has("index.json")
+    refusal = pytest.raises(LoadError, match=f"podman as {USER}: unknown\n  podman: unknown")
+    with refusal, sources.opened("absent", tmp_path, lambda _: None):
+        pass
+
+
+def test_the_umask_of_the_caller_closes_no_file_of_the_cluster(tmp_path: Path) -> None:
+    """Hosts and their daemons inherit it. With 077, a container that is not root cannot read /etc/hosts."""
+    before = os.umask(0o077)
+    try:
+        assert main(["--state", str(tmp_path), "load", str(archives.oci(tmp_path.parent / "a", "a:1"))]) == 0
+    finally:
+        assert os.umask(before) == 0o077
+    assert [path.stat().st_mode & 0o777 for path in (tmp_path, tmp_path / "images")] == [0o700, 0o755]

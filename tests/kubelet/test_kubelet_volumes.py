@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from componentbase import linux
+from deploy.system import trials
 from kubelet.base import beneath
 from kubelet.linux import atomic
 from kubelet.linux.atomic import File
@@ -99,6 +100,20 @@ def test_files_of_a_volume_are_never_written_through_a_link(tmp_path: Path) -> N
     atomic.write(volume, {"a/b": File(b"1")})
     assert visible(volume) == {"a/b": b"1"}
     assert list(outside.iterdir()) == []
+
+
+@pytest.mark.needs("root")
+def test_a_token_is_written_in_a_lab_that_has_only_one_user(tmp_path: Path) -> None:
+    def write() -> None:
+        linux.unshare(linux.CLONE_NEWUSER)
+        for name, text in (("uid_map", "0 0 1"), ("setgroups", "deny"), ("gid_map", "0 0 1")):
+            Path("/proc/self", name).write_text(text)
+        host.make_directory(tmp_path / "volume", 65534)
+        atomic.write(tmp_path / "volume", {"token": File(b"1", 0o600, owner=65534)}, group=65534)
+        host.hand_to(tmp_path / "volume", 65534)
+
+    assert trials.in_child(write) == ""
+    assert visible(tmp_path / "volume") == {"token": b"1"}
 
 
 @pytest.mark.parametrize("path", ["../x", "/x", "a/../../x", "..data", ""])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import tarfile
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,6 +13,7 @@ from ociimage import platforms
 from ociimage.errors import BadImage, Missing, OtherPlatform
 from ociimage.files import Tar
 from ociimage.layout import Image, read_images
+from tests.deploy import archives
 from tests.ociimage.making import Layout, named, on
 
 
@@ -108,3 +110,13 @@ def test_settings_of_a_wrong_type_are_refused(settings: dict[str, Any]) -> None:
     layout = Layout()
     with pytest.raises(BadImage, match=f"{next(iter(settings))} has a wrong type"):
         read(layout, layout.image(architecture="amd64", config=settings))
+
+
+def test_an_image_that_only_dockers_own_list_has_is_found() -> None:
+    archive = io.BytesIO(archives.docker())
+    with tarfile.open(fileobj=archive, mode="a") as tar:
+        index, content = tarfile.TarInfo("index.json"), b'{"schemaVersion": 2, "manifests": null}'
+        index.size = len(content)
+        tar.addfile(index, io.BytesIO(content))
+    [image] = read_images(Tar(io.BytesIO(archive.getvalue())))
+    assert image.config["config"] == {"Cmd": ["/a"]}

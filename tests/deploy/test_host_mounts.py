@@ -1,0 +1,44 @@
+"""Hosts share their mounts, as systemd does. The router does not: slirp4netns could not enter its sandbox."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from componentbase import linux
+from deploy.hosts import start
+from deploy.outside.plan import router_host
+from deploy.plan import mounts
+from deploy.plan import state as state_module
+from deploy.plan.state import State
+from deploy.system import trials
+from deploy.topology import ROUTER, TOPOLOGIES, load
+
+LAB = load(TOPOLOGIES / "lab.yaml")
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(("name", "shared"), [("worker-0", True), (ROUTER, False)])
+def test_all_mounts_of_a_host_are_shared_and_none_of_the_router(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, shared: bool
+) -> None:
+    monkeypatch.setattr(state_module, "RUN", tmp_path / "run")
+    host = router_host(LAB) if name == ROUTER else LAB.host(name)
+    state = State("lab", tmp_path / "state")
+    plan = start.HostPlan(host=host, units=(), files={}, own_network=name != ROUTER)
+    state.make()
+    state.run.mkdir(parents=True)
+    for place in (state.socket(name), state.router_netns):
+        place.touch()
+    start.prepare(state, plan)
+
+    def look() -> None:
+        table = os.open(mounts.OWN, os.O_RDONLY)
+        linux.unshare(linux.CLONE_NEWNS)
+        start._mount_tree(state, plan, table)
+        lines = mounts.OWN.read_text().splitlines()
+        assert lines and [line for line in lines if (" shared:" in line) != shared] == []
+
+    assert trials.in_child(look) == ""
