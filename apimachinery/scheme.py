@@ -164,6 +164,7 @@ class Scheme:
         self._by_resource: dict[tuple[str, str, str], Kind] = {}
         self._by_kind: dict[tuple[str, str, str], Kind] = {}
         self._by_version: dict[tuple[str, str], tuple[Kind, ...]] = {}
+        self._by_prefix: dict[str, dict[tuple[str, str, str], Kind]] = {}
         for kind in kinds:
             self.add(kind)
 
@@ -175,6 +176,7 @@ class Scheme:
         self._by_resource[key] = kind
         self._by_kind[(kind.group, kind.version, kind.kind)] = kind
         self._by_version[key[:2]] = (*self.kinds_of(*key[:2]), kind)
+        self._by_prefix.setdefault(kind.storage_prefix, {})[key] = kind
 
     def remove(self, kind: Kind) -> None:
         """Remove a kind, for custom resources."""
@@ -183,6 +185,13 @@ class Scheme:
         item = (kind.group, kind.version)
         if left := tuple(each for each in self._by_version.pop(item) if each.resource != kind.resource):
             self._by_version[item] = left
+        del self._by_prefix[kind.storage_prefix][(*item, kind.resource)]
+        if not self._by_prefix[kind.storage_prefix]:
+            del self._by_prefix[kind.storage_prefix]
+
+    def equivalents(self, kind: Kind) -> list[Kind]:
+        """The other versions of the same stored objects."""
+        return [each for each in self._by_prefix.get(kind.storage_prefix, {}).values() if each is not kind]
 
     def kinds_of(self, group: str, version: str) -> tuple[Kind, ...]:
         return self._by_version.get((group, version), ())

@@ -183,7 +183,12 @@ class Server:
         self.last_uses = LastUses(self.registry, secrets)
         legacy = LegacyTokens(self.token_keys, self._find, self.last_uses.note)
         return tokens.Verifier(
-            values.service_account_issuer, self.token_keys, audiences, self._find_uid, legacy=legacy.user
+            values.service_account_issuer,
+            self.token_keys,
+            audiences,
+            self._find_uid,
+            legacy=legacy.user,
+            catch_up=lambda: self.registry.reader.reach(""),
         )
 
     def _find(self, resource: str, namespace: str, name: str) -> dict[str, Any] | None:

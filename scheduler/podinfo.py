@@ -19,7 +19,7 @@ from typing import Any
 
 import orjson
 
-from apimachinery import quantity
+from apimachinery import quantity, quota
 from apimachinery.objects import Object
 
 CPU = "cpu"
@@ -425,38 +425,6 @@ def _owner(meta: Object) -> tuple[str, str] | None:
     return None
 
 
-def _as_held(spec: Object, status: Object) -> Object:
-    """The spec with the requests that the pod holds on its node.
-
-    During a resize these are the largest of the wanted, the allocated and the applied ones. Those of an
-    infeasible resize do not count, because the node never grants them.
-    """
-    if not status.get("containerStatuses"):
-        return spec
-    infeasible = any(
-        each["type"] == "PodResizePending" and each.get("reason") == "Infeasible"
-        for each in status.get("conditions") or ()
-    )
-
-    def held(part: Object, told: Object) -> Object:
-        if "resources" not in told:
-            return part
-        sources = [(told["resources"] or {}).get("requests"), told.get("allocatedResources")]
-        if not infeasible:
-            sources.append((part.get("resources") or {}).get("requests"))
-        pairs = [pair for source in sources for pair in (source or {}).items()]
-        largest = dict(sorted(pairs, key=lambda pair: amount(pair[0], str(pair[1]))))
-        return {**part, "resources": {"requests": largest}}
-
-    statuses = {
-        s["name"]: s for s in (*status["containerStatuses"], *(status.get("initContainerStatuses") or ()))
-    }
-    out = dict(held(spec, status) if spec.get("resources") else spec)
-    for kind in ("containers", "initContainers"):
-        out[kind] = [held(each, statuses.get(each["name"], {})) for each in spec.get(kind) or ()]
-    return out
-
-
 def compile_pod(pod: Object) -> PodInfo:
     """The PodInfo of a Pod object."""
     meta, spec, status = pod["metadata"], pod.get("spec") or {}, pod.get("status") or {}
@@ -473,5 +441,5 @@ def compile_pod(pod: Object) -> PodInfo:
         started=status.get("startTime") or "",
         nominated_node=status.get("nominatedNodeName") or "",
         generation=meta.get("generation") or 0,
-        **_shared_part(_signature(namespace, meta.get("labels") or {}, _as_held(spec, status))),
+        **_shared_part(_signature(namespace, meta.get("labels") or {}, quota.as_held(pod, "requests"))),
     )

@@ -36,13 +36,20 @@ class EscalationCheck(Plugin):
         assert call.obj is not None
         if call.old is not None and _significant(call.old) == _significant(call.obj):
             return
+        try:
+            self._verify(call, call.obj)
+        except errors.StatusError:  # another server may just have stored the role, or the user's rights
+            await self.context.registry.reader.reach("")
+            self._verify(call, call.obj)
+
+    def _verify(self, call: Call, obj: Object) -> None:
         if call.kind.resource in ROLES:
             # An aggregated role may get any rule later.
-            gathers = any(each.get("aggregationRule") for each in (call.old or {}, call.obj))
-            wanted = [*rules_of(call.obj), *(EVERYTHING if gathers else ())]
+            gathers = any(each.get("aggregationRule") for each in (call.old or {}, obj))
+            wanted = [*rules_of(obj), *(EVERYTHING if gathers else ())]
             self._check(call, "escalate", call.kind.resource, call.name, wanted)
         elif call.kind.resource in BINDINGS:
-            ref = call.obj.get("roleRef") or {}
+            ref = obj.get("roleRef") or {}
             resource = "clusterroles" if ref.get("kind") == "ClusterRole" else "roles"
             rules = self.context.rbac.role_rules(ref.get("kind", ""), call.namespace, ref.get("name", ""))
             self._check(call, "bind", resource, ref.get("name", ""), rules)

@@ -6,7 +6,7 @@ object is then converted to the version in the rule.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -30,11 +30,10 @@ class Matcher:
     def __init__(self, context: Context, call: Call) -> None:
         self._context = context
         self._call = call
-        self._namespace_labels = namespace_labels(context, call)
 
     async def match(self, resources: Mapping[str, Any]) -> Call | None:
         """The call in the version of the matching rule; None if no rule matches."""
-        if not self._selected(resources) or self._excluded(resources):
+        if not await selected(self._context, resources, self._call) or self._excluded(resources):
             return None
         exact = resources.get("matchPolicy") == "Exact"
         return await as_matched(self._context, self._call, resources.get("resourceRules") or (), exact=exact)
@@ -45,21 +44,19 @@ class Matcher:
         Without rules in it, only the selectors and `excludeResourceRules` count.
         """
         if not resources.get("resourceRules"):
-            return self._selected(resources) and not self._excluded(resources)
+            return await selected(self._context, resources, self._call) and not self._excluded(resources)
         return await self.match(resources) is not None
-
-    def _selected(self, resources: Mapping[str, Any]) -> bool:
-        return selected(resources, self._call, self._namespace_labels)
 
     def _excluded(self, resources: Mapping[str, Any]) -> bool:
         return any(_rule(rule, self._call) for rule in resources.get("excludeResourceRules") or ())
 
 
-def selected(given: Mapping[str, Any], call: Call, labels: Mapping[str, str]) -> bool:
+async def selected(context: Context, given: Mapping[str, Any], call: Call) -> bool:
     """True if `namespaceSelector` and `objectSelector` match the call."""
-    within = call.kind.namespaced or call.is_for("", "namespaces")
-    if within and not selectors.label_selector_from(given.get("namespaceSelector") or {}).matches(labels):
-        return False
+    if call.kind.namespaced or call.is_for("", "namespaces"):
+        labels, wanted = await _namespace_labels(context, call), given.get("namespaceSelector")
+        if wanted and not selectors.label_selector_from(wanted).matches(labels):
+            return False
     if not given.get("objectSelector"):
         return True  # matches objects without metadata too
     selector = selectors.label_selector_from(given["objectSelector"])
@@ -67,13 +64,14 @@ def selected(given: Mapping[str, Any], call: Call, labels: Mapping[str, str]) ->
     return any(selector.matches(o.labels(obj)) for obj in found)
 
 
-def namespace_labels(context: Context, call: Call) -> Mapping[str, str]:
+async def _namespace_labels(context: Context, call: Call) -> Mapping[str, str]:
     if call.is_for("", "namespaces"):
-        obj: Object = call.obj or call.old or {"metadata": {}}
-    else:
-        found = context.cached("", "namespaces", "", call.namespace) if call.namespace else None
-        obj = found or {"metadata": {}}
-    return o.labels(obj)
+        return o.labels(call.obj or call.old or {"metadata": {}})
+    namespaces = context.objects("", "namespaces")
+    if namespaces.get(call.namespace) is None:  # another server may just have stored it
+        await context.registry.reader.reach("")
+    found = namespaces.get(call.namespace)
+    return found.labels if found else {}
 
 
 async def as_matched(context: Context, call: Call, rules: Rules, *, exact: bool) -> Call | None:
@@ -84,7 +82,7 @@ async def as_matched(context: Context, call: Call, rules: Rules, *, exact: bool)
         return call
     if exact:
         return None
-    for kind in equivalents(context, call.kind):
+    for kind in context.scheme.equivalents(call.kind):
         other = replace(call, kind=kind)
         if any(_rule(rule, other) for rule in rules):
             if call.body is None:
@@ -97,13 +95,6 @@ async def as_matched(context: Context, call: Call, rules: Rules, *, exact: bool)
 def _rule(rule: Mapping[str, Any], call: Call) -> bool:
     names = rule.get("resourceNames") or ()
     return matches(rule, call) and (not names or call.name in names)
-
-
-def equivalents(context: Context, kind: Kind) -> Iterator[Kind]:
-    """Other versions of the same stored objects."""
-    for other in context.scheme:
-        if other.storage_prefix == kind.storage_prefix and other is not kind:
-            yield other
 
 
 async def converted(obj: Object | None, source: Kind, target: Kind) -> Object | None:

@@ -12,6 +12,7 @@ import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
+from weakref import WeakValueDictionary
 
 from apimachinery import errors, quantity
 from apimachinery import quota as counting
@@ -59,6 +60,8 @@ class ResourceQuota(Plugin):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.configuration = context.objects("", "resourcequotas")
+        # Charges of one quota take turns. Otherwise each swap that succeeds makes all the others fail.
+        self._turns: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
 
     def handles(self, call: Call) -> bool:
         if not call.kind.namespaced or call.kind.group == "authorization.k8s.io":
@@ -67,7 +70,7 @@ class ResourceQuota(Plugin):
 
     async def validate(self, call: Call) -> None:
         kind = self.context.scheme.resource("", "v1", "resourcequotas")
-        if kind is None or call.obj is None or call.dry_run:
+        if kind is None or call.obj is None:
             return
         for entry in list(self.context.cacher.of(kind).scan(f"{call.namespace}/")):
             await self._charge(call, kind, entry.decoded())
@@ -96,9 +99,10 @@ class ResourceQuota(Plugin):
         async def change(quota: Object) -> Object:
             return charge(quota, call, counted, self.context.registry.settings.now())
 
-        written = Call("update", kind, call.namespace, name, call.user, "status", writer=None)
+        written = Call("update", kind, call.namespace, name, call.user, "status", call.dry_run, writer=None)
         try:
-            await self.context.registry.update(written, change)
+            async with self._turns.setdefault((call.namespace, name), asyncio.Lock()):
+                await self.context.registry.update(written, change)
         except StatusError as error:
             if not errors.is_not_found(error):
                 raise

@@ -15,7 +15,7 @@ from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts, met
-from apiserver.admission.matching import as_matched, namespace_labels, selected, take
+from apiserver.admission.matching import as_matched, selected, take
 from apiserver.admission.webhookrules import GROUP, review
 from apiserver.cel.expressions import CONDITION
 from apiserver.cel.patience import patiently
@@ -24,7 +24,7 @@ from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
 from apiserver.registry.patching import clone
 from apiserver.registry.webhookclient import CallFailed, WebhookClient
-from apiserver.storage.watchcache import ResourceCache
+from apiserver.storage.watchcache import Derived, ResourceCache
 
 REVIEWS = ("v1", "v1beta1")  # supported versions of AdmissionReview
 
@@ -47,11 +47,12 @@ class Webhooks(Plugin):
         super().__init__(context)
         self._client = WebhookClient(context.hooks, Backends(context.cacher, context.scheme))
         self.configuration: ResourceCache = context.objects(GROUP, self.resource)
+        self._decoded = Derived(self.configuration, lambda entry: entry.decoded().get("webhooks") or ())
 
     def _hooks(self) -> list[Object]:
         """All webhooks, in the order of their configurations' names."""
-        entries = self.configuration.scan()
-        return [hook for entry in entries for hook in entry.decoded().get("webhooks") or ()]
+        self._decoded.update()
+        return [hook for name in self.configuration.entries for hook in self._decoded.values[name]]
 
     async def _seen(self, hook: Object, call: Call, budget: Budget) -> Call | None:
         """The call in the version that the webhook wants; None if the webhook does not match.
@@ -60,7 +61,7 @@ class Webhooks(Plugin):
         removed. Raises 403 if a match condition fails with an error, unless the webhook ignores failures.
         `budget` is that of all webhooks together, so that their number does not matter.
         """
-        if call.kind.group == GROUP or not selected(hook, call, namespace_labels(self.context, call)):
+        if call.kind.group == GROUP or not await selected(self.context, hook, call):
             return None
         exact = hook.get("matchPolicy") == "Exact"
         found = await as_matched(self.context, call, hook.get("rules") or (), exact=exact)

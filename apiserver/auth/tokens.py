@@ -12,6 +12,8 @@ import hashlib
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
@@ -19,6 +21,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from apimachinery import objects as o
+from apiserver.auth.pending import Pending
 from apiserver.request.user import EXTRA_CREDENTIAL, User, service_account
 
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
@@ -179,13 +182,15 @@ class Issuer:
         return await self._sign(claims), float(now + seconds)
 
 
-class _Checked(NamedTuple):
+@dataclass(slots=True)
+class _Checked:
     """A token with a valid signature. It stands for `user` as long as all `bound` objects exist."""
 
     until: float  # when it must be verified again
     claims: dict[str, Any]
     user: User | None = None
     bound: Sequence[tuple[str, str, str, str | None]] = ()  # resource, namespace, name, uid
+    caught_up: bool = False  # the watch cache has every write from before the token
 
 
 class Verifier:
@@ -199,10 +204,13 @@ class Verifier:
         find_uid: FindUid,
         *,
         legacy: Callable[[str], User | None] | None = None,
+        catch_up: Callable[[], Awaitable[None]] | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`legacy` finds the users of legacy tokens (legacytokens.py)."""
-        self._legacy = legacy
+        """`legacy` finds the users of legacy tokens (legacytokens.py). `catch_up` waits until `find_uid`
+        knows every earlier write.
+        """
+        self._legacy, self._catch_up = legacy, catch_up
         self._issuers = list(issuers)
         self._keys = keys
         self.audiences = list(audiences)
@@ -211,14 +219,21 @@ class Verifier:
         self._checked: dict[tuple[str, tuple[str, ...]], _Checked] = {}
 
     def user(self, token: str, audiences: Sequence[str] | None = None) -> User | None:
+        """Raises Pending once before it refuses a token: another server may just have stored its objects."""
         checked = self._check(token, audiences or self.audiences)
         if checked is not None:
-            for resource, namespace, name, uid in checked.bound:
-                if self._find_uid(resource, namespace, name) != uid:
-                    return None
-            return checked.user
+            if all(self._find_uid(*where) == uid for *where, uid in checked.bound):
+                return checked.user
+            if checked.caught_up or self._catch_up is None:
+                return None
+            raise Pending(partial(self._look_again, checked, self._catch_up))
         meant = not audiences or not set(audiences).isdisjoint(self.audiences)
         return self._legacy(token) if self._legacy and meant else None
+
+    @staticmethod
+    async def _look_again(checked: _Checked, catch_up: Callable[[], Awaitable[None]]) -> None:
+        await catch_up()
+        checked.caught_up = True
 
     def accepted_audiences(self, token: str, audiences: Sequence[str]) -> list[str]:
         """The audiences in `audiences` that the token is valid for.

@@ -8,6 +8,7 @@ nothing left to change.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -37,7 +38,7 @@ from apiserver.registry.webhookclient import WebhookClient
 from apiserver.request.options import DeleteOptions
 from apiserver.request.user import User
 from apiserver.storage.interface import PREFIX, StorageError
-from apiserver.storage.watchcache import Derived, Entry
+from apiserver.storage.watchcache import Derived, Entry, ResourceCache
 from componentbase.backoff import Backoff
 from componentbase.pacing import paced
 
@@ -220,7 +221,7 @@ class CustomResources:
         )
         keeps = current is not None and current.shape == shape
         kinds = tuple(kinds_of(crd, self._converter(crd)))
-        caches = [] if keeps else [await self._cacher.load(kind) for kind in kinds]
+        caches = [] if keeps else await self._load(kinds)
         # There is no await from here on, so requests see either the old or the new kinds.
         if current is not None:
             self._withdraw(current, {kind.version for kind in kinds} if keeps else set())
@@ -230,6 +231,16 @@ class CustomResources:
             self._scheme.add(kind)
         self._installed[name] = Installed(signature, shape, kinds)
         logger.info("serving %s (%s)", name, ", ".join(kind.version for kind in kinds))
+
+    async def _load(self, kinds: tuple[CustomKind, ...]) -> list[ResourceCache]:
+        """The caches of all versions, or none: the next attempt makes new ones."""
+        caches: list[ResourceCache] = []
+        with contextlib.ExitStack() as undo:
+            for kind in kinds:
+                caches.append(await self._cacher.load(kind))
+                undo.callback(self._cacher.drop, kind, caches[-1])
+            undo.pop_all()
+        return caches
 
     def _converter(self, crd: Object) -> WebhookConversion | None:
         conversion = crd["spec"].get("conversion") or {}

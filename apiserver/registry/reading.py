@@ -168,11 +168,16 @@ class Reader:
             await self.reach("")
             revision = self._cacher.shown_by(await self.settled(kind))
             return self._from_cache(kind, namespace, options, options.limit, token.start, revision)
-        cache = self._cacher.of(kind)
-        if _unchanged_since(cache, token.revision) and self._cacher.shown_by(cache) >= token.revision:
+        if self._shows(kind, token.revision):
             await self._check_history(kind, token)
+        if self._shows(kind, token.revision):  # a write may have arrived meanwhile
             return self._from_cache(kind, namespace, options, options.limit, token.start, token.revision)
         return await self._at(kind, namespace, options, accepts, token.revision, token.start)
+
+    def _shows(self, kind: Kind, revision: int) -> bool:
+        """True if the cache has the objects of a kind as they were at `revision`."""
+        cache = self._cacher.of(kind)
+        return cache.latest <= revision <= self._cacher.shown_by(cache)
 
     async def _check_history(self, kind: Kind, token: Continuation) -> None:
         """Raises 410 if the store has compacted the token's revision, even if
@@ -225,13 +230,15 @@ class Reader:
             remaining = page.count - len(page.items) if accepts is None else None
         return Listing(entries, revision, token, remaining)
 
-    @staticmethod
-    async def _decode(kind: Kind, items: Iterable[Stored]) -> Entries:
-        out = []
-        base = len(PREFIX) + len(kind.storage_prefix) + 1
+    async def _decode(self, kind: Kind, items: Iterable[Stored]) -> Entries:
+        """The entries of stored objects. Most have not changed since, so the cache has them."""
+        cache, base, out = self._cacher.of(kind), len(storage_prefix(kind, "")), []
         async for item in paced(items):
-            obj = await decode_converted(kind, item.value, item.revision)
-            out.append(make_entry(kind, item.key[base:], obj, item.revision))
+            entry = cache.get(key := item.key[base:])
+            if entry is None or entry.revision != item.revision:
+                obj = await decode_converted(kind, item.value, item.revision)
+                entry = make_entry(kind, key, obj, item.revision)
+            out.append(entry)
         return out
 
     @staticmethod
@@ -260,10 +267,6 @@ def _named(kind: Kind, namespace: str, options: ListOptions) -> tuple[str, str]:
     fields = selectors.parse_field_selector(options.field_selector)
     namespace = namespace or fields.exact("metadata.namespace") or ""
     return namespace if kind.namespaced else "", fields.exact("metadata.name") or ""
-
-
-def _unchanged_since(cache: ResourceCache, revision: int) -> bool:
-    return cache.latest <= revision
 
 
 def _page(found: list[Entry], limit: int, revision: int, prefix: str, *, selective: bool) -> Listing:

@@ -42,6 +42,23 @@ DELETERS = 16
 NAME_ATTEMPTS = 8
 STATUS_LIKE = ("status", "approval")
 OWN_RULES = ("binding", "finalize", "ephemeralcontainers", "resize")
+DECIDING = frozenset(
+    {
+        "admissionregistration.k8s.io",
+        "ingressclasses.networking.k8s.io",
+        "limitranges",
+        "namespaces",
+        "node.k8s.io",
+        "rbac.authorization.k8s.io",
+        "resourcequotas",
+        "scheduling.k8s.io",
+        "serviceaccounts",
+        "servicecidrs.networking.k8s.io",
+        "storageclasses.storage.k8s.io",
+    }
+)
+"""The resources, and whole groups, whose cached objects decide about other requests."""
+EFFECT_SECONDS = 1.0
 
 
 @dataclass(slots=True)
@@ -124,22 +141,29 @@ class Registry:
 
     async def create(self, call: Call, obj: Object) -> Object:
         """Store a new object. Raises 409 AlreadyExists, 422, 403 and 5xx."""
-        kind, settings = call.kind, self.settings
-        call.obj = obj
-        metadata.check_namespace(kind, obj, call.namespace)
-        if not metadata.metadata(obj).get("name") and not metadata.metadata(obj).get("generateName"):
-            raise errors.invalid(kind.group, kind.kind, "", meta.validate_object_meta(obj, kind)[:1])
-        generated = not metadata.metadata(obj).get("name")
-        metadata.fill_new(kind, obj, now=settings.now(), uid=settings.new_uid(), rng=settings.rng)
-        call.name = metadata.metadata(obj)["name"]
+        kind, now, uid = call.kind, self.settings.now(), self.settings.new_uid()
+        generated = self._identify(call, obj, now, uid)
         # In managedFields the writer owns defaulted fields; nobody owns what admission adds.
         kind.strategy.default(obj)
-        call.obj = self.ownership.track(call, obj, None, settings.now())
+        obj = call.obj = self.ownership.track(call, obj, None, now)
         await self._admission_of(call).mutate(call)
-        obj = call.obj
+        if call.obj is not obj:  # a webhook or a policy has made it, perhaps with another name
+            obj, name = call.obj, call.name
+            generated = self._identify(call, obj, now, uid) or (generated and call.name == name)
         kind.strategy.default(obj)
         reservation = await self._reserve(kind, obj, None, call.dry_run)
         return await _settled(reservation, self._create_checked(call, obj, generated))
+
+    def _identify(self, call: Call, obj: Object, now: float, uid: str) -> bool:
+        """Give a new object its namespace, name and uid, and the call that name. True if it is generated."""
+        kind, fields = call.kind, metadata.metadata(obj)
+        metadata.check_namespace(kind, obj, call.namespace)
+        generated = not fields.get("name")
+        if generated and not fields.get("generateName"):
+            raise errors.invalid(kind.group, kind.kind, "", meta.validate_object_meta(obj, kind)[:1])
+        metadata.fill_new(kind, obj, now=now, uid=uid, rng=self.settings.rng)
+        call.obj, call.name = obj, fields["name"]
+        return generated
 
     async def _create_checked(self, call: Call, obj: Object, generated: bool) -> Object:
         kind = call.kind
@@ -161,37 +185,31 @@ class Registry:
         `compute` may run several times. It gets an empty object if none is stored and the update may create
         one (if the kind allows it, or with `create_missing`). Returns the object, and True if it was created.
         """
+        kind = call.kind
         current, live = await self._stored(call)
         for _ in range(MAX_SWAPS):
             if current is None:
                 made = await self._make_missing(call, compute, create_missing)
                 if made is not None:
                     return made, True
-                current, live = await self._live(call.kind, call.namespace, call.name), True
+                current, live = await self._live(kind, call.namespace, call.name), True
                 continue
             try:
                 new, reservation = await self._next_state(call, current, compute)
             except StatusError:
-                if live:
+                if live or _is_at(fresh := await self._live(kind, call.namespace, call.name), current):
                     raise
-                fresh = await self._live(call.kind, call.namespace, call.name)
-                live = True
-                if (
-                    fresh is not None
-                    and fresh["metadata"]["resourceVersion"] == current["metadata"]["resourceVersion"]
-                ):
-                    raise
-                current = fresh
+                current, live = fresh, True
                 continue
-            removes = deletion.is_finished(call.kind, new)
+            removes = deletion.is_finished(kind, new)
             try:
                 return await _settled(reservation, self._swap(call, new, current, removes)), False
             except RevisionMismatch as lost:
-                current = await _current(call.kind, lost)
+                current = await _current(kind, lost)
                 live = True
             except StorageError as error:
-                raise faults.as_status(error, call.kind, call.name) from error
-        raise errors.conflict(call.kind.group, call.kind.resource, call.name, faults.MODIFIED)
+                raise faults.as_status(error, kind, call.name) from error
+        raise errors.conflict(kind.group, kind.resource, call.name, faults.MODIFIED)
 
     async def _make_missing(self, call: Call, compute: Compute, create_missing: bool) -> Object | None:
         """Create the object that an update did not find. Raises 404 if an update may not create it.
@@ -214,15 +232,15 @@ class Registry:
         for _ in range(MAX_SWAPS):
             if current is None:
                 raise errors.not_found(kind.group, kind.resource, call.name)
+            call.old, call.obj = current, None
             try:
                 deletion.check_preconditions(kind, current, options.uid, options.resource_version)
+                await self._admission_of(call).validate(call)
             except StatusError:
-                if live:
+                if live or _is_at(fresh := await self._live(kind, call.namespace, call.name), current):
                     raise
-                current, live = await self._live(kind, call.namespace, call.name), True
+                current, live = fresh, True
                 continue
-            call.old, call.obj = current, None
-            await self._admission_of(call).validate(call)
             plan = deletion.plan(kind, current, options, self.settings.now())
             if plan.action == "keep":
                 if live:
@@ -232,7 +250,8 @@ class Registry:
             if options.dry_run:
                 return plan.obj, plan.action == "remove"
             try:
-                return await self._carry_out(kind, call, plan, current)
+                await self._replace(call, plan.obj, current, removes=plan.action == "remove")
+                return plan.obj, plan.action == "remove"
             except RevisionMismatch as lost:
                 current = await _current(call.kind, lost)
                 live = True
@@ -393,39 +412,39 @@ class Registry:
                     obj["metadata"]["generateName"], self.settings.rng
                 )
                 continue
-            obj["metadata"]["resourceVersion"] = str(stored.revision)
+            await self._written(call, obj, stored.revision)
             return await _as_read(kind, obj, value)
         raise AssertionError("unreachable")
 
     async def _swap(self, call: Call, new: Object, old: Object, removes: bool) -> Object:
-        kind, expected = call.kind, int(old["metadata"]["resourceVersion"])
         if call.dry_run:
             return new
-        key = storage_key(kind, call.namespace, call.name)
-        if new == old and not removes and await self.store.is_current(key, expected):
+        key = storage_key(call.kind, call.namespace, call.name)
+        if new == old and not removes and await self.store.is_current(key, _revision(old)):
             return old
-        value = await encode_converted(kind, new)
+        value = await self._replace(call, new, old, removes=removes)
+        return new if value is None else await _as_read(call.kind, new, value)
+
+    async def _replace(self, call: Call, new: Object, old: Object, *, removes: bool) -> bytes | None:
+        """Store `new`, or delete the object, if it is still `old`. Returns the stored bytes."""
+        kind, key, value = call.kind, storage_key(call.kind, call.namespace, call.name), None
         if removes:
-            revision = await self.store.delete(key, expected)
+            revision = await self.store.delete(key, _revision(old))
             await self._release(kind, new)
         else:
-            revision = (await self.store.update(key, value, expected, ttl=self._ttl(kind))).revision
-        new["metadata"]["resourceVersion"] = str(revision)
-        return await _as_read(kind, new, value)
+            value = await encode_converted(kind, new)
+            revision = (await self.store.update(key, value, _revision(old), ttl=self._ttl(kind))).revision
+        await self._written(call, new, revision)
+        return value
 
-    async def _carry_out(
-        self, kind: Kind, call: Call, plan: deletion.DeletePlan, old: Object
-    ) -> tuple[Object, bool]:
-        key = storage_key(kind, call.namespace, call.name)
-        expected = int(old["metadata"]["resourceVersion"])
-        if plan.action == "remove":
-            revision = await self.store.delete(key, expected)
-            await self._release(kind, plan.obj)
-        else:
-            value = await encode_converted(kind, plan.obj)
-            revision = (await self.store.update(key, value, expected, ttl=self._ttl(kind))).revision
-        plan.obj["metadata"]["resourceVersion"] = str(revision)
-        return plan.obj, plan.action == "remove"
+    async def _written(self, call: Call, obj: Object, revision: int) -> None:
+        """Give the object its version. If it decides about other requests, wait until they see it.
+
+        The write has succeeded, so a cache that lags for long is no error.
+        """
+        obj["metadata"]["resourceVersion"] = str(revision)
+        if not call.subresource and (call.kind.group in DECIDING or call.kind.group_resource in DECIDING):
+            await self.cacher.wait_for(revision, EFFECT_SECONDS)
 
     async def _release(self, kind: Kind, obj: Object) -> None:
         reservation = await self._reserve(kind, None, obj, False)
@@ -434,6 +453,15 @@ class Registry:
 
     def _ttl(self, kind: Kind) -> int:
         return self.settings.event_ttl if kind.resource == "events" else 0
+
+
+def _revision(obj: Object) -> int:
+    return int(obj["metadata"]["resourceVersion"])
+
+
+def _is_at(stored: Object | None, cached: Object) -> bool:
+    """True if the cache did not lag: the store has the same version."""
+    return stored is not None and _revision(stored) == _revision(cached)
 
 
 def _settled(reservation: Reservation | None, write: Awaitable[Object]) -> Awaitable[Object]:
@@ -461,4 +489,4 @@ async def _as_read(kind: Kind, obj: Object, value: bytes) -> Object:
     """The written object as the next read returns it. It differs if it was converted to be stored."""
     if kind.converter is None or kind.api_version == kind.converter.storage_version:
         return obj
-    return await decode_converted(kind, value, int(obj["metadata"]["resourceVersion"]))
+    return await decode_converted(kind, value, _revision(obj))

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 
 from apimachinery import errors
 from apimachinery.scheme import Kind, Scheme
+from apiserver.extensions.serving import GROUP as EXTENSIONS
 from apiserver.extensions.serving import CustomKind
 from apiserver.kinds import SCHEME
 from apiserver.request.info import RequestInfo
@@ -52,7 +54,7 @@ class Resources:
         verbs: Verbs,
         subresources: Subresources,
         virtual: Virtual,
-        settle: Callable[[], Awaitable[None]] | None = None,
+        settle: Callable[[], Awaitable[None]],
     ) -> None:
         """`settle` waits until the scheme has every kind that is defined so far."""
         self._scheme = scheme
@@ -101,11 +103,15 @@ class Resources:
             raise unknown_resource()
         if endpoint is None or info.verb not in kind.verbs or not _addressed(kind, info):
             raise not_allowed()
-        return await endpoint(request, kind)
+        answer = await endpoint(request, kind)
+        if kind.group == EXTENSIONS and info.verb in ("update", "patch"):
+            with contextlib.suppress(errors.StatusError):  # the write has succeeded
+                await self._settle()  # or the old schema would prune the client's next object
+        return answer
 
     async def _find_new(self, info: RequestInfo) -> Kind | None:
         """The kind, if its definition was stored a moment ago."""
-        if self._settle is None or "." not in info.group:
+        if "." not in info.group:
             return None
         await self._settle()
         return self._scheme.resource(info.group, info.version, info.resource)

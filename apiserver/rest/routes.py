@@ -209,6 +209,7 @@ def _accepted(http: HttpRequest) -> list[str]:
 
 def _cached(http: HttpRequest, body: bytes, etag: str, media: str = JSON) -> HttpResponse:
     headers = {
+        **BY_ACCEPT,
         "etag": f'"{etag}"',
         "cache-control": "public, immutable" if http.query_params.get("hash") == etag else "no-cache",
     }

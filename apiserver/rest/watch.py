@@ -129,7 +129,7 @@ class Watcher:
                 continue
             next_bookmark = now() + BOOKMARK_SECONDS
             if self._options.bookmarks:
-                yield self._bookmark(self._cacher.shown_by(self._cache))
+                yield self._bookmark(max(self._after, self._cacher.shown_by(self._cache)))
             if over:
                 return
 

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import lru_cache
 
+from apimachinery import errors
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.storage import codec
@@ -81,8 +82,7 @@ class Cacher:
         It follows the store at once, but is served only after `install`. Raises StorageError.
         """
         cache = ResourceCache()
-        followed = self._resources.setdefault(kind.storage_prefix, [])
-        followed.append((kind, cache))
+        self._resources.setdefault(kind.storage_prefix, []).append((kind, cache))
         if kind.converter is not None:
             self._feed(kind, cache)
         held = self._held[id(cache)] = []
@@ -97,8 +97,7 @@ class Cacher:
             for change in held:
                 self._apply_to(kind, cache, change)
         except BaseException:
-            followed[:] = [item for item in followed if item[1] is not cache]
-            self._stop_feeding(cache)
+            self.drop(kind, cache)
             raise
         finally:
             del self._held[id(cache)]
@@ -112,12 +111,16 @@ class Cacher:
 
     def remove(self, kind: Kind) -> None:
         """Stop serving a kind. Its watches end."""
-        cache = self._by_kind.pop((kind.group, kind.version, kind.resource))
+        self.drop(kind, self._by_kind.pop((kind.group, kind.version, kind.resource)))
+
+    def drop(self, kind: Kind, cache: ResourceCache) -> None:
+        """Stop filling a cache."""
         followed = self._resources[kind.storage_prefix]
         followed[:] = [item for item in followed if item[1] is not cache]
         if not followed:
             del self._resources[kind.storage_prefix]
-        self._stop_feeding(cache)
+        if (feeding := self._feeding.pop(id(cache), None)) is not None:
+            feeding.cancel()
         cache.reset(dict(cache.entries), cache.latest)
 
     def _feed(self, kind: Kind, cache: ResourceCache) -> None:
@@ -126,10 +129,6 @@ class Cacher:
         self._feeding[id(cache)] = self._tasks.create_task(
             cache.feeder.run(), name=f"feeder-{kind.group_resource}-{kind.version}"
         )
-
-    def _stop_feeding(self, cache: ResourceCache) -> None:
-        if (task := self._feeding.pop(id(cache), None)) is not None:
-            task.cancel()
 
     def forget(self, revision: int) -> None:
         """Remove the events up to `revision` from all windows."""
@@ -157,7 +156,11 @@ class Cacher:
             start = page.items[-1].key + "\0"
 
     def of(self, kind: Kind) -> ResourceCache:
-        return self._by_kind[(kind.group, kind.version, kind.resource)]
+        """The cache of a kind. Raises 404 if its definition has ended since the request found it."""
+        cache = self._by_kind.get((kind.group, kind.version, kind.resource))
+        if cache is None:
+            raise errors.status(404, "NotFound", "the server could not find the requested resource")
+        return cache
 
     def unreadable(self) -> dict[str, int]:
         """The number of stored objects that cannot be read, for each resource that has some."""

@@ -8,6 +8,8 @@ import pytest
 
 from apimachinery import quota
 from apimachinery.objects import Object
+from apiserver.storage.interface import Stored
+from apiserver.storage.memory import MemoryStore
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, harness, pod, run
 
 BASE = "/api/v1/namespaces/default"
@@ -25,8 +27,6 @@ async def prepare(api: Harness, kind: str, spec: Object) -> None:
     resource = {"LimitRange": "limitranges", "ResourceQuota": "resourcequotas"}[kind]
     body = {"apiVersion": "v1", "kind": kind, "metadata": {"name": "q"}, "spec": spec}
     await api.ok("POST", f"{BASE}/{resource}", body)
-    # Admission reads the cache; a consistent list waits until it has the object.
-    await api.ok("GET", f"{BASE}/{resource}")
 
 
 def test_a_limit_range_fills_in_and_says_so() -> None:
@@ -102,6 +102,7 @@ def test_a_quota_counts_and_refuses() -> None:
     async def body(api: Harness) -> None:
         await prepare(api, "ResourceQuota", {"hard": {"configmaps": "2", "count/secrets": "1"}})
         for name in ("a", "b"):
+            await api.ok("POST", f"{CONFIG_MAPS}?dryRun=All", config_map("dry"))
             await api.ok("POST", CONFIG_MAPS, config_map(name))
         status = await api.fails(403, "Forbidden", "POST", CONFIG_MAPS, config_map("c"))
         assert status["message"].endswith(
@@ -109,7 +110,7 @@ def test_a_quota_counts_and_refuses() -> None:
         )
         found = await api.ok("GET", f"{BASE}/resourcequotas/q")
         assert found["status"]["used"] == {"configmaps": "2", "count/secrets": "0"}
-        await api.ok("POST", f"{CONFIG_MAPS}?dryRun=All", config_map("dry"))
+        await api.fails(403, "Forbidden", "POST", f"{CONFIG_MAPS}?dryRun=All", config_map("dry"))
         await api.ok("DELETE", f"{CONFIG_MAPS}/a")
         await api.ok("POST", CONFIG_MAPS, config_map("c"))
 
@@ -266,3 +267,42 @@ def test_a_scope_of_volume_attributes_counts_claims() -> None:
         await api.fails(403, "Forbidden", "POST", claims, claim("d", "gold"))
 
     run(body)
+
+
+class DistantStore(MemoryStore):
+    """Other requests go on during an update, as with a real store."""
+
+    async def update(self, key: str, value: bytes, expected: int, *, ttl: int = 0) -> Stored:
+        await asyncio.sleep(0)
+        return await super().update(key, value, expected, ttl=ttl)
+
+
+def test_many_creations_at_once_all_fit_into_a_large_quota() -> None:
+    async def body() -> None:
+        async with harness(store=DistantStore()) as api:
+            await prepare(api, "ResourceQuota", {"hard": {"configmaps": "100"}})
+            await api.ok("POST", CONFIG_MAPS, config_map("first"))
+            await asyncio.gather(*(api.ok("POST", CONFIG_MAPS, config_map(f"m{at}")) for at in range(50)))
+            assert (await api.ok("GET", f"{BASE}/resourcequotas/q"))["status"]["used"] == {"configmaps": "51"}
+
+    asyncio.run(body())
+
+
+def running_with(cpu: str, *conditions: Object) -> Object:
+    resources = {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}
+    return {"containerStatuses": [{"name": "c", "resources": resources}], "conditions": [*conditions]}
+
+
+@pytest.mark.parametrize(
+    ("status", "charged"),
+    [
+        ({}, "2"),
+        (running_with("1"), "2"),
+        (running_with("3"), "3"),
+        (running_with("1", {"type": "PodResizePending", "reason": "Deferred"}), "2"),
+        (running_with("1", {"type": "PodResizePending", "reason": "Infeasible"}), "1"),
+    ],
+)
+def test_a_pod_is_charged_with_what_it_holds_during_a_resize(status: Object, charged: str) -> None:
+    usage = quota.pod_usage({**sized("a", {"cpu": "2"}, {"cpu": "2"}), "status": status}, 0)
+    assert (str(usage["requests.cpu"]), str(usage["limits.cpu"])) == (charged, charged)

@@ -336,3 +336,18 @@ def test_rules(rule: Object, subresource: str, wanted: bool) -> None:
     call = Call("create", kind, "default", "p", User("u"), subresource, obj={"metadata": {}})
     whole = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], **rule}
     assert matches(whole, call) is wanted
+
+
+def test_a_webhook_may_name_a_new_object_but_not_move_it(tmp_path: Path) -> None:
+    def renaming(request: Object) -> Object:
+        patch = [{"op": "add", "path": f"/metadata/{request['name']}", "value": "other"}]
+        return {"patchType": "JSONPatch", "patch": base64.b64encode(orjson.dumps(patch)).decode()}
+
+    async def body() -> None:
+        async with harness() as api, webhook(tmp_path, renaming) as (url, bundle, _):
+            await register(api, "MutatingWebhookConfiguration", url, bundle)
+            made = await api.ok("POST", CONFIG_MAPS, config_map("name"))
+            assert await api.ok("GET", f"{CONFIG_MAPS}/other") == made
+            await api.fails(400, "BadRequest", "POST", CONFIG_MAPS, config_map("namespace"))
+
+    asyncio.run(body())
