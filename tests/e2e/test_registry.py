@@ -21,7 +21,8 @@ def test_a_tool_finds_the_registry_and_a_pod_runs_what_it_pushed(lab: Lab, tmp_p
     try:
         lab.kubectl("wait", "pod/pushed", "--for=condition=Ready", "--timeout=60s")
         assert lab.kubectl("exec", "pushed", "--", "sh", "-c", "echo $APP") == "pushed\n"
-        said = lab.kubectl("exec", "pushed", "--", "wget", "-O-", "http://10.240.0.1:5000/v2/", code=1)
-        assert "403 this registry is for the hosts of the lab" in said
+        ask = r"(printf 'GET /v2/ HTTP/1.0\r\n\r\n'; sleep 2) | nc 10.240.0.1 5000"
+        said = lab.kubectl("exec", "pushed", "--", "sh", "-c", ask)
+        assert " 403 " in said and "this registry is for the hosts of the lab" in said
     finally:
         lab.kubectl("delete", "pod", "pushed", "--now", "--wait=false")
