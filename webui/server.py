@@ -1,6 +1,7 @@
 """The two servers of the page.
 
-`Static` sends only files. It runs in the cluster, behind the API's service proxy.
+`Static` sends the files, and applies the rules of `why` to what the page posts.
+It has no credentials. It runs in the cluster, behind the API's service proxy.
 `Relay` runs on the user's machine. It sends the files too, and passes all other requests on to the API with
 the user's own credentials. The page therefore has the rights of its user and no others.
 """
@@ -18,7 +19,7 @@ from componentbase.http.stream import RawStream
 from componentbase.portguard import Guard
 from componentbase.tasks import Background, deadline
 from kubeclient.transport import Target
-from webui import files, heads
+from webui import files, heads, questions
 from webui.heads import PAGE, Head, Malformed
 
 CONSOLE_PORT = 8443  # unless it is started with another one
@@ -36,9 +37,15 @@ class Static:
     async def serve(self, client: RawStream) -> None:
         """Answer the one request of a connection."""
         head = await read_head(client)
-        await client.write(self.answer(head, head.path.lstrip("/")))
+        await client.write(await self.answer(client, head, head.path.lstrip("/")))
 
-    def answer(self, head: Head, path: str, *more: tuple[str, str]) -> bytes:
+    async def answer(self, client: RawStream, head: Head, path: str, *more: tuple[str, str]) -> bytes:
+        """The answer for a path of the page."""
+        if (head.method, path) == ("POST", questions.PATH):
+            return await _explained(client, head)
+        return self._file(head, path, *more)
+
+    def _file(self, head: Head, path: str, *more: tuple[str, str]) -> bytes:
         """The answer for a file of the page."""
         found = files.find(path)
         if found is None:
@@ -67,7 +74,9 @@ class Relay(Static):
             await client.write(heads.answer("303 See Other", {"Location": self._elsewhere[path]}, b""))
         elif path.startswith(PAGE):
             cookie = f"{heads.MARK}; Path=/; HttpOnly; SameSite=Strict"
-            await client.write(self.answer(head, path.removeprefix(PAGE), ("Set-Cookie", cookie)))
+            await client.write(
+                await self.answer(client, head, path.removeprefix(PAGE), ("Set-Cookie", cookie))
+            )
         else:
             await self._pass_on(client, head)
 
@@ -106,6 +115,24 @@ async def read_head(stream: RawStream, patience: float = PATIENCE) -> Head:
     head, _, rest = data.partition(heads.END)
     stream.unread(rest)
     return heads.parse(head)
+
+
+async def _explained(client: RawStream, head: Head) -> bytes:
+    length = head.get("content-length")
+    if not (length.isdecimal() and len(length) < 20):
+        return heads.answer("411 Length Required", files.HEADERS, b"the question needs a length")
+    if int(length) > questions.MAX_BODY:
+        text = f"the objects have more than {questions.MAX_BODY >> 20} MiB; use `hardway why`"
+        return heads.answer("413 Content Too Large", files.HEADERS, text.encode())
+    body = bytearray()
+    async with deadline(PATIENCE, "read a question"):
+        while len(body) < int(length) and (more := await client.read()):
+            body += more
+    try:
+        result = await asyncio.to_thread(questions.answer, bytes(body))
+    except ValueError as error:
+        return heads.answer("400 Bad Request", files.HEADERS, f"no question about objects: {error}".encode())
+    return heads.answer("200 OK", {**files.HEADERS, "Content-Type": "application/json"}, result)
 
 
 def _unreachable(message: str) -> bytes:

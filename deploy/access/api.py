@@ -5,9 +5,11 @@ It blocks because `up` has a single thread and must not start an event loop befo
 
 from __future__ import annotations
 
+import email.utils
 import http.client
 import json
 import ssl
+import time
 import urllib.parse
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -71,6 +73,7 @@ class Api:
     port: int
     context: ssl.SSLContext
     _connection: http.client.HTTPSConnection | None = None
+    date: float = 0.0  # the server's time at its last answer, in seconds since the epoch
 
     @classmethod
     def from_kubeconfig(cls, path: Path) -> Api:
@@ -83,6 +86,9 @@ class Api:
         self, method: str, path: str, body: object = None, content_type: str = "application/json"
     ) -> Any:
         """Send one request. Returns the JSON (or text) of a 2xx answer. Raises Unreachable, APIError."""
+        return _decode(*self._exchange(method, path, body, content_type))
+
+    def _exchange(self, method: str, path: str, body: object, content_type: str) -> tuple[int, bytes]:
         if self._connection is None:
             self._connection = http.client.HTTPSConnection(
                 self.address, self.port, timeout=TIMEOUT, context=self.context
@@ -98,11 +104,18 @@ class Api:
         except (OSError, http.client.HTTPException) as error:
             self.close()
             raise Unreachable(str(error) or type(error).__name__) from error
-        return _decode(response.status, payload)
+        date = email.utils.parsedate_tz(response.getheader("Date", ""))
+        self.date = email.utils.mktime_tz(date) if date else time.time()
+        return response.status, payload
 
     def get(self, path: str) -> Any:
         """GET. Raises Unreachable, APIError."""
         return self.request("GET", path)
+
+    def text(self, path: str) -> str:
+        """GET a text that may look like JSON, such as a log. Raises Unreachable, APIError."""
+        status, payload = self._exchange("GET", path, None, "")
+        return payload.decode(errors="replace") if status == 200 else str(_decode(status, payload))
 
     def close(self) -> None:
         """Close the connection."""

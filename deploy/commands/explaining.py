@@ -1,4 +1,4 @@
-"""Commands that explain what the cluster does: why, trace."""
+"""The command that explains the path of a packet: trace."""
 
 from __future__ import annotations
 
@@ -8,27 +8,9 @@ from collections.abc import Mapping
 from deploy.access.api import APIError, Unreachable
 from deploy.commands.context import Context
 from deploy.machines import roster
-from deploy.machines.place import Machine
 from deploy.machines.ssh import HostTrouble, Remote
 from deploy.machines.up import each
-from deploy.operate.why import ask
 from deploy.topology import Host
-
-
-def why_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("pod")
-
-
-def why(context: Context) -> int:
-    controllers = [context.control(host) for host in context.topology.by_role("controller")]
-    print(ask(controllers, context.admin_kubeconfig, context.arguments.pod))
-    return 0
-
-
-def why_on_machines(context: Context) -> int:
-    controllers = [Machine(host) for host in context.topology.by_role("controller")]
-    print(ask(controllers, context.admin_kubeconfig, context.arguments.pod))
-    return 0
 
 
 def trace_options(parser: argparse.ArgumentParser) -> None:

@@ -16,11 +16,11 @@ from deploy.access.goals import tail
 from deploy.commands.context import Context
 from deploy.hosts import staticpods
 from deploy.machines import plan
-from deploy.machines.ssh import command_line
+from deploy.machines.ssh import Remote, command_line
 from deploy.plan.units import ETC, unit_names
 from deploy.system import namespaces
 from deploy.systemd import services
-from deploy.topology import ROUTER
+from deploy.topology import ROUTER, Host
 
 ADMIN = f"{ETC}/admin.kubeconfig"
 
@@ -125,12 +125,24 @@ def _lab_unit(context: Context) -> str:
     return services.resolve(context.arguments.unit, context.state.host(context.host().name) / "systemd")
 
 
+def _lab_log(context: Context, host: Host, unit: str) -> Path:
+    is_static = unit in staticpods.names(context.topology, host)
+    return (staticpods.log_of(context.state, host, unit) if is_static else None) or context.state.log(
+        host.name, unit
+    )
+
+
+def last_lines(context: Context, host: Host, unit: str, lines: int) -> list[str]:
+    """The end of a unit's log, in a lab or on a machine. Raises OSError, HostTrouble."""
+    if context.topology.on_machines:
+        return Remote(host).run(f"tail -n {lines} /var/log/{unit}.log")[1].splitlines()
+    return list(tail(_lab_log(context, host, unit), lines))
+
+
 def logs(context: Context) -> int:
     host = context.host()
     static = staticpods.names(context.topology, host)
-    path = context.state.log(host.name, _lab_unit(context))
-    if _lab_unit(context) in static:
-        path = staticpods.log_of(context.state, host, _lab_unit(context)) or path
+    path = _lab_log(context, host, _lab_unit(context))
     if context.arguments.follow:
         os.execvp("tail", ["tail", "-n", str(context.arguments.lines), "-F", str(path)])
     if not path.exists():

@@ -23,6 +23,7 @@ from deploy.commands import (
     output,
     pages,
     starting,
+    why,
 )
 from deploy.commands.command import Command
 from deploy.labs import command as lab_line
@@ -61,8 +62,10 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     "Find out what is wrong": (
         Command("status", "show store members, API servers, nodes, pods and units",
                 output.options, checks.status, checks.status, reads=True),
-        Command("why", "show why a pod is Pending: why [namespace/]pod",
-                explaining.why_options, explaining.why, explaining.why_on_machines, reads=True),
+        Command("why", "follow an object's trouble to its first cause: why KIND/NAME",
+                why.options, why.why, why.why, reads=True),
+        Command("story", "show which daemon did what to an object and its children: story KIND/NAME",
+                why.options, why.story, why.story, reads=True),
         Command("trace", "show the path of a packet: trace FROM TO",
                 explaining.trace_options, explaining.trace, explaining.trace_on_machines, reads=True),
         Command("smoke", "test each daemon of the running cluster from outside",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import subprocess
 import sys
@@ -10,8 +11,11 @@ from typing import Any
 
 import pytest
 
+from deploy.access.api import Api
+from deploy.operate.why import Reader
 from hardway.testing import Cluster, Namespace, eventually, start
 from tests.console.webdriver import Browser, chromium
+from webui.why import rules
 
 pytestmark = [
     pytest.mark.browser,
@@ -112,7 +116,7 @@ def test_a_user_finds_out_why_a_pod_does_not_start_mends_it_and_sees_it_run(
     click(page, ".tabs a", "State")
     wait(page, "one running pod", lambda: page.all("#view td .chip") == ["Running"])
     click(page, "#view td a", "shop-")
-    wait(page, "the pod is well", lambda: page.text(".cause.well h2") == "It runs")
+    wait(page, "the pod is well", lambda: page.text(".cause.well h2") == "It is healthy")
 
 
 def test_others_changes_are_merged_and_refusals_point_at_their_lines(
@@ -248,6 +252,27 @@ def test_a_deployment_that_a_quota_blocks_needs_attention(page: Browser, namespa
     shows(page, f"#/object/namespaces//{namespace.name}", "Quota", "none", "Hard")
 
 
+def test_the_page_follows_a_service_to_the_first_cause_as_the_terminal_does(
+    page: Browser, cluster: Cluster, namespace: Namespace
+) -> None:
+    namespace.apply(made("Service", "shop", spec={"selector": {"app": "shop"}, "ports": [{"port": 80}]}))
+    namespace.apply(made("ResourceQuota", "none", spec={"hard": {"pods": "0"}}))
+    eventually(lambda: namespace.get("v1", "ResourceQuota", "none").get("status", {}).get("used"), PATIENCE)
+    namespace.apply(deployment())
+    go(page, f"#/object/services/{namespace.name}/shop")
+    wait(page, "the first cause", lambda: "ResourceQuota none has no room" in page.text(".cause h2"))
+    with contextlib.closing(Api.from_kubeconfig(cluster.kubeconfig)) as api:
+        reader = Reader(api)
+        service, _ = reader.find(["svc", "shop"], namespace.name)
+        chain = reader.ask(lambda world: rules.explain(world, service)).chain
+    assert [step.obj["kind"] for step in chain] == ["Service", "Deployment", "ReplicaSet", "ReplicaSet"]
+    for step, shown in zip(chain, page.all(".cause li"), strict=True):
+        assert step.title in shown
+        assert f"{step.by.daemon} ({step.by.source})" in shown
+    click(page, ".cause li a", "Deployment shop")
+    wait(page, "the Deployment's chain", lambda: len(page.all(".cause li")) == 3)
+
+
 def test_roll_back_run_and_drain(page: Browser, cluster: Cluster, namespace: Namespace) -> None:
     def shop() -> Any:
         return namespace.get("apps/v1", "Deployment", "shop")
@@ -294,56 +319,12 @@ def test_the_page_fits_a_phone(page: Browser) -> None:
     assert [each for each in page.complaints() if "Failed to load resource" not in each] == []
 
 
-def pod(status: dict[str, object], **spec: object) -> dict[str, object]:
-    containers = [{"name": "a"}, {"name": "b"}]
-    return {"metadata": {}, "spec": {"containers": containers, "nodeName": "x"} | spec, "status": status}
-
-
-def container(**state: object) -> dict[str, object]:
-    return {"containerStatuses": [{"name": "b", "image": "i", "restartCount": 1, "ready": False} | state]}
-
-
-RUN = {"exitCode": 137, "reason": "OOMKilled"}
-GATES = [{"name": "example.com/quota"}]
-UNSCHEDULED = {
-    "type": "PodScheduled",
-    "status": "False",
-    "message": "0/3 nodes are available: 3 Insufficient cpu.",
-}
-READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 YAML = (
     "metadata:\n  managedFields:\n  - f:a: {}\n  name: x\n"
     "spec:\n  list:\n  - a: 1\n    b: |\n      c: 2\n  - a: 3\n"
 )
 # The pure functions of the page: module, expression with `m` and the value `v`, value, result.
 PURE: list[tuple[str, str, object, object]] = [
-    ("core/why", "m.causes(v)", pod(READY), []),
-    (
-        "core/why",
-        "m.causes(v)[0].field",
-        pod({"conditions": [UNSCHEDULED]}, nodeName=""),
-        "resources.requests",
-    ),
-    ("core/why", "m.causes(v)[0].words", pod({}, nodeName="", schedulingGates=GATES), "example.com/quota"),
-    (
-        "core/why",
-        "m.causes(v).map((each) => [each.title, each.field, each.log])[0]",
-        pod(container(state={"waiting": {"reason": "CrashLoopBackOff"}}, lastState={"terminated": RUN})),
-        [
-            "Container b used more memory than its limit allows",
-            "containers[1].resources.limits",
-            {"container": "b", "previous": True},
-        ],
-    ),
-    (
-        "core/why",
-        "m.causes(v)[0].words",
-        pod(
-            container(state={"waiting": {"reason": "CreateContainerConfigError", "message": "no configmap"}})
-        ),
-        "no configmap",
-    ),
-    ("core/why", "m.causes(v)", pod(container(state={"waiting": {"reason": "ContainerCreating"}})), []),
     ("core/text", "m.lineOf(v, 'spec.list[1].a')", YAML, 9),
     ("core/text", "m.lineOf(v, 'spec.list[0].b.c')", YAML, 7),
     ("core/text", "m.lineOf(v, 'status')", YAML, -1),

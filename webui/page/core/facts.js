@@ -1,4 +1,4 @@
-// The few facts about an object that people look up most, and why a workload, a claim or a node is not well. Pure.
+// The few facts about an object that people look up most. Pure.
 
 const pairs = (map) => Object.entries(map ?? {}).map(([key, value]) => `${key}=${value}`).join(", ");
 const each = (list, say) => (list ?? []).map(say).filter(Boolean).join(", ");
@@ -41,16 +41,14 @@ export const factsOf = (id, { spec, status }) =>
   Object.entries((FACTS[id] ?? ofWorkload)(spec ?? {}, status ?? {})).filter(([, value]) => value);
 
 const condition = (status, type, value) => status.conditions?.find((one) => one.type === type && one.status === value);
-const words = (found) => found && (found.message || found.reason || found.type);
 
-// Why an object needs attention, or "".
-export function troubleOf(id, { spec = {}, status = {} }) {
-  if (id === "nodes") return condition(status, "Ready", "True") ? "" : words(status.conditions?.find((one) => one.type === "Ready")) ?? "It has not reported yet.";
-  if (id === "persistentvolumeclaims") return status.phase === "Bound" ? "" : `It is ${status.phase ?? "new"}: it has no volume.`;
-  if (id === "jobs.batch") return words(condition(status, "Failed", "True")) ?? "";
+// True if a workload, a claim or a node is worth the question why.
+export function isSuspect(id, { spec = {}, status = {} }) {
+  if (id === "nodes") return !condition(status, "Ready", "True") || Boolean(spec.taints?.length);
+  if (id === "persistentvolumeclaims") return status.phase !== "Bound";
+  if (id === "jobs.batch") return !condition(status, "Complete", "True") && !status.ready;
   const [wanted, ready] = counts(spec, status);
-  const stuck = words(condition(status, "ReplicaFailure", "True") ?? condition(status, "Progressing", "False"));
-  return stuck ?? (ready < wanted ? `${ready} of ${wanted} pods are ready.` : "");
+  return ready < wanted || Boolean(condition(status, "ReplicaFailure", "True") ?? condition(status, "Progressing", "False"));
 }
 
 // The fields of an object that the page lists. Those with the content of a Secret or a ConfigMap have their own part.

@@ -3,8 +3,8 @@
 import { observe } from "../core/api.js";
 import { age, element, table } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
-import { seenAt } from "../core/why.js";
 
+const seenAt = (event) => event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? event.metadata.creationTimestamp;
 export const newestFirst = (events) => [...events].sort((one, other) => Date.parse(seenAt(other)) - Date.parse(seenAt(one)));
 
 export const eventRow = (event) => [age(seenAt(event)), element("span", { class: event.type === "Warning" ? "bad" : "" }, event.reason),

@@ -4,7 +4,7 @@ import { read } from "../core/api.js";
 import { chip, element } from "../core/dom.js";
 import { byId, byKind, listed, pathOf } from "../core/kinds.js";
 import { toObject } from "../core/route.js";
-import { state } from "../core/why.js";
+import { state } from "../core/pods.js";
 
 const METADATA = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
 const SKIPPED = new Set(["events", "events.events.k8s.io"]);

@@ -4,7 +4,7 @@ import { observe } from "../core/api.js";
 import { chip, element, section, table } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
 import { toObject } from "../core/route.js";
-import { state } from "../core/why.js";
+import { state } from "../core/pods.js";
 import { quantity } from "./charts.js";
 
 const listOf = (id, namespace, query = {}) => `${pathOf(byId(id), namespace)}?${new URLSearchParams(query)}`;

@@ -3,23 +3,26 @@
 import { observe, Refused } from "../core/api.js";
 import { age, chip, element, pause, section, table } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
+import { isWell, state } from "../core/pods.js";
 import { toList, toObject } from "../core/route.js";
-import { causes, isWell, state } from "../core/why.js";
+import { inquire, typed } from "../core/why.js";
 import { actionsFor } from "../parts/actions.js";
+import { cause, inShort } from "../parts/cause.js";
 import { charts, limitsOf } from "../parts/charts.js";
 import { data } from "../parts/data.js";
 import { details, summary } from "../parts/details.js";
-import { conditions, Diagnosis } from "../parts/diagnosis.js";
 import { edit } from "../parts/edit.js";
 import { eventTable, observeEvents } from "../parts/events.js";
 import { family } from "../parts/family.js";
 import { logs } from "../parts/logs.js";
 import { related } from "../parts/related.js";
+import { conditions, containers } from "../parts/status.js";
 import { terminal } from "../parts/terminal.js";
 
 const METRICS = "/apis/metrics.k8s.io/v1beta1";
 const MANY_LABELS = 30;
 const LAST = 500;
+const MOST_CAUSES = 20;
 
 // The label selector of a workload or a Service, as text.
 export function selectorOf(object) {
@@ -59,29 +62,42 @@ function metricsOf(kind, object) {
   return selector && namespace ? [`${METRICS}/namespaces/${namespace}/pods?${new URLSearchParams({ labelSelector: selector })}`, {}] : [];
 }
 
-// The pods of a workload that are not well, each with its first cause.
-function podList(pods, selector) {
-  const kind = byId("pods");
+function podList(pods, selector, causes) {
   const rows = [...pods].sort((one, other) => isWell(one) - isWell(other)).map((pod) => {
     const { word, tone } = state(pod);
-    return [element("a", { href: toObject(kind, pod) }, pod.metadata.name), chip(word, tone), causes(pod)[0]?.title ?? ""];
+    return [element("a", { href: toObject(byId("pods"), pod) }, pod.metadata.name), chip(word, tone), (!isWell(pod) && causes.get(pod.metadata.name)) || ""];
   });
   return rows.length ? table(["Pod", "State", "Cause"], rows, { label: "Pods" }) : element("p", { class: "legend" }, `It has no pods: none in its namespace has the labels ${selector}.`);
 }
 
+// The pods of a workload or a Service. Those that are not well come first, each with its first cause.
+function podsPart(kind, first, signal) {
+  const box = element("div");
+  let [pods, causes] = [undefined, new Map()];
+  const draw = () => box.replaceChildren(section("Pods", podList(pods, selectorOf(first), causes)));
+  const ask = inquire(signal, (answers) => {
+    causes = new Map(answers.map((answer) => [answer.object.name, inShort(answer)]));
+    if (answers.length) draw();
+  }, () => {});
+  observe(podsOf(kind, first), signal, (found) => {
+    pods = found;
+    draw();
+    ask(pods.filter((pod) => !isWell(pod)).slice(0, MOST_CAUSES).map((pod) => typed(byId("pods"), pod)));
+  });
+  return box;
+}
+
 function stateParts(kind, first, signal) {
-  if (kind.id === "pods") {
-    const diagnosis = new Diagnosis(signal);
-    return { element: diagnosis.element, update: (object) => diagnosis.update(object) };
-  }
-  const [described, content, pods, happened] = [element("div"), element("div"), element("div"), element("div")];
+  const [running, described, content, happened] = [element("div"), element("div"), element("div"), element("div")];
+  const isPod = kind.id === "pods";
   observeEvents(first, signal, (events) => happened.replaceChildren(eventTable(events)));
-  if (podsOf(kind, first)) observe(podsOf(kind, first), signal, (found) => pods.replaceChildren(section("Pods", podList(found, selectorOf(first)))));
   const update = (object) => {
+    running.replaceChildren(isPod ? section("Containers", containers(object)) : "");
     described.replaceChildren(conditions(object) ? section("Conditions", conditions(object)) : "");
     content.replaceChildren(data(kind, object) || "");
   };
-  return { element: element("div", {}, pods, related(kind, first, signal), described, content, section("Events", happened)), update };
+  const others = isPod ? [] : [podsOf(kind, first) && podsPart(kind, first, signal), related(kind, first, signal)];
+  return { element: element("div", {}, running, others, described, content, section("Events", happened)), update };
 }
 
 function overviewTab(box, kind, first, signal) {
@@ -89,13 +105,13 @@ function overviewTab(box, kind, first, signal) {
   const tree = element("div", {}, element("p", { class: "legend" }, "Looking in all kinds…"));
   const [metrics, limits] = metricsOf(kind, first);
   const curves = element("div");
-  const [short, long] = [summary(kind), details(kind)];
-  box.append(short.element, parts.element, metrics ? section("CPU and memory", curves) : "", section("Details", long.element),
+  const [why, short, long] = [cause(kind, signal), summary(kind), details(kind)];
+  box.append(why.element, short.element, parts.element, metrics ? section("CPU and memory", curves) : "", section("Details", long.element),
     section("Owners and dependents", tree));
   if (metrics) charts(curves, metrics, limits, signal);
   // It asks for every kind, and browsers send six requests at a time. So it comes last.
   pause(LAST, signal).then(() => family(tree, kind, first, signal)).catch((error) => tree.replaceChildren(error.message));
-  return (object) => [short, long, parts].forEach((part) => part.update(object));
+  return (object) => [why, short, long, parts].forEach((part) => part.update(object));
 }
 
 // ---- the page ----------------------------------------------------------------------------------

@@ -2,35 +2,47 @@
 
 import { observe } from "../core/api.js";
 import { chip, element, section, table } from "../core/dom.js";
-import { troubleOf } from "../core/facts.js";
+import { isSuspect } from "../core/facts.js";
 import { byId, byKind, pathOf } from "../core/kinds.js";
+import { isWell, state } from "../core/pods.js";
 import { toObject } from "../core/route.js";
-import { causes, isWell, state } from "../core/why.js";
+import { inquire, typed } from "../core/why.js";
+import { inShort } from "../parts/cause.js";
 import { eventRow, newestFirst } from "../parts/events.js";
 
 const MOST = 50;
 const OTHERS = ["nodes", "deployments.apps", "statefulsets.apps", "daemonsets.apps", "jobs.batch", "persistentvolumeclaims"];
 
-function podRow(pod) {
-  const { word, tone } = state(pod);
-  const [cause] = causes(pod);
-  const { namespace, name } = pod.metadata;
-  return [element("a", { href: toObject(byId("pods"), pod) }, name),
-    cause ? element("span", {}, element("strong", {}, cause.title), cause.words && ` ${cause.words}`) : "It is starting.", chip(word, tone), namespace];
+const failure = (box) => (error) => box.replaceChildren(element("p", { class: "problem" }, error.message));
+const linkTo = (object, text) => element("a", { href: toObject(byKind(object.apiVersion, object.kind), object) }, text);
+
+function watchPods(box, namespace, signal) {
+  const [sum, rows] = [element("p"), element("div")];
+  const row = (pod, answer) => [linkTo(pod, pod.metadata.name), inShort(answer), chip(state(pod).word, state(pod).tone), pod.metadata.namespace];
+  const ask = inquire(signal, (answers, pods) => rows.replaceChildren(pods.length
+    ? table(["Pod", "Cause", "State", "Namespace"], pods.map((pod, at) => row(pod, answers[at])), { label: "Pods that need attention" }) : ""), failure(rows));
+  observe(pathOf(byId("pods"), namespace), signal, (pods) => {
+    const waiting = pods.filter((pod) => !isWell(pod));
+    sum.textContent = waiting.length ? `${waiting.length} of ${pods.length} pods do not run or are not ready.` : `All ${pods.length} pods are well.`;
+    sum.className = waiting.length ? "" : "good";
+    box.replaceChildren(sum, rows);
+    ask(waiting.slice(0, MOST).map((pod) => typed(byId("pods"), pod)));
+  }, failure(box));
 }
 
-function drawPods(box, pods) {
-  const waiting = pods.filter((pod) => !isWell(pod));
-  const words = waiting.length ? `${waiting.length} of ${pods.length} pods do not run or are not ready.` : `All ${pods.length} pods are well.`;
-  box.replaceChildren(element("p", { class: waiting.length ? "" : "good" }, words),
-    waiting.length ? table(["Pod", "Cause", "State", "Namespace"], waiting.slice(0, MOST).map(podRow), { label: "Pods that need attention" }) : "");
-}
-
-// `lists` has the objects of each kind.
-function drawOthers(box, lists) {
-  const rows = [...lists].flatMap(([kind, objects]) => objects.filter((object) => troubleOf(kind.id, object)).map((object) =>
-    [element("a", { href: toObject(kind, object) }, `${kind.kind} ${object.metadata.name}`), troubleOf(kind.id, object), object.metadata.namespace]));
-  box.replaceChildren(rows.length ? table(["Object", "Cause", "Namespace"], rows.slice(0, MOST), { label: "Others that need attention" }) : "");
+function watchOthers(box, namespace, signal) {
+  const ask = inquire(signal, (answers, objects) => {
+    const rows = objects.flatMap((object, at) => (answers[at].cause
+      ? [[linkTo(object, `${object.kind} ${object.metadata.name}`), inShort(answers[at]), object.metadata.namespace]] : []));
+    box.replaceChildren(rows.length ? table(["Object", "Cause", "Namespace"], rows, { label: "Others that need attention" }) : "");
+  }, failure(box));
+  const suspects = new Map(OTHERS.map(byId).filter(Boolean).map((kind) => [kind, []]));
+  for (const kind of suspects.keys()) {
+    observe(pathOf(kind, namespace), signal, (found) => {
+      suspects.set(kind, found.filter((object) => isSuspect(kind.id, object)).map((object) => typed(kind, object)));
+      ask([...suspects.values()].flat().slice(0, MOST));
+    });
+  }
 }
 
 function drawWarnings(box, events) {
@@ -47,9 +59,8 @@ export async function overview(box, route, signal) {
   document.title = "Hardway objects";
   const [pods, others, warnings] = [element("div"), element("div"), element("div")];
   box.append(section("Needs attention", pods, others), section("Warnings", warnings));
-  observe(pathOf(byId("pods"), namespace), signal, (found) => drawPods(pods, found), (error) => pods.replaceChildren(error.message));
-  const lists = new Map(OTHERS.map(byId).filter(Boolean).map((kind) => [kind, []]));
-  for (const kind of lists.keys()) observe(pathOf(kind, namespace), signal, (found) => drawOthers(others, lists.set(kind, found)));
+  watchPods(pods, namespace, signal);
+  watchOthers(others, namespace, signal);
   observe(`${pathOf(byId("events"), namespace)}?fieldSelector=type%3DWarning`, signal, (found) => drawWarnings(warnings, found),
     (error) => warnings.replaceChildren(error.message));
 }

@@ -1,0 +1,100 @@
+"""Commands that explain an object: why, story."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+from collections.abc import Iterator
+
+from apimachinery import objects as o
+from deploy import systemd
+from deploy.access.api import Api, Unreachable
+from deploy.access.place import Place
+from deploy.commands import hosts, output
+from deploy.commands.context import Context
+from deploy.machines.place import Machine
+from deploy.machines.ssh import HostTrouble
+from deploy.operate import decision
+from deploy.operate.why import LOG_LINES, Reader, render, render_story
+from webui.why import deciders, rules
+from webui.why import story as stories
+from webui.why.chain import Step
+
+UNITS = {real: ours for ours, real in systemd.REAL_NAMES.items()}
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("object", nargs="+", metavar="KIND/NAME", help="also KIND NAME, or [namespace/]pod")
+    parser.add_argument("-n", "--namespace", help="of the object (default: default)")
+    output.options(parser)
+
+
+@contextlib.contextmanager
+def _reader(context: Context) -> Iterator[Reader]:
+    with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
+        try:
+            yield Reader(api)
+        except Unreachable as error:
+            raise Unreachable(
+                f"the API does not answer ({error}); `hardway status` shows what is down"
+            ) from None
+
+
+def why(context: Context) -> int:
+    arguments = context.arguments
+    try:
+        with _reader(context) as reader:
+            obj, is_short = reader.find(arguments.object, arguments.namespace)
+            answer = reader.ask(lambda world: rules.explain(world, obj))
+            logs = _logs(context, reader, answer.chain[-1]) if answer.chain else {}
+    except Unreachable as error:
+        return _without_api(context, error)
+    refused = [step.obj for step in answer.chain if step.by.daemon == deciders.SCHEDULER and step.words]
+    pods = [obj] if is_short else [each for each in refused if each["kind"] == "Pod"]
+    table = ""
+    with contextlib.suppress(decision.Unknown):
+        table = _decision(context, o.key(pods[0])) if pods else ""
+    parts = [table, render(answer, logs)] if is_short else [render(answer, logs), table]
+    data = {**answer.data(), "logs": logs, "scheduling": table or None}
+    output.show(arguments, "\n\n".join(filter(None, parts)), data)
+    return 0
+
+
+def _without_api(context: Context, error: Unreachable) -> int:
+    """A scheduler may still remember its decision about `[namespace/]pod`."""
+    arguments = context.arguments
+    if len(arguments.object) > 1 or arguments.namespace or arguments.output != "text":
+        raise error
+    try:
+        print(_decision(context, arguments.object[0]))
+    except decision.Unknown as unknown:
+        raise Unreachable(f"{error}\nThe schedulers say:\n{unknown}") from None
+    return 0
+
+
+def _decision(context: Context, pod: str) -> str:
+    topology = context.topology
+    controllers: list[Place] = [
+        Machine(host) if topology.on_machines else context.control(host)
+        for host in topology.by_role("controller")
+    ]
+    return decision.ask(controllers, context.admin_kubeconfig, pod)
+
+
+def _logs(context: Context, reader: Reader, cause: Step) -> dict[str, list[str]]:
+    """The last lines of the container or of the daemon that the cause names, by their titles."""
+    logs = {f"container {cause.log.container}": reader.last_lines(cause)} if cause.log else {}
+    for host in context.topology.hosts if cause.silent else ():
+        if host.name == o.name(cause.obj) if cause.obj["kind"] == "Node" else host.role == "controller":
+            with contextlib.suppress(OSError, HostTrouble):
+                unit = UNITS.get(cause.silent, cause.silent)
+                logs[f"{cause.silent} on {host.name}"] = hosts.last_lines(context, host, unit, LOG_LINES)
+    return {title: lines for title, lines in logs.items() if lines}
+
+
+def story(context: Context) -> int:
+    with _reader(context) as reader:
+        obj, _ = reader.find(context.arguments.object, context.arguments.namespace)
+        moments, notes = reader.ask(lambda world: (stories.tell(world, obj), world.notes))
+    output.show(context.arguments, render_story(moments, notes), [each.data() for each in moments])
+    return 0

@@ -1,0 +1,71 @@
+// The answer to "why?" as `hardway why` prints it: the first cause, and then the chain that leads to it.
+
+import { read } from "../core/api.js";
+import { element } from "../core/dom.js";
+import { byId, byKind, pathOf } from "../core/kinds.js";
+import { toObject } from "../core/route.js";
+import { inquire, typed } from "../core/why.js";
+import { ownersOf, sourceOf } from "./family.js";
+import { lastLines } from "./logs.js";
+
+const same = (one, other) => one.kind === other.kind && one.name === other.name;
+
+function linkTo({ apiVersion, kind, namespace, name }) {
+  const known = byKind(apiVersion, kind);
+  return known ? element("a", { href: toObject(known, { metadata: { namespace, name } }) }, `${kind} ${name}`) : `${kind} ${name}`;
+}
+
+const decider = ({ daemon, source }) => element("small", {}, daemon, source && [" (", element("code", {}, source), ")"]);
+
+// The first cause in one cell of a table.
+export function inShort({ object, cause }) {
+  if (!cause) return "";
+  return element("span", {}, !same(object, cause.object) && `${cause.object.kind} ${cause.object.name}: `, element("strong", {}, cause.title),
+    cause.words && ` ${cause.words}`);
+}
+
+function chainOf(chain) {
+  const item = (step) => element("li", {}, linkTo(step.object), `: ${step.title}. `, step !== chain.at(-1) && step.words && `${step.words} `, decider(step));
+  return element("ol", { "aria-label": "From the symptom to the cause" }, chain.map(item));
+}
+
+// A link to the field that causes a pod's trouble, in the object that the pod is made from.
+async function remedy({ object: { namespace, name }, field }, signal) {
+  const pod = await read(pathOf(byId("pods"), namespace, name), { signal });
+  const { kind, object, prefix } = sourceOf(pod, await ownersOf(pod, signal));
+  if (kind.id === "pods" && !field.endsWith(".image")) {
+    return element("p", { class: "legend" }, "The API allows few changes to a pod. Delete it and create it again.");
+  }
+  const href = toObject(kind, object, { tab: "yaml", at: `${prefix}.${field}` });
+  return element("p", {}, element("a", { class: "button accent", href }, `Edit ${kind.kind} ${object.metadata.name}`));
+}
+
+async function logOf({ object: metadata, log: { container, previous } }, signal) {
+  const text = await lastLines({ metadata }, container, previous, signal).catch((error) => error.message);
+  return [element("h3", {}, `Last lines of ${container}`), element("pre", { class: "log short" }, text || "It has written nothing.")];
+}
+
+async function parts({ object, cause, chain, notes }, signal) {
+  const noted = notes.map((note) => element("p", { class: "legend" }, note));
+  if (!cause) return [element("h2", {}, "It is healthy"), noted];
+  return [
+    element("h2", {}, !same(object, cause.object) && `${cause.object.kind} ${cause.object.name}: `, cause.title),
+    cause.words && element("p", { class: "words" }, cause.words),
+    cause.advice && element("p", {}, cause.advice),
+    cause.field && await remedy(cause, signal).catch(() => ""),
+    chain.length > 1 ? chainOf(chain) : element("p", {}, decider(cause)),
+    cause.log && await logOf(cause, signal),
+    noted,
+  ];
+}
+
+export function cause(kind, signal) {
+  const box = element("section", { class: "cause", "aria-live": "polite" }, element("p", { class: "legend" }, "Looking for causes…"));
+  const draw = async ([answer]) => {
+    const made = element("div", {}, await parts(answer, signal));
+    box.classList.toggle("well", answer.state === "healthy");
+    if (!made.isEqualNode(box.firstChild)) box.replaceChildren(made);
+  };
+  const ask = inquire(signal, draw, (error) => box.replaceChildren(element("p", { class: "legend" }, `The causes are unknown: ${error.message}`)));
+  return { element: box, update: (object) => ask([typed(kind, object)]) };
+}
