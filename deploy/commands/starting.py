@@ -14,6 +14,7 @@ from deploy.access import runtimes
 from deploy.access.api import Api
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.access.readiness import not_isolated
+from deploy.backup import volumes
 from deploy.bringup import clusters, trouble, updates
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.finding import render
@@ -151,8 +152,9 @@ def worker(context: Context) -> int:
         workers.Drain(api, name, context.arguments.timeout, report.step).run()
         changed = _resized(context, rest)
         updates.of_hosts(changed.topology, context.state, changed.topology.hosts)
+        lost = sorted(path.name for path in volumes.in_lab(context.state, name).glob("pvc-*"))
         workers.end(context.state, api, name)
-    report.step(f"{name} has ended")
+    report.step(f"{name} has ended" + (f"; its volumes are gone with it: {', '.join(lost)}" if lost else ""))
     return 0
 
 
