@@ -50,6 +50,10 @@ CA = "/etc/kubernetes/pki/ca.pem"
 CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"  # a daemon writes it
 # The kubelet reads this link. Pods cannot reach the loopback address that systemd-resolved puts into /etc.
 RESOLVER, RESOLVED = Path("/etc/hardway/resolv.conf"), Path("/run/systemd/resolve/resolv.conf")
+IN_THE_KERNEL = {  # the commands that take back what a unit leaves there
+    "kubeproxy": ("nft delete table ip kube-proxy", "nft delete table ip hardway-policy"),
+    "podnetwork": ("nft delete table ip hardway-podnetwork", "ip route flush proto 136"),
+}
 TIMEOUT = 120.0
 ANSWER = 15.0  # seconds for one answer; without a store, an API server needs 5 to say so
 POLL = 0.2
@@ -548,6 +552,8 @@ def remove() -> list[str]:
     """End all units, remove them with their data, and put back what they have replaced."""
     names, made = stop(), record()
     erase(KEPT / "incoming")
+    for command in (each for unit in made["units"] for each in IN_THE_KERNEL.get(unit, ())):
+        attempt(*command.split())
     if names or (KEPT / MADE).exists():
         if "containerd" in names:
             empty_containerd(made)

@@ -95,7 +95,7 @@ class Up:
         here: dict[str, Any] = {"machine": platform.machine(), "libc": os.confstr("CS_GNU_LIBC_VERSION")}
         here |= {"ca": authority(self.state), "before": time.time()}
         units = plan.units(self.topology, host)
-        found: dict[str, Any] = json.loads(ask(host, "facts", *facts.programs(host, units)))
+        found = facts_of(host, *facts.programs(host, units))
         here["after"] = time.time()
         if wrong := list(facts.troubles(host, units, found, here)):
             raise HostTrouble(f"{host.name}: {'; '.join(wrong)}")
@@ -165,10 +165,22 @@ def authority(state: State) -> str:
 
 def end(host: Host, state: State, word: str) -> bool:
     """`stop` or `remove` a host. False if its machine belongs to another cluster. Raises HostTrouble."""
-    if facts.is_of_another_cluster(json.loads(ask(host, "facts")), authority(state)):
+    if facts.is_of_another_cluster(facts_of(host), authority(state)):
         return False
     ask(host, word)
     return True
+
+
+def facts_of(host: Host, *programs: str) -> dict[str, Any]:
+    """The facts about a machine, and which of these programs it lacks. Raises HostTrouble."""
+    said = ask(host, "facts", *programs)
+    try:
+        return dict(json.loads(said))
+    except ValueError:
+        first = said.strip().partition("\n")[0][:60]
+        raise HostTrouble(
+            f"{host.name}: a login without a terminal prints {first!r}; its .bashrc must be silent then"
+        ) from None
 
 
 def ask(host: Host, *words: str) -> str:

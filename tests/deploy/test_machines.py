@@ -7,7 +7,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -251,6 +250,13 @@ def test_a_trouble_names_the_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         Remote(FAR.host("worker-0")).run("true", give=_give)
 
 
+def test_a_login_that_prints_something_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its words would be in every answer, also in the parts of a backup."""
+    monkeypatch.setattr(up, "ask", lambda *_: "Welcome back!\n{}\n")
+    with pytest.raises(HostTrouble, match=r"^worker-0: .* prints 'Welcome back!'.*\.bashrc"):
+        up.facts_of(FAR.host("worker-0"))
+
+
 HERE = {"machine": "x86_64", "libc": "glibc 2.36", "before": 100.0, "after": 101.0}
 GOOD = {
     "machine": "x86_64",
@@ -346,88 +352,6 @@ def test_a_unit_that_is_not_ready_says_why(monkeypatch: pytest.MonkeyPatch) -> N
         refusal = HTTPError(unit["health"], 500, "", Message(), io.BytesIO(body))
         monkeypatch.setattr("urllib.request.urlopen", Mock(side_effect=refusal))
         assert install.lacking(unit).endswith(words)
-
-
-@pytest.fixture
-def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A machine for `install`, without systemd: a unit runs once it was started."""
-    for name in ("HOME", "KEPT", "UNITS", "STORE"):
-        monkeypatch.setattr(install, name, tmp_path / name)
-    for name in ("INSTALLED", "STARTED", "IMAGES", "BEFORE", "JOIN"):
-        monkeypatch.setattr(install, name, tmp_path / "KEPT" / name)
-    running: set[str] = set()
-
-    def run(*command: str) -> str:
-        if command[0] == "cp":
-            return subprocess.run(command, check=True, capture_output=True, text=True).stdout
-        (running.add if command[1] == "restart" else running.discard)(command[-1])
-        return ""
-
-    monkeypatch.setattr(install, "run", run)
-    monkeypatch.setattr(install, "attempt", lambda *command: None)
-    monkeypatch.setattr(install, "active", lambda name: name in running)
-    monkeypatch.setattr(os, "geteuid", lambda: 0)
-    return tmp_path
-
-
-def _folder(machine: Path, name: str, text: str) -> Path:
-    """An unpacked package with one unit and one file."""
-    files = {
-        f"{machine}/UNITS/x.service": f"ExecStart=x --config={machine}/config",
-        f"{machine}/config": text,
-    }
-    folder = machine / name
-    for path, content in files.items():
-        install.write(install.packed(folder, path), content.encode())
-    (folder / "blobs").mkdir()
-    with tarfile.open(folder / "blobs" / f"python-{name}", "w"):
-        pass
-    manifest = {
-        "host": "a",
-        "joins": False,
-        "environment": f"python-{name}",
-        "images": {},
-        "files": dict.fromkeys(files, 0o600),
-        "units": [{"name": "x", "python": True, "health": ""}],
-    }
-    (folder / "manifest.json").write_text(json.dumps(manifest))
-    return folder
-
-
-def test_a_change_that_does_not_work_can_be_undone(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    config = machine / "config"
-    for _ in range(2):  # an equal package leaves nothing to undo
-        assert install.install(_folder(machine, "old", "good"), 1)
-        shutil.rmtree(machine / "old")
-    with pytest.raises(SystemExit, match="nothing has changed"):
-        install.undo(1)
-
-    monkeypatch.setattr(install, "await_units", lambda units, timeout: "good" in config.read_text())
-    for broken in ("new", "newer"):  # what never worked is not kept
-        assert not install.install(_folder(machine, broken, "bad"), 1)
-    assert (install.HOME / "current").readlink() == Path("python-newer")
-    assert install.undo(1) and config.read_text() == "good"
-    assert (install.HOME / "current").readlink() == Path("python-old")
-
-
-def test_a_replaced_file_comes_back_and_foreign_ones_stay(machine: Path) -> None:
-    config, notes = machine / "config", install.HOME / "checkout/notes"
-    install.write(config, b"mine", 0o640)
-    install.write(notes, b"mine")
-    for name in ("old", "new", "newer"):
-        assert install.install(_folder(machine, name, name), 1) and config.read_text() == name
-    assert install.remove() == ["x"]
-    assert (config.read_text(), config.stat().st_mode & 0o777) == ("mine", 0o640)
-    assert list(install.HOME.iterdir()) == [notes.parent]
-    assert not install.KEPT.exists() and not install.UNITS.exists()
-
-
-def test_an_upgrade_that_works_can_be_undone_and_done_again(machine: Path) -> None:
-    for name in ("old", "new"):
-        assert install.install(_folder(machine, name, name), 1)
-    for expected in ("old", "new"):
-        assert install.undo(1) and (machine / "config").read_text() == expected
-        assert (install.HOME / "current").readlink() == Path(f"python-{expected}")
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,113 @@
+"""The installer of a machine changes it, takes a change back, and removes only what it has made."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from deploy.machines import install, podnetwork
+from kubeproxy import nftables, policy
+
+
+@pytest.fixture
+def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A machine for `install`, without systemd: a unit runs once it was started."""
+    for name in ("HOME", "KEPT", "UNITS", "STORE"):
+        monkeypatch.setattr(install, name, tmp_path / name)
+    for name in ("INSTALLED", "STARTED", "IMAGES", "BEFORE", "JOIN"):
+        monkeypatch.setattr(install, name, tmp_path / "KEPT" / name)
+    running: set[str] = set()
+
+    def run(*command: str) -> str:
+        if command[0] == "cp":
+            return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+        (running.add if command[1] == "restart" else running.discard)(command[-1])
+        return ""
+
+    monkeypatch.setattr(install, "run", run)
+    monkeypatch.setattr(install, "attempt", lambda *command: None)
+    monkeypatch.setattr(install, "active", lambda name: name in running)
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    return tmp_path
+
+
+def _folder(machine: Path, name: str, text: str) -> Path:
+    """An unpacked package with one unit and one file."""
+    files = {
+        f"{machine}/UNITS/x.service": f"ExecStart=x --config={machine}/config",
+        f"{machine}/config": text,
+    }
+    folder = machine / name
+    for path, content in files.items():
+        install.write(install.packed(folder, path), content.encode())
+    (folder / "blobs").mkdir()
+    with tarfile.open(folder / "blobs" / f"python-{name}", "w"):
+        pass
+    manifest = {
+        "host": "a",
+        "joins": False,
+        "environment": f"python-{name}",
+        "images": {},
+        "files": dict.fromkeys(files, 0o600),
+        "units": [{"name": "x", "python": True, "health": ""}],
+    }
+    (folder / "manifest.json").write_text(json.dumps(manifest))
+    return folder
+
+
+def test_a_change_that_does_not_work_can_be_undone(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    config = machine / "config"
+    for _ in range(2):  # an equal package leaves nothing to undo
+        assert install.install(_folder(machine, "old", "good"), 1)
+        shutil.rmtree(machine / "old")
+    with pytest.raises(SystemExit, match="nothing has changed"):
+        install.undo(1)
+
+    monkeypatch.setattr(install, "await_units", lambda units, timeout: "good" in config.read_text())
+    for broken in ("new", "newer"):  # what never worked is not kept
+        assert not install.install(_folder(machine, broken, "bad"), 1)
+    assert (install.HOME / "current").readlink() == Path("python-newer")
+    assert install.undo(1) and config.read_text() == "good"
+    assert (install.HOME / "current").readlink() == Path("python-old")
+
+
+def test_a_replaced_file_comes_back_and_foreign_ones_stay(machine: Path) -> None:
+    config, notes = machine / "config", install.HOME / "checkout/notes"
+    install.write(config, b"mine", 0o640)
+    install.write(notes, b"mine")
+    for name in ("old", "new", "newer"):
+        assert install.install(_folder(machine, name, name), 1) and config.read_text() == name
+    assert install.remove() == ["x"]
+    assert (config.read_text(), config.stat().st_mode & 0o777) == ("mine", 0o640)
+    assert list(install.HOME.iterdir()) == [notes.parent]
+    assert not install.KEPT.exists() and not install.UNITS.exists()
+
+
+def test_the_rules_and_routes_of_our_units_go_with_them(
+    machine: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    commands: list[str] = []
+    monkeypatch.setattr(install, "attempt", lambda *command: commands.append(" ".join(command)))
+    for units, wanted in (
+        (["scheduler"], []),
+        (["podnetwork"], [podnetwork.rules("").splitlines()[1], f"route flush proto {podnetwork.PROTOCOL}"]),
+        (["kubeproxy"], [f"delete table {nftables.TABLE}", f"delete table {policy.TABLE}"]),
+    ):
+        commands.clear()
+        install.take("", units)
+        install.remove()
+        assert [each.partition(" ")[2] for each in commands if each.startswith(("nft", "ip"))] == wanted
+
+
+def test_an_upgrade_that_works_can_be_undone_and_done_again(machine: Path) -> None:
+    for name in ("old", "new"):
+        assert install.install(_folder(machine, name, name), 1)
+    for expected in ("old", "new"):
+        assert install.undo(1) and (machine / "config").read_text() == expected
+        assert (install.HOME / "current").readlink() == Path(f"python-{expected}")
