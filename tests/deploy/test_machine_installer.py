@@ -33,6 +33,8 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(install, "run", run)
     monkeypatch.setattr(install, "attempt", lambda *command: None)
     monkeypatch.setattr(install, "active", lambda name: name in running)
+    for name in ("listeners", "shims"):  # those of the real machine
+        monkeypatch.setattr(install, name, dict)
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     return tmp_path
 
