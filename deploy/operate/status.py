@@ -199,6 +199,8 @@ class Looker:
             add(Section("pods", ("NAMESPACE", "PODS", "COUNT"), self.pods(api)))
         except (Unreachable, APIError) as error:
             report.troubles.append(Finding("API", False, f"API at {self.topology.outside_server}: {error}"))
+        finally:
+            api.close()
 
     def _add_doors(self, report: Report) -> None:
         if doors := reach.table_rows(self.state):
