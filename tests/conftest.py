@@ -27,6 +27,7 @@ PARTS = {
     "serial": "needs no cluster, but the whole machine: it races daemons or compares the machine",
     "e2e": "drives real clients against a cluster",
     "chaos": "breaks a cluster",
+    "drills": "starts, repairs and resets every drill",
     "rootless": "runs a cluster without root",
     "embedded": "runs a cluster without containerd",
     "world": "runs a cluster in a simulated outside world",

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from deploy.addons.table import ADDONS
 from deploy.chaos import schema
 from deploy.commands import locating, parsing
+from deploy.drills import catalogue
 from deploy.plan.units import unit_names
 from deploy.system import places
 from deploy.topology import Topology
@@ -54,6 +55,7 @@ VALUES: Mapping[str, Callable[[Topology, parsing.Line], Iterable[str]]] = {
     "unit": _units,
     "name": lambda topology, line: (root.name for root in places.known()),
     "names": lambda topology, line: (addon.name for addon in ADDONS.values() if addon.removable),
+    "drill": lambda topology, line: catalogue.files(),
     "scenarios": lambda topology, line: (scenario.name for scenario in schema.shipped()),
 }
 
@@ -95,7 +97,7 @@ def _possible(line: parsing.Line, begun: str) -> list[str]:
 
 def _values(action: argparse.Action, line: parsing.Line) -> list[str]:
     if action.choices is not None:
-        return list(action.choices)
+        return [str(choice) for choice in action.choices]
     with contextlib.suppress(KeyError, ValueError, OSError):  # a wrong line gets no help here
         return list(VALUES[action.dest](locating.peek(line.shared), line))
     return []

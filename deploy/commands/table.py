@@ -12,6 +12,7 @@ from deploy.commands import (
     checks,
     completion,
     credentials,
+    drills,
     ending,
     experiments,
     explaining,
@@ -98,6 +99,8 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     "Learn, and study failure": (
         Command("lab", "prepare, check or run the labs of docs/labs",
                 lab_line.options, experiments.lab, None, reads=("list",)),
+        Command("drill", "break the cluster, and practise its repair",
+                drills.options, drills.drill, drills.drill, reads=drills.READS),
         Command("chaos", "inject faults, and check that no acknowledged write is lost",
                 chaos_line.options, experiments.chaos, experiments.chaos_on_machines, reads=("list",)),
         Command("console", "open a web page that shows the cluster and injects faults",

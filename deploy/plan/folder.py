@@ -26,6 +26,7 @@ OWN = frozenset(
     {
         "addons",
         "chaos",
+        "drill-state",
         "environment",
         "hosts",
         "images",

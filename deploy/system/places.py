@@ -34,5 +34,5 @@ def state(name: str, code: Path = ROOT) -> Path:
 
 
 def known(code: Path = ROOT) -> list[Path]:
-    """All that lies where state folders usually are."""
-    return [path for each in _folders(code) for path in sorted(each.glob("*"))]
+    """All folders that lie where state folders usually are."""
+    return [path for each in _folders(code) for path in sorted(each.glob("*")) if path.is_dir()]

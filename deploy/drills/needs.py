@@ -1,0 +1,64 @@
+"""The needs that a drill can have, and whether a cluster meets them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+
+from deploy.system import rootless
+from deploy.topology import Topology
+
+
+@dataclass(frozen=True)
+class Need:
+    """`words` completes the sentence "The drill needs ..."."""
+
+    words: str
+    is_met: Callable[[Topology], bool] = lambda topology: True
+
+
+def _program(name: str, package: str) -> Need:
+    return Need(f"the program {name} (package {package})", lambda topology: bool(shutil.which(name)))
+
+
+def _hosts(count: int, role: str) -> Need:
+    words = f"{count} {role}s (`hardway up --{role}s {count}` makes such a cluster)"
+    return Need(words, lambda topology: len(topology.by_role(role)) >= count)
+
+
+def _has_our_store(topology: Topology) -> bool:
+    controllers = topology.by_role("controller")
+    return not any(topology.change_of(host, "etcdlite").exec for host in controllers)
+
+
+EVICTIONS = "evictions"
+ALWAYS = ("lab", "kubectl")
+NEEDS: Mapping[str, Need] = {
+    "lab": Need("simulated hosts, not several machines", lambda topology: not topology.on_machines),
+    "root": Need("a cluster that was started with root", lambda topology: not rootless.inside()),
+    "containerd": Need(
+        "containerd, and so root; this cluster has the embedded runtime",
+        lambda topology: topology.runtime != "embedded",
+    ),
+    "units": Need("`controlPlane: units`", lambda topology: not topology.has_static_pods),
+    "etcdlite": Need("our own store, not another program in its place", _has_our_store),
+    "policies": Need(
+        "NetworkPolicies, which `proxyMode: userspace` does not enforce",
+        lambda topology: topology.network.proxy_mode != "userspace",
+    ),
+    "2-workers": _hosts(2, "worker"),
+    "3-controllers": _hosts(3, "controller"),
+    "kubectl": _program("kubectl", "kubectl"),
+    "etcdctl": _program("etcdctl", "etcd-client"),
+    "openssl": _program("openssl", "openssl"),
+    # Only the running cluster can say what an eviction would lose, and `start` then asks the user.
+    EVICTIONS: Need("a worker that may lose its pods"),
+}
+
+
+def lacking(needs: Iterable[str], topology: Topology) -> list[str]:
+    """The needs that the cluster does not meet, in words."""
+    return [
+        NEEDS[name].words for name in dict.fromkeys((*ALWAYS, *needs)) if not NEEDS[name].is_met(topology)
+    ]

@@ -1,0 +1,33 @@
+title: New pods of one node resolve no names
+level: 3
+area: dns
+symptom: >
+  New pods on $WORKER cannot resolve names. One is the client in the namespace $NS, where
+  `kubectl -n $NS exec deployment/client -- timeout 5 wget -O - http://web` fails. Cluster DNS is healthy.
+break:
+  - worker: |
+      sed -i "s/^- $DNS\$/- ${DNS%.*}.253/" /etc/kubernetes/kubelet-config.yaml
+      restart kubelet
+  - web; client client "$(on_worker)"
+shows: eventually ready web; eventually ready client; eventually node_works
+check:
+  The client gets the page at http://web: fetches client http://web
+  The kubelet of $WORKER gives all new pods the right server: |
+    prints "\"clusterDNS\": ?\[\"$DNS\"" kubectl get --raw /api/v1/nodes/$WORKER/proxy/configz
+hints:
+  - Compare `kubectl -n $NS exec deployment/client -- cat /etc/resolv.conf` with `kubectl -n kube-system get service kube-dns`.
+  - The kubelet writes that file when it makes a pod. Read /var/lib/kubelet/config.yaml in `hardway shell $WORKER`.
+  - Set `clusterDNS` there to $DNS, and run `systemctl restart kubelet`. Then replace the client's pod, which keeps its old file.
+solve:
+  - worker: |
+      sed -i '/^clusterDNS:/{n;s/.*/- $DNS/}' /etc/kubernetes/kubelet-config.yaml
+      systemctl restart kubelet
+  - kubectl -n $NS rollout restart deployment/client
+cause: >
+  The kubelet of one node had a wrong address for cluster DNS. It does not look the Service up, but copies the address
+  from its configuration into each new pod. So pods that were made in the meantime must be made again.
+code: kubelet/pods/config.py
+proof:
+  half:
+    worker: |
+      sed -i 's/^clusterDomain:.*/clusterDomain: wrong.example/' /var/lib/kubelet/config.yaml

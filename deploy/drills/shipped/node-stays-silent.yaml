@@ -1,0 +1,33 @@
+title: A node is NotReady, and a restart does not help
+level: 2
+area: nodes
+needs: [evictions]
+symptom: The node $WORKER is NotReady since someone has tuned it. They have restarted its kubelet twice, in vain.
+break:
+  worker: |
+    mkdir -p /etc/systemd/system/kubelet.service.d
+    cd /etc/systemd/system/kubelet.service.d
+    echo KUBELET_EXTRA_ARGS=--max-pod=200 > tuning.env
+    printf '[Service]\nEnvironmentFile=%s/tuning.env\n' "$PWD" > 20-tuning.conf
+    restart kubelet
+shows: eventually node_is Unknown
+check:
+  The node $WORKER is Ready, and answers: node_works
+hints:
+  - Open `hardway shell $WORKER`. Does the kubelet run, and what are its last words in `journalctl -u kubelet -n 5`?
+  - The flag is not in the unit's own file. `systemctl cat kubelet` shows all files of the unit.
+  - Remove /etc/systemd/system/kubelet.service.d/20-tuning.conf, or correct the file that it names. Then run `systemctl daemon-reload` and `systemctl restart kubelet`.
+solve:
+  worker: |
+    rm -f /etc/systemd/system/kubelet.service.d/20-tuning.conf
+    systemctl daemon-reload
+    systemctl restart kubelet
+cause: >
+  A drop-in gave the kubelet a flag that does not exist, so it ended at each start. Drop-ins add to a unit's file, and
+  are easy to overlook. systemd reads changed files only at a daemon-reload.
+code: deploy/systemd/services.py
+object: node/$WORKER
+why: [kubelet]
+proof:
+  half:
+    worker: rm /etc/systemd/system/kubelet.service.d/20-tuning.conf
