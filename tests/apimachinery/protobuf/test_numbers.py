@@ -7,16 +7,6 @@ import pytest
 from apimachinery.schema import fieldnumbers
 from apimachinery.schema.table import load, ref_of
 
-# Fields of Kubernetes 1.36 that have no number here. They are skipped, as a Go server skips unknown fields.
-NEWER = """
-CustomResourceDefinitionCondition.observedGeneration CustomResourceDefinitionStatus.observedGeneration
-Device.nodeAllocatableResourceMappings DeviceAttribute.bools DeviceAttribute.ints DeviceAttribute.strings
-DeviceAttribute.versions ListMeta.shardInfo PodCertificateProjection.userAnnotations
-PodStatus.nodeAllocatableResourceClaimStatuses ResourceHealth.message VolumeMountStatus.volumeStatus
-"""
-NEWER_TYPES = """
-ImageVolumeStatus NodeAllocatableResourceClaimStatus NodeAllocatableResourceMapping ShardInfo VolumeStatus
-"""
 # In the envelope (or, in a list, in each item's), not in the message.
 TYPE_META = {"apiVersion", "kind"}
 
@@ -28,8 +18,7 @@ def test_every_field_of_the_level_has_a_number() -> None:
         for field in item.fields.values()
         if not field.numbers and not (field.name in TYPE_META and (item.gvk or item.short == "DeleteOptions"))
     }
-    types = set(NEWER_TYPES.split())
-    assert {name for name in bare if name.partition(".")[0] not in types} == set(NEWER.split())
+    assert not bare
 
 
 def test_numbered_fields_lead_to_types_with_numbers() -> None:
