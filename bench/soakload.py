@@ -26,6 +26,7 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
 from bench.plane import MEMBERS, ROOT, Plane
+from componentbase import tlsutil
 from etcdlite.pb import rpc_pb2 as rpc
 from kubeclient import transport
 from kubeclient.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, NAMESPACES, PODS, SECRETS, SERVICES
@@ -259,11 +260,9 @@ class Load:
         ports = [self.running.flag(each, "secure-port") for each in ("scheduler", "controllers")]
         urls += [f"https://127.0.0.1:{port}" for port in ports]
         url = self.chance.choice(urls)
-        context = ssl.create_default_context()
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        if self.chance.random() < 0.5:
-            own = self.running.pki("apiserver-etcd-client.pem")
-            context.load_cert_chain(own, self.running.pki("apiserver-etcd-client-key.pem"))
+        pair = [self.running.pki(f"apiserver-etcd-client{part}.pem") for part in ("", "-key")]
+        cert, key = pair if self.chance.random() < 0.5 else (None, None)
+        context = tlsutil.client_context(None, cert, key, insecure=True)
         secure = context if self.chance.random() < 0.8 else None
         with contextlib.suppress(OSError):
             await self._say(url, secure, self.chance.choice(BROKEN), self.chance.choice((0, 0, 0.2, 5)))

@@ -14,6 +14,8 @@ from hardway.testing.waiting import eventually, holds
 
 OWNER = "hardway-testing"
 SUFFIXES = (".yaml", ".yml", ".json")
+KUSTOMIZE = ("kustomization", "kustomizeconfig")
+"""Files that stand beside the manifests in a folder, as in a project of kubebuilder."""
 
 
 def read(source: Any) -> Iterator[Object]:
@@ -49,7 +51,8 @@ def names_a_path(text: str) -> bool:
 
 
 def _read_path(path: Path) -> Iterator[Object]:
-    files = sorted(each for each in path.rglob("*") if each.suffix in SUFFIXES) if path.is_dir() else [path]
+    found = (each for each in path.rglob("*") if each.suffix in SUFFIXES and each.stem not in KUSTOMIZE)
+    files = sorted(found) if path.is_dir() else [path]
     if not files:
         raise ValueError(f"{path} holds no file that ends with {', '.join(SUFFIXES)}")
     for file in files:

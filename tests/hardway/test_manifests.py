@@ -74,3 +74,10 @@ clusters: [{name: a, cluster: {server: "https://127.0.0.1:1"}}]
 users: [{name: a, user: {token: t}}]
 """
     assert kubeconfig.load(saved(access)).server == "https://127.0.0.1:1"
+
+
+def test_the_files_of_kustomize_in_a_folder_are_no_manifests(tmp_path: Path) -> None:
+    (tmp_path / "kustomization.yaml").write_text("resources:\n- role.yaml\n")
+    (tmp_path / "kustomizeconfig.yaml").write_text("nameReference: []\n")
+    (tmp_path / "role.yaml").write_text("kind: Role\n")
+    assert [*manifests.read(tmp_path)] == [{"kind": "Role"}]

@@ -26,7 +26,11 @@ CALM_SECONDS = 0.1  # without a write, before the stage counts as clean
 CLEAN_SECONDS = 10.0
 DERIVED = ("componentstatuses", "ipaddresses", "flowschemas", "prioritylevelconfigurations", "servicecidrs")
 """The API server's own bookkeeping."""
-MANAGERS = ("endpointslice.kubernetes.io/managed-by", "endpoints.kubernetes.io/managed-by")
+MANAGED = {
+    ("endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"),
+    ("endpointslice.kubernetes.io/managed-by", "endpointslicemirroring-controller.k8s.io"),
+    ("endpoints.kubernetes.io/managed-by", "endpoint-controller"),
+}
 Key = tuple[str, str]
 """A group and a resource."""
 
@@ -169,8 +173,7 @@ def _is_followed(group: str, resource: str) -> bool:
 
 def _is_own(obj: Object) -> bool:
     """False for the endpoints that the cluster derives from pods."""
-    labels = obj["metadata"].get("labels") or {}
-    return not any(labels.get(key, "").endswith(("-controller", "-controller.k8s.io")) for key in MANAGERS)
+    return MANAGED.isdisjoint((obj["metadata"].get("labels") or {}).items())
 
 
 def _content(obj: Object) -> Object:

@@ -141,9 +141,10 @@ class Plane:
 
     def _wait_ready(self) -> None:
         import http.client
-        import ssl
 
-        trust = ssl.create_default_context(cafile=self.pki / "ca.pem")
+        from componentbase import tlsutil
+
+        trust = tlsutil.client_context(self.pki / "ca.pem")
         connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=5, context=trust)
         deadline, last = time.monotonic() + START_SECONDS, "no answer"
         with contextlib.closing(connection):
