@@ -262,6 +262,10 @@ class Server:
                 counts = ", ".join(f"{count} of {resource}" for resource, count in sorted(found.items()))
                 raise RuntimeError(f"stored objects cannot be decrypted or decoded: {counts}")
 
+        async def has_space() -> None:
+            if why := await self.store.lack_of_space():
+                raise RuntimeError(f"writes are refused: {why}")
+
         def not_stopping() -> None:
             if self.watches.stopping:
                 raise RuntimeError("shutting down")
@@ -269,6 +273,7 @@ class Server:
         health.add("etcd", store_answers, live=False)
         health.add("informer-sync", cache_listed, live=False)
         health.warn("storage-readable", all_readable)
+        health.warn("storage-writable", has_space)
         for name in self.bootstrap.names:
             health.add(f"poststarthook/{name}", self.bootstrap.check(name), live=False)
         health.add("shutdown", not_stopping, live=False)

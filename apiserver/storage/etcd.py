@@ -44,6 +44,11 @@ SHARED_LEASE_TTL = 300
 _DELETE = kv_pb2.Event.DELETE
 ALL_KEYS = b"\0"
 COMPACT_KEY = b"compact_rev_key"
+NO_SPACE = {
+    "the disk of this member is full": "the store's disk is full",
+    "alarm:NOSPACE": "the store's database is over its quota (alarm NOSPACE)",
+}
+"""Words in the status of a member, and their meaning."""
 
 
 class EtcdStore:
@@ -66,6 +71,13 @@ class EtcdStore:
     async def current_revision(self) -> int:
         answer = await self._read(self._client.range(PREFIX.encode(), count_only=True))
         return int(answer.header.revision)
+
+    async def lack_of_space(self) -> str:
+        try:
+            problems = " ".join((await self._client.status(timeout=ATTEMPT)).errors)
+        except etcd.EtcdError:
+            return ""
+        return next((why for sign, why in NO_SPACE.items() if sign in problems), "")
 
     async def get(self, key: str, *, revision: int = 0) -> tuple[Stored | None, int]:
         answer = await self._read(self._client.range(key.encode(), revision=revision))

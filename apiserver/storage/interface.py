@@ -115,6 +115,9 @@ class Store(Protocol):
     async def current_revision(self) -> int:
         """A revision at least as new as any write acknowledged before this call."""
 
+    async def lack_of_space(self) -> str:
+        """Why the store has no space for writes; "" if it has, or if it does not answer."""
+
     async def get(self, key: str, *, revision: int = 0) -> tuple[Stored | None, int]:
         """The key (None if it does not exist) and the revision of the read."""
 

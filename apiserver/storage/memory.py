@@ -36,6 +36,9 @@ class MemoryStore:
         self._check()
         return self.revision
 
+    async def lack_of_space(self) -> str:
+        return ""
+
     async def get(self, key: str, *, revision: int = 0) -> tuple[Stored | None, int]:
         self._check()
         state = self._at(revision)

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import sys
 from pathlib import Path
+from typing import cast
 
 import orjson
 
@@ -14,6 +15,8 @@ from apiserver.storage import transform
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import PREFIX
 from etcdlite.client import EtcdClient
+from etcdlite.pb import rpc_pb2
+from etcdlite.server import errors as store_errors
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
 from tests.apiserver.test_fanout import connected
 from tests.apiserver.test_storage import member
@@ -91,5 +94,33 @@ def test_a_webhook_that_cannot_be_read_is_not_passed_by() -> None:
         await api.ok("GET", CONFIG_MAPS)
         status = await api.fails(500, "InternalError", "POST", CONFIG_MAPS, config_map("a"))
         assert f"{kind.storage_prefix}/guard" in status["message"]
+
+    run(test)
+
+
+class Troubled:
+    """A client of a member whose status has one error."""
+
+    def __init__(self, error: str) -> None:
+        self._error = error
+
+    async def status(self, *, timeout: float) -> rpc_pb2.StatusResponse:
+        return rpc_pb2.StatusResponse(errors=[self._error])
+
+
+def test_a_store_without_space_is_named_and_the_server_stays_ready() -> None:
+    warning = "[!]storage-writable warning: writes are refused: the store's"
+    lines = {
+        store_errors.WaitsForRoom.text: f"{warning} disk is full",
+        "memberID:1 alarm:NOSPACE ": f"{warning} database is over its quota (alarm NOSPACE)",
+        store_errors.NoLeader.text: "[+]storage-writable ok",
+    }
+
+    async def test(api: Harness) -> None:
+        for error, line in lines.items():
+            troubled = EtcdStore(cast(EtcdClient, Troubled(error)), lambda _: transform.PLAIN)
+            api.store.lack_of_space = troubled.lack_of_space  # type: ignore[method-assign]
+            answer = await api.call("GET", "/readyz?verbose")
+            assert answer.status_code == 200 and line in answer.text.splitlines()
 
     run(test)
