@@ -74,7 +74,7 @@ async def run(config: Config, kubeconfig: str, node: str, pages: Pages) -> None:
     """
     _enable_forwarding()
     settings = Settings(config.cluster_cidrs, config.node_port_addresses, config.masquerade_all)
-    async with backends.chosen(config.mode, settings) as backend:
+    async with backends.chosen(config.mode, settings, config.ipvs) as backend:
         while True:
             async with asyncio.TaskGroup() as group:
                 serving = group.create_task(
@@ -109,7 +109,8 @@ async def _serve(
             group.create_task(proxy.run(), name="proxy")
             group.create_task(checks.run(), name="health-checks")
             if backend.policies:
-                group.create_task(PolicyAgent(client, node).run(), name="policies")
+                agent = PolicyAgent(client, node, ipvs=config.mode == "ipvs")
+                group.create_task(agent.run(), name="policies")
             group.create_task(_retire_others(proxy, config.mode), name="retire-others")
             for address, app in (
                 (config.healthz_bind_address, Healthz(proxy)),

@@ -8,12 +8,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 
 from componentbase import metrics
-from kubeproxy import compiler, iptables_compiler, policy
+from kubeproxy import addresses, compiler, iptables_compiler, policy
 from kubeproxy.compiler import Settings
+from kubeproxy.config import IpvsOptions
 from kubeproxy.iptables import Iptables
+from kubeproxy.ipvs import backend as ipvs
+from kubeproxy.ipvs import compiler as ipvs_compiler
 from kubeproxy.nftables import Nft, NftError
 from kubeproxy.proxy import Backend, Compiler
-from kubeproxy.userspace import addresses
 from kubeproxy.userspace import compiler as userspace_compiler
 from kubeproxy.userspace.backend import Userspace
 
@@ -34,7 +36,7 @@ LIMITS = (
 class Chosen:
     """A back end and its compiler.
 
-    `tracked`: the kernel tracks UDP flows for it. `policies`: nftables is available to enforce policies.
+    `tracked`: its UDP flows outlive their endpoint. `policies`: nftables is available to enforce policies.
     """
 
     backend: Backend
@@ -44,7 +46,7 @@ class Chosen:
 
 
 @contextlib.asynccontextmanager
-async def chosen(mode: str, settings: Settings) -> AsyncIterator[Chosen]:
+async def chosen(mode: str, settings: Settings, options: IpvsOptions) -> AsyncIterator[Chosen]:
     """The back end for a mode of `config.MODES`, for the life of the daemon."""
     _enforced.set(mode != "userspace")
     if mode == "userspace":
@@ -54,6 +56,8 @@ async def chosen(mode: str, settings: Settings) -> AsyncIterator[Chosen]:
             yield Chosen(backend, userspace_compiler, tracked=False, policies=False)
     elif mode == "iptables":
         yield Chosen(Iptables(), iptables_compiler)
+    elif mode == "ipvs":
+        yield Chosen(ipvs.Ipvs(settings, options), ipvs_compiler, tracked=False)
     else:
         yield Chosen(Nft(), compiler)
 
@@ -66,7 +70,8 @@ def _removers() -> dict[str, Remover]:
     return {
         "nftables": Nft().remove,
         "iptables": Iptables().remove,
-        "userspace": lambda: addresses.remove(addresses.Loopback()),
+        "userspace": lambda: addresses.remove(addresses.Device()),
+        "ipvs": ipvs.remove,
         "policies": Nft(policy.TABLE).remove,
     }
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import ipaddress
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from apimachinery import yamldoc
 from componentbase.flags import parse_duration
@@ -16,6 +17,14 @@ API_VERSION = "kubeproxy.config.k8s.io/v1alpha1"
 
 class ConfigError(ValueError):
     """The configuration is unusable; the text names the field."""
+
+
+class IpvsOptions(NamedTuple):
+    """The settings of mode ipvs. `timeouts` are the seconds of idle TCP, closed TCP and UDP, or 0."""
+
+    scheduler: str = "rr"
+    strict_arp: bool = False
+    timeouts: tuple[int, ...] = (0, 0, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +43,7 @@ class Config:
     masquerade_all: bool = False
     min_sync_period: float = 1.0
     sync_period: float = 30.0
+    ipvs: IpvsOptions = IpvsOptions()  # noqa: RUF009 - a tuple
 
 
 _FIELDS = {
@@ -47,12 +57,17 @@ _FIELDS = {
     "healthzBindAddress",
     "hostnameOverride",
     "iptables",
+    "ipvs",
     "metricsBindAddress",
     "mode",
     "nftables",
     "nodePortAddresses",
 }
-MODES = ("nftables", "iptables", "userspace")
+MODES = ("nftables", "iptables", "ipvs", "userspace")
+SCHEDULERS = ("rr", "wrr", "lc", "wlc", "lblc", "lblcr", "sh", "dh", "sed", "nq", "mh")
+_TIMEOUTS = ("tcpTimeout", "tcpFinTimeout", "udpTimeout")
+# `excludeCIDRs` protects the virtual servers of other programs. This proxy never deletes those.
+_IPVS_FIELDS = {"scheduler", "strictARP", "excludeCIDRs", "minSyncPeriod", "syncPeriod", *_TIMEOUTS}
 _CLIENT_FIELDS = {"kubeconfig", "qps", "burst", "acceptContentTypes", "contentType"}
 _BACKEND_FIELDS = {"masqueradeAll", "masqueradeBit", "minSyncPeriod", "syncPeriod"}
 
@@ -83,6 +98,8 @@ def parse(document: Any) -> Config:
         raise ConfigError(f"detectLocalMode: {local!r} is not supported, only ClusterCIDR is")
     client = _section(document, "clientConnection", _CLIENT_FIELDS)
     section, backend = _backend(document, mode)
+    ipvs = _section(document, "ipvs", _IPVS_FIELDS)
+    paced, periods = ("ipvs", ipvs) if mode == "ipvs" else (section, backend)
     clusters = _networks(str(document.get("clusterCIDR") or "").split(","), "clusterCIDR")
     if mode == "iptables" and len(clusters) > 1:
         raise ConfigError("clusterCIDR: mode iptables takes one IPv4 range")
@@ -98,9 +115,21 @@ def parse(document: Any) -> Config:
         metrics_bind_address=_bind(document, "metricsBindAddress", defaults.metrics_bind_address),
         node_port_addresses=_networks(document.get("nodePortAddresses") or [], "nodePortAddresses"),
         masquerade_all=bool(backend.get("masqueradeAll")),
-        min_sync_period=_duration(backend, f"{section}.minSyncPeriod", defaults.min_sync_period),
-        sync_period=_duration(backend, f"{section}.syncPeriod", defaults.sync_period),
+        min_sync_period=_duration(periods, f"{paced}.minSyncPeriod", defaults.min_sync_period),
+        sync_period=_duration(periods, f"{paced}.syncPeriod", defaults.sync_period),
+        ipvs=_ipvs(ipvs),
     )
+
+
+def _ipvs(section: Mapping[str, Any]) -> IpvsOptions:
+    scheduler = section.get("scheduler") or IpvsOptions().scheduler
+    if scheduler not in SCHEDULERS:
+        raise ConfigError(f"ipvs.scheduler: {scheduler!r} is not supported, only {', '.join(SCHEDULERS)} are")
+    timeouts = tuple(math.ceil(_duration(section, f"ipvs.{name}", 0)) for name in _TIMEOUTS)
+    for name, seconds in zip(_TIMEOUTS, timeouts, strict=True):
+        if seconds < 0:
+            raise ConfigError(f"ipvs.{name}: must not be negative")
+    return IpvsOptions(scheduler, bool(section.get("strictARP")), timeouts)
 
 
 def _backend(document: Mapping[str, Any], mode: str) -> tuple[str, Mapping[str, Any]]:
@@ -109,7 +138,7 @@ def _backend(document: Mapping[str, Any], mode: str) -> tuple[str, Mapping[str, 
         "iptables": _section(document, "iptables", _BACKEND_FIELDS | {"localhostNodePorts"}),
         "nftables": _section(document, "nftables", _BACKEND_FIELDS),
     }
-    # As in kube-proxy, mode userspace takes its periods from the section of iptables.
+    # As in kube-proxy, ipvs takes masquerading from the section of iptables, and userspace its periods.
     section = "nftables" if mode == "nftables" else "iptables"
     backend = backends[section]
     if backend.get("masqueradeBit", 14) not in (None, 14):

@@ -289,8 +289,8 @@ def render_match(match: r.Match) -> str:
             return f"meta l4proto {name}"
         case r.DestinationPort(protocol, port):
             return f"{protocol} dport {port}"
-        case r.Hairpin(name):
-            return f"ct status dnat ip saddr . ip daddr @{name}"
+        case r.Hairpin(name, translated):
+            return f"{'ct status dnat ' if translated else ''}ip saddr . ip daddr @{name}"
         case r.OneIn(count):
             return f"numgen random mod {count} 0"
         case r.SeenWithin(name):
@@ -319,6 +319,8 @@ def render_action(action: r.Action) -> str:
             return "masquerade fully-random"
         case r.Dnat(ip, port):
             return f"dnat to {ip}:{port}"
+        case r.KeepDestination():
+            return "dnat to ip daddr"
         case r.DnatSpread(targets):
             if len(targets) == 1:
                 return f"dnat to {targets[0].ip}:{targets[0].port}"

@@ -42,6 +42,7 @@ from kubeproxy.rules import (
     RuleSet,
     SourceIn,
     SourceInSet,
+    SourceIsHost,
     Verdict,
 )
 
@@ -117,21 +118,27 @@ class _Compilation:
 
 
 def compile_policies(
-    policies: Iterable[Object], pods: Iterable[Pod], namespaces: Mapping[str, Mapping[str, str]], node: str
+    policies: Iterable[Object],
+    pods: Iterable[Pod],
+    namespaces: Mapping[str, Mapping[str, str]],
+    node: str,
+    *,
+    ipvs: bool = False,
 ) -> RuleSet:
-    """The rules for the pods of `node`; `namespaces` are the labels of each namespace by its name."""
+    """The rules for the pods of `node`; `namespaces` are the labels of each namespace by its name.
+
+    IPVS sends packets on through the hook `output`. With `ipvs`, the rules apply there too.
+    """
     state = _Compilation(sorted(pods, key=lambda pod: pod[:3]), namespaces, node)
     ordered = sorted(policies, key=_title)
     for way in (_INGRESS, _EGRESS):
         _direction(state, [each for each in ordered if way.type in _types(each)], way)
-    state.chains[FORWARD] = Chain(
-        (
-            Rule((OpenConnection(),), Return()),
-            Rule((), Lookup(FROM_PODS)),
-            Rule((), Lookup(TO_PODS)),
-        ),
-        Hook("filter", "forward", _AFTER_DNAT),
-    )
+    known = Rule((OpenConnection(),), Return())
+    judged = (Rule((), Lookup(FROM_PODS)), Rule((), Lookup(TO_PODS)))
+    state.chains[FORWARD] = Chain((known, *judged), Hook("filter", "forward", _AFTER_DNAT))
+    if ipvs:
+        own = Rule((SourceIsHost(),), Return())
+        state.chains["from-ipvs"] = Chain((known, own, *judged), Hook("filter", "output", _AFTER_DNAT))
     return RuleSet(state.chains, state.maps, state.sets)
 
 

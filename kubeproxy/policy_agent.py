@@ -37,13 +37,14 @@ class PolicyAgent:
         client: RestClient,
         node: str,
         *,
+        ipvs: bool = False,
         nft: Nft | None = None,
         min_sync_period: float = 0.25,
         sync_period: float = 30.0,
         clock: Clock | None = None,
     ) -> None:
         self._client = client
-        self._node = node
+        self._node, self._ipvs = node, ipvs
         self._nft = nft or Nft(policy.TABLE, policy.FORWARD)
         self._clock = clock or RealClock()
         self._factory = InformerFactory(client)
@@ -112,7 +113,7 @@ class PolicyAgent:
             for each in self._factory.informer(NAMESPACES).store.list()
         }
         policies = self._factory.informer(NETWORKPOLICIES).store.list()
-        wanted = policy.compile_policies(policies, pods, namespaces, self._node)
+        wanted = policy.compile_policies(policies, pods, namespaces, self._node, ipvs=self._ipvs)
         changed = await self._nft.program(self._reconciler.programmed, wanted)
         self._reconciler.programmed = wanted
         seconds = self._clock.monotonic() - started

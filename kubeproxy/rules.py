@@ -98,9 +98,13 @@ class DestinationPort:
 
 @dataclass(frozen=True, slots=True)
 class Hairpin:
-    """A service sent the packet back to its sender; the address is in a named set."""
+    """A service sent the packet back to its sender; the address is in a named set.
+
+    With `translated`, a rule must have done so. Connection tracking has no such note of IPVS.
+    """
 
     set: str
+    translated: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,6 +199,11 @@ class Dnat:
     port: int
 
 
+@dataclass(frozen=True, slots=True)
+class KeepDestination:
+    """Translate the destination to itself, so that no later rule of any table translates it."""
+
+
 class Target(NamedTuple):
     """The destination of a connection."""
 
@@ -254,6 +263,7 @@ Action = (
     | ClearMark
     | Masquerade
     | Dnat
+    | KeepDestination
     | DnatSpread
     | DnatSlot
     | Lookup

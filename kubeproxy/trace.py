@@ -129,9 +129,9 @@ class Tracer:
                 return packet.protocol == name
             case r.DestinationPort(protocol, port):
                 return (packet.protocol, packet.port) == (protocol, port)
-            case r.Hairpin(name):
-                own = packet.source == packet.destination
-                return own and packet.translated and packet.source in self._rules.sets[name].addresses
+            case r.Hairpin(name, translated):
+                own = packet.source == packet.destination and (packet.translated or not translated)
+                return own and packet.source in self._rules.sets[name].addresses
             case r.OneIn(count):
                 return self._choose(count) == 0
             case r.SeenWithin(name):
@@ -152,7 +152,7 @@ class Tracer:
                 return verdict is not None and self._act(Rule((), verdict), outcome)
             case r.Drop():
                 raise _Ended("drop")
-            case r.Accept():
+            case r.Accept() | r.KeepDestination():
                 raise _Translated
             case r.Reject():
                 raise _Ended("reject")

@@ -63,6 +63,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "git-history": _has_history,
     "glibc": lambda: hasattr(ctypes.CDLL(None), "malloc_trim"),
     "HARDWAY_LONG=1": lambda: os.environ.get("HARDWAY_LONG") == "1",
+    "ipvs": lambda: Path("/proc/net/ip_vs").exists() and shutil.which("ipvsadm") is not None,
     "kubectl>=1.25": _has_recent_kubectl,
     "seccomp-profile": _has_seccomp_profile,
     "systemd": Path("/usr/lib/systemd/systemd").exists,

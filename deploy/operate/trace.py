@@ -27,6 +27,7 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules
+from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import Place, ServicePort, service_ports
 from kubeproxy.overlay.plan import DEVICE, PORT
 from kubeproxy.rules import RuleSet
@@ -245,6 +246,9 @@ class _Follower:
         if self.mode(node) == "iptables":
             pieces = [iptables_compiler.compile_port(each, settings) for each in ports]
             return iptables_compiler.assemble(pieces, settings)
+        if self.mode(node) == "ipvs":
+            plan = ipvs.assemble([ipvs.compile_port(each, settings) for each in ports], settings)
+            return ipvs.traced(ipvs.tables(plan, self.addresses(node), settings))
         return compile_rules(ports, settings)
 
     def ports(self, node: str) -> list[ServicePort]:
@@ -441,6 +445,8 @@ class _Follower:
 # Chains that every packet passes. They are left out of the output.
 _DULL = frozenset(
     {
+        "ipvs-input",
+        "ipvs-output",
         "nat-prerouting",
         "nat-output",
         "nat-postrouting",

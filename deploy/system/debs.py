@@ -13,6 +13,7 @@ import hashlib
 import os
 import re
 import shutil
+import stat
 import subprocess
 import sys
 import tempfile
@@ -222,6 +223,14 @@ def _with_libraries(names: Sequence[str], files: Mapping[str, Path]) -> list[Pat
     return [files[name] for name in chosen]
 
 
+def _drop_set_id(tree: Path) -> None:
+    """A copy that root unpacks, such as that of mount.nfs, must not give root's rights to its callers."""
+    for file in tree.rglob("*"):
+        mode = file.lstat().st_mode
+        if stat.S_ISREG(mode) and mode & (stat.S_ISUID | stat.S_ISGID):
+            file.chmod(mode & 0o777)
+
+
 def _tree(files: Sequence[Path], places: Sequence[Path]) -> Path:
     name = f"tree-{_digest(file.name for file in files)}"
     for place in places:
@@ -233,5 +242,6 @@ def _tree(files: Sequence[Path], places: Sequence[Path]) -> Path:
         for file in files:  # `dpkg-deb --extract` sets owners, which a lab without root does not have
             content = run(["dpkg-deb", "--fsys-tarfile", file])
             run(["tar", "--extract", "--no-same-owner", "--file=-", "--directory", made], content)
+        _drop_set_id(made)
         _publish(made, folder.with_name(name))
     return folder.with_name(name)

@@ -68,6 +68,8 @@ class Package:
 
 
 OUTSIDE = Package("slirp4netns", "slirp4netns", "leads out of the lab", optional=True)
+IPVSADM = Package("ipvsadm", "ipvsadm", "serves `proxyMode: ipvs`", optional=True, way=Way.UNPACK)
+NFS = Package("nfs-common", "mount.nfs", "mounts NFS volumes", optional=True, way=Way.UNPACK)
 CONTAINERD = Package("containerd", "containerd", "runs containers", "containerd", way=Way.UNPACK)
 KUBECTL = Package(
     "kubectl", "kubectl", "is Kubernetes' own client", optional=True, formerly="kubernetes-client"
@@ -101,6 +103,8 @@ PACKAGES = (
     Package("curl", "curl", "is a client of the smoke test", optional=True),
     KUBECTL,
     OUTSIDE,
+    IPVSADM,
+    NFS,
 )
 
 FOR_TESTS = (

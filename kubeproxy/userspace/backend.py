@@ -10,9 +10,9 @@ from typing import Any
 from componentbase import metrics
 from componentbase.clock import Clock, RealClock
 from componentbase.tasks import Background, forever
+from kubeproxy.addresses import Addresses, Device, Held
 from kubeproxy.compiler import Settings
 from kubeproxy.userspace import compiler
-from kubeproxy.userspace.addresses import Addresses, Held, Loopback
 from kubeproxy.userspace.compiler import Front, Plan, Route
 from kubeproxy.userspace.director import Director
 from kubeproxy.userspace.tcp import Relays, TcpListener
@@ -39,7 +39,7 @@ class Userspace:
         self, settings: Settings, *, addresses: Addresses | None = None, clock: Clock | None = None
     ) -> None:
         self._settings = settings
-        self._addresses = addresses or Loopback()
+        self._addresses = addresses or Device()
         self._clock = clock or RealClock()
         self._background = Background("relay")
         self._director = Director(settings, self._clock, Random())

@@ -15,4 +15,6 @@ find /etc/systemd/system -type l | sort > /var/lib/services-before
 # The first part of `sudo make up`.
 HOME=/root SUDO_USER=user SUDO_UID=$(id -u user) make .venv/.system-packages
 
-$apt --download-only docker.io docker-cli
+# For `checks.sh`. pytest has a folder of its own, so that the environment stays that of a user.
+.venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --target /opt/pytest -r requirements-test.lock
+$apt --download-only docker.io docker-cli e2fsprogs nfs-kernel-server open-iscsi tgt runsc

@@ -12,13 +12,14 @@ from componentbase import metrics
 from kubeproxy import backends, compiler, iptables_compiler
 from kubeproxy.backends import LIMITS
 from kubeproxy.compiler import Settings
-from kubeproxy.config import MODES
+from kubeproxy.config import MODES, IpvsOptions
+from kubeproxy.ipvs import compiler as ipvs_compiler
 from kubeproxy.nftables import NftError
 from kubeproxy.userspace import compiler as userspace_compiler
 
 
 async def summary(mode: str) -> tuple[str, object, bool, bool]:
-    async with backends.chosen(mode, Settings()) as found:
+    async with backends.chosen(mode, Settings(), IpvsOptions()) as found:
         await asyncio.sleep(0)  # what it runs has begun
         return type(found.backend).__name__, found.rules, found.tracked, found.policies
 
@@ -28,6 +29,7 @@ async def summary(mode: str) -> tuple[str, object, bool, bool]:
     [
         ("nftables", ("Nft", compiler, True, True)),
         ("iptables", ("Iptables", iptables_compiler, True, True)),
+        ("ipvs", ("Ipvs", ipvs_compiler, False, True)),
         ("userspace", ("Userspace", userspace_compiler, False, False)),
     ],
 )
@@ -43,9 +45,10 @@ def test_every_mode_has_its_back_end(mode: str, expected: object, caplog: pytest
 @pytest.mark.parametrize(
     ("mode", "removed"),
     [
-        ("nftables", {"iptables", "userspace"}),
-        ("iptables", {"nftables", "userspace"}),
-        ("userspace", {"nftables", "iptables", "policies"}),
+        ("nftables", {"iptables", "ipvs", "userspace"}),
+        ("iptables", {"nftables", "ipvs", "userspace"}),
+        ("ipvs", {"nftables", "iptables", "userspace"}),
+        ("userspace", {"nftables", "iptables", "ipvs", "policies"}),
     ],
 )
 def test_what_other_modes_left_is_taken_away(

@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import itertools
 import json
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 
+from componentbase import linux
 from kubeproxy import compiler, iptables, iptables_compiler, nftables
 from kubeproxy.compiler import Settings
+from kubeproxy.config import IpvsOptions
+from kubeproxy.ipvs import compiler as ipvs_compiler
+from kubeproxy.ipvs.backend import Ipvs
 from kubeproxy.model import ServicePort, service_ports
 from kubeproxy.rules import RuleSet
 from tests.kubeproxy.objects import endpoint, service, slice_of
@@ -27,6 +33,7 @@ pytestmark = [
 
 NODE_IP, CLIENT_IP, POD_ONE, POD_TWO = "10.240.0.20", "10.240.0.99", "10.200.0.5", "10.200.0.6"
 SERVICE_IP = "10.32.0.10"
+MODES = ("nftables", "iptables", pytest.param("ipvs", marks=pytest.mark.needs("ipvs")))
 SETTINGS = Settings(cluster_cidrs=("10.200.0.0/16",))
 
 # Answers every TCP connection and UDP packet with the address of the asker.
@@ -169,6 +176,33 @@ class Lab:
         return "\n".join(sorted(line for line in saved if "KUBE-" in line))
 
 
+class IpvsLab(Lab):
+    """A lab whose node runs the back end itself, in a thread."""
+
+    options = IpvsOptions()
+
+    def on_node(self, work: Coroutine[Any, Any, Any]) -> Any:
+        node = f"/proc/{self._holders['node']}/ns/net"
+        with ThreadPoolExecutor(1, initializer=linux.join, initargs=(node,)) as thread:
+            return thread.submit(asyncio.run, work).result()
+
+    def plan(self, ports: list[ServicePort]) -> ipvs_compiler.Plan:
+        return ipvs_compiler.assemble(
+            [ipvs_compiler.compile_port(each, SETTINGS) for each in ports], SETTINGS
+        )
+
+    def program(self, ports: list[ServicePort]) -> None:
+        self.backend = Ipvs(SETTINGS, self.options)
+        self.on_node(self.backend.program(None, self.plan(ports)))
+
+    def change(self, old: list[ServicePort], new: list[ServicePort]) -> None:
+        self.on_node(self.backend.program(self.plan(old), self.plan(new)))
+
+    def listing(self) -> str:
+        commands = ("nft -n list table ip kube-ipvs", "ipvsadm --save -n", "ip -br address show kube-ipvs0")
+        return "".join(self.inside("node", *command.split()) for command in commands)
+
+
 def _end(process: subprocess.Popen[str]) -> None:
     process.kill()
     process.wait()
@@ -196,10 +230,10 @@ def raise_lab(lab: Lab) -> None:
         lab.serve(pod)
 
 
-@pytest.fixture(scope="module", params=["nftables", "iptables"])
+@pytest.fixture(scope="module", params=MODES)
 def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
     with contextlib.ExitStack() as stack:
-        lab = Lab(stack, request.param)
+        lab = (IpvsLab if request.param == "ipvs" else Lab)(stack, request.param)
         raise_lab(lab)
         yield lab
 
@@ -266,7 +300,7 @@ def test_a_service_without_endpoints_refuses_at_once(lab: Lab) -> None:
     started = time.monotonic()
     for asker in ("one", "node", "client"):
         assert lab.ask(asker, SERVICE_IP, 80) == ["ConnectionRefusedError"], asker
-    if lab.mode == "nftables":
+    if lab.mode != "iptables":
         # kube-proxy's iptables mode does not know which ports an address has not.
         assert lab.ask("client", SERVICE_IP, 81) == ["ConnectionRefusedError"]
     assert lab.ask("one", SERVICE_IP, 53, "udp") == ["ConnectionRefusedError"]
@@ -332,7 +366,7 @@ def test_clients_are_remembered_over_a_restart_of_the_proxy(lab: Lab) -> None:
         seen |= {each.split()[0] for each in lab.ask("client", SERVICE_IP, 80, count=4)}
     assert len(seen) == 1
     lab.program(compiled(TWO))
-    assert not {"affinity", "--rcheck"} & set(lab.listing().split())
+    assert not {"affinity", "--rcheck", "10800"} & set(lab.listing().split())
 
 
 def balanced(**spec: Any) -> list[ServicePort]:

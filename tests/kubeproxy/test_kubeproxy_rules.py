@@ -11,6 +11,7 @@ import pytest
 
 from kubeproxy import compiler, conntrack, iptables_compiler, nftables
 from kubeproxy.compiler import Settings, chain_name, compile_rules
+from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import Endpoint, Place, ServicePort, health_checks, service_ports
 from kubeproxy.rules import Action, Drop, Goto, Jump, Reject, Return, RuleSet, SetMark
 from kubeproxy.trace import Outcome, Packet, Tracer
@@ -24,7 +25,7 @@ A, B = endpoint("10.200.0.5", "node-a"), endpoint("10.200.1.6", "node-b")
 EXTERNAL = {"type": "LoadBalancer", "status": {}}
 
 
-MODES: dict[str, Any] = {"nftables": compiler, "iptables": iptables_compiler}
+MODES: dict[str, Any] = {"nftables": compiler, "iptables": iptables_compiler, "ipvs": ipvs}
 # kube-proxy's iptables mode has no rules for these, so they are not refused.
 LEFT_ALONE = {"a port the service has not": "10.32.0.10:81", "UDP to a TCP port": "10.32.0.10:80"}
 
@@ -32,8 +33,8 @@ LEFT_ALONE = {"a port the service has not": "10.32.0.10:81", "UDP to a TCP port"
 def ruleset(svc: Any, *slices: Any, settings: Settings = SETTINGS, mode: str = "nftables") -> RuleSet:
     chosen = MODES[mode]
     ports = service_ports(svc, slices, NODE)
-    rules: RuleSet = chosen.assemble([chosen.compile_port(port, settings) for port in ports], settings)
-    return rules
+    program = chosen.assemble([chosen.compile_port(port, settings) for port in ports], settings)
+    return ipvs.traced(ipvs.tables(program, HOST, settings)) if mode == "ipvs" else program
 
 
 def send(

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
+from kubeproxy.addresses import AddressError, Held
 from kubeproxy.compiler import Settings
 from kubeproxy.model import Endpoint
 from kubeproxy.userspace import tcp, udp
-from kubeproxy.userspace.addresses import AddressError, Held
 from kubeproxy.userspace.backend import Userspace
 from kubeproxy.userspace.compiler import (
     Front,

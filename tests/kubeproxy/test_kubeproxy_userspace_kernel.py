@@ -31,7 +31,8 @@ DRIVER = """
 import asyncio, json, sys
 from kubeproxy.compiler import Settings
 from kubeproxy.model import service_ports
-from kubeproxy.userspace import addresses, compiler
+from kubeproxy import addresses
+from kubeproxy.userspace import compiler
 from kubeproxy.userspace.backend import Userspace
 
 async def main():
@@ -43,7 +44,7 @@ async def main():
             fragments = [compiler.compile_port(port, settings) for port in ports]
             await backend.program(None, compiler.assemble(fragments, settings))
             print("programmed", flush=True)
-    await addresses.remove(addresses.Loopback())
+    await addresses.remove(addresses.Device())
 
 asyncio.run(main())
 """

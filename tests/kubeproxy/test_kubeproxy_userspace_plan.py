@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from kubeproxy.addresses import LABEL, batch, parse
 from kubeproxy.compiler import Settings
 from kubeproxy.model import Endpoint, service_ports
-from kubeproxy.userspace.addresses import LABEL, batch, parse
 from kubeproxy.userspace.balance import Balancer
 from kubeproxy.userspace.compiler import (
     NODE,

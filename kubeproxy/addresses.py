@@ -1,4 +1,4 @@
-"""Adds the services' addresses to the node: each is a /32 on `lo`, with a label that marks it as ours."""
+"""Adds the services' addresses to the node: each is a /32, with a label that marks it as ours."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ import orjson
 
 from kubeproxy.nftables import capture
 
-DEVICE = "lo"
 LABEL = "lo:kubeproxy"
+"""The label of mode userspace. The name of its device comes before the colon."""
+DUMMY = "kube-ipvs0"
+"""The device of mode ipvs, and so the label of its addresses."""
 
 
 class Held(NamedTuple):
@@ -42,47 +44,49 @@ class Addresses(Protocol):
         ...
 
 
-def parse(listing: bytes) -> Held:
+def parse(listing: bytes, label: str = LABEL) -> Held:
     """Parse `ip -json -4 address show`. Raises ValueError, KeyError for any other input."""
     ours: set[str] = set()
     own: set[str] = set()
     networks: set[str] = set()
     for link in orjson.loads(listing):
         for each in link.get("addr_info") or ():
-            if not each.get("local"):
-                continue
-            if each.get("label") == LABEL:
+            if each.get("label") == label:
                 ours.add(each["local"])
-                continue
-            own.add(each["local"])
-            networks.add(str(ipaddress.IPv4Network((each["local"], each["prefixlen"]), strict=False)))
+            elif each.get("local") and each.get("label") not in (LABEL, DUMMY):
+                own.add(each["local"])
+                networks.add(str(ipaddress.IPv4Network((each["local"], each["prefixlen"]), strict=False)))
     return Held(frozenset(ours), frozenset(own), tuple(sorted(networks)))
 
 
-def batch(add: Iterable[str], remove: Iterable[str]) -> str:
+def batch(add: Iterable[str], remove: Iterable[str], label: str = LABEL) -> str:
     """Input of `ip -batch`.
 
     With scope host the addresses are never chosen as a source towards other machines.
     """
-    lines = [f"address replace {ip}/32 dev {DEVICE} label {LABEL} scope host" for ip in sorted(add)]
-    lines += [f"address delete {ip}/32 dev {DEVICE}" for ip in sorted(remove)]
+    device = label.partition(":")[0]
+    lines = [f"address replace {ip}/32 dev {device} label {label} scope host" for ip in sorted(add)]
+    lines += [f"address delete {ip}/32 dev {device}" for ip in sorted(remove)]
     return "".join(f"{line}\n" for line in lines)
 
 
-class Loopback:
-    """The interface `lo` in the network namespace of this process."""
+class Device:
+    """The addresses with one label, in the network namespace of this process."""
+
+    def __init__(self, label: str = LABEL) -> None:
+        self._label = label
 
     async def held(self) -> Held:
         status, output, complaint = await capture("ip", "-json", "-4", "address", "show")
         if status:
             raise AddressError(complaint[:2000])
         try:
-            return parse(output)
+            return parse(output, self._label)
         except (ValueError, KeyError) as error:
             raise AddressError(f"ip address show: {error}") from None
 
     async def change(self, add: Iterable[str], remove: Iterable[str]) -> None:
-        text = batch(add, remove)
+        text = batch(add, remove, self._label)
         if not text:
             return
         # With -force an address that is already gone does not stop the others.
