@@ -2,7 +2,7 @@
 
 A VolumeAttachment asks the driver's attacher to attach the volume. The node's `status.volumesAttached` tells
 the kubelet that this is done. The controller serves only nodes whose kubelet leaves this to it (`MANAGED`),
-and only drivers that need it (`CSIDriver.spec.attachRequired`).
+and only drivers that need it (`CSIDriver.spec.attachRequired`). `volumes.iscsi` adds iSCSI volumes.
 
 A volume that is no longer needed is first removed from the node's status, so that no pod gets it any more,
 and then detached. While the kubelet has it mounted (`status.volumesInUse`) it stays attached, unless the node
@@ -23,6 +23,8 @@ from controllers import pods
 from controllers import taints as tt
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace, on_node
 from controllers.volumeprotection import claims_of
+from controllers.volumes import iscsi
+from controllers.volumes.iscsi import SHARED
 from kubeclient.informer import Informer
 from kubeclient.resources import (
     CSIDRIVERS,
@@ -34,7 +36,6 @@ from kubeclient.resources import (
 )
 
 MANAGED = "volumes.kubernetes.io/controller-managed-attach-detach"
-SHARED = frozenset({"ReadWriteMany", "ReadOnlyMany"})
 LONGEST_UNMOUNT = 360.0  # seconds; the volume may then be used elsewhere, as in Kubernetes
 RETRY = 10.0  # seconds until the next attempt for a volume that is attached to another node
 
@@ -161,6 +162,7 @@ class AttachDetachController(Controller):
         self._silent: dict[
             str, float
         ] = {}  # attachment -> since when its node should unmount, but is not ready
+        self._granted: dict[str, set[str]] = {}  # node -> its iSCSI volumes, which the cache may not show yet
         self.pods = self.watch(PODS, self._on_pod)
         self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
         self.volumes = ctx.informers.informer(PERSISTENTVOLUMES)
@@ -172,27 +174,43 @@ class AttachDetachController(Controller):
         node = self.nodes.store.get(key)
         if node is not None and not is_managed(node):
             return None
-        drivers, volumes = _by_name(self.drivers), _by_name(self.volumes)
-        volumes = {name: volume for name, volume in volumes.items() if attachable(volume, drivers)}
+        drivers, every = _by_name(self.drivers), _by_name(self.volumes)
+        volumes = {name: volume for name, volume in every.items() if attachable(volume, drivers)}
         claims = {o.key(claim): claim for claim in self.claims.store.list()}
-        wanted = compute_wanted(on_node(self.pods, key), claims, volumes) if node is not None else {}
+        used = compute_wanted(on_node(self.pods, key), claims, every) if node is not None else {}
+        wanted = {name: volume for name, volume in used.items() if name in volumes}
         mine = [each for each in self.attachments.store.list() if is_csi(each)]
         overdue = self.clock.monotonic() - LONGEST_UNMOUNT
         lost = {uid for uid, since in self._silent.items() if since <= overdue}
         plan = compute_plan(key, node, wanted, mine, volumes, lost)
         waiting = self._watch_unmounting(node, plan, mine)
-        if node is not None and list(plan.attached) != (o.status(node).get("volumesAttached") or []):
-            status = {**o.status(node), "volumesAttached": list(plan.attached)}
+        disks, taken = self._grant_iscsi(key, node, used.values())
+        attached = [*plan.attached, *({"name": name, "devicePath": ""} for name in sorted(disks))]
+        if node is not None and attached != (o.status(node).get("volumesAttached") or []):
+            status = {**o.status(node), "volumesAttached": attached}
             await self.client.update(NODES, o.with_status(node, status), subresource="status")
         for volume in plan.attach:
             await self._attach(volume, key)
         for attachment in plan.detach:
             options = {"preconditions": {"uid": o.uid(attachment)}}
             await ignore_not_found(self.client.delete(VOLUMEATTACHMENTS, o.name(attachment), options=options))
-        for volume in plan.blocked:
+        for volume in (*plan.blocked, *taken):
             text = "Volume is already exclusively attached to one node and can't be attached to another"
             self._tell(key, o.name(volume), f'Multi-Attach error for volume "{o.name(volume)}" {text}')
-        return RETRY if plan.blocked or waiting else None
+        return RETRY if plan.blocked or taken or waiting else None
+
+    def _grant_iscsi(
+        self, key: str, node: Object | None, used: Iterable[Object]
+    ) -> tuple[set[str], list[Object]]:
+        """The node's iSCSI volumes, and those that it must wait for."""
+        self._granted.pop(key, None)
+        wanted = [volume for volume in used if "iscsi" in o.spec(volume)]
+        others = [each for each in self.nodes.store.list() if o.name(each) != key] if wanted else []
+        elsewhere = set[str]().union(*self._granted.values(), *map(iscsi.listed, others))
+        disks, taken = iscsi.compute_attached(iscsi.listed(node or {}), _in_use(node), wanted, elsewhere)
+        if disks:
+            self._granted[key] = disks
+        return disks, taken
 
     def _watch_unmounting(self, node: Object | None, plan: Plan, attachments: Sequence[Object]) -> bool:
         """Remember how long a node that is not ready has had unneeded volumes. True if there are any."""

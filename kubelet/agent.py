@@ -64,6 +64,7 @@ from kubelet.sync.stopping import Stopper
 from kubelet.sync.workers import PodWorkers
 from kubelet.volumes import selinux
 from kubelet.volumes.csi.service import CsiService
+from kubelet.volumes.expansion import Expansion
 from kubelet.volumes.manager import VolumeManager
 
 log = logging.getLogger(__name__)
@@ -194,7 +195,8 @@ class Kubelet:
     def _volumes(self) -> VolumeManager:
         csi = self.csi.volumes if self.csi else None
         context = selinux.file_context()
-        return VolumeManager(self.settings.root, self.objects, self.sources, self._labels, csi, context)
+        root, node = self.settings.root, self.settings.node_name
+        return VolumeManager(root, self.objects, self.sources, self._labels, csi, context, node)
 
     def _csi(self) -> CsiService | None:
         return CsiService(
@@ -203,7 +205,6 @@ class Kubelet:
             self.client,
             self.objects,
             self.clock,
-            self.recorder.event,
             lambda: self.node.object,
             lambda: self.node.report(),
             self._tasks,
@@ -533,6 +534,10 @@ class Kubelet:
         }
         if self.csi is not None:
             works["storage drivers"] = self.csi.run
+            growing = Expansion(
+                self.client, self.objects, self.volumes.growers, self.clock, self.recorder.event
+            )
+            works["expansion"] = growing.run
         async with asyncio.TaskGroup() as group:
             for name, work in works.items():
                 group.create_task(kept(name, work, self.clock), name=name)

@@ -132,8 +132,12 @@ class Graph:
 
 
 def _driver_secrets(volume: Object) -> set[tuple[str, str]]:
-    """The Secrets that a kubelet passes to the driver of a PersistentVolume."""
-    csi = (volume.get("spec") or {}).get("csi") or {}
+    """The Secrets that a kubelet needs for a PersistentVolume: those of its CSI driver, or that of CHAP."""
+    spec = volume.get("spec") or {}
+    if chap := (spec.get("iscsi") or {}).get("secretRef"):
+        namespace = chap.get("namespace") or (spec.get("claimRef") or {}).get("namespace", "")
+        return {(namespace, chap.get("name", ""))}
+    csi = spec.get("csi") or {}
     refs = (csi.get(f"node{call}SecretRef") for call in ("Stage", "Publish", "Expand"))
     return {(ref.get("namespace", ""), ref.get("name", "")) for ref in refs if ref}
 
@@ -208,7 +212,7 @@ class NodeAuthorizer:
         return _decided(related, node)
 
     def _is_for_driver(self, node: str, wanted: Attributes) -> bool:
-        """True if a volume of the node's pods names this Secret for its CSI driver."""
+        """True if a volume of the node's pods names this Secret."""
         secret = (wanted.namespace, wanted.name)
         volumes = (entry.decoded() for entry in self._volumes.scan())
         return any(

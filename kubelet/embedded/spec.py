@@ -267,6 +267,12 @@ def mounts(
             )
         flags = PROPAGATION[mount.propagation]
         out.append(_mount(mount.host_path, mount.container_path, mount.readonly, flags))
+    for device in config.devices:
+        if "w" not in device.permissions:  # a read-only mount does not protect a device
+            raise RuntimeFailure(
+                f"device {device.container_path}: read-only devices are not supported by the embedded runtime"
+            )
+        out.append(_mount(device.host_path, device.container_path, False, linux.MS_PRIVATE))
     out += [
         _mount(str(source), target, False, linux.MS_PRIVATE)
         for target, source in own.items()

@@ -29,12 +29,13 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Runtime
 from kubelet.node.machine import Machine
 from kubelet.pods.observed import ContainerView, PodView
+from kubelet.pods.spec import known_containers
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.executor import Executor
 from kubelet.sync.hooks import Outcome
 from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
-from kubelet.volumes.manager import VolumeManager
+from kubelet.volumes.manager import DEVICES, VolumeManager
 from kubelet.volumes.mounts import Given, mounts
 
 RELIST = 30.0  # seconds; rare, because each pod is also read again after every action
@@ -77,8 +78,10 @@ class HollowVolumes(VolumeManager):
         return set()
 
     async def ensure(self, pod: Pod, *, in_use: bool = False) -> dict[str, Path]:
-        place = self.pod_dir(pod["metadata"]["uid"]) / "volumes"
-        return {volume["name"]: place / volume["name"] for volume in pod["spec"].get("volumes", [])}
+        place, spec = self.pod_dir(pod["metadata"]["uid"]), pod["spec"]
+        block = {each["name"] for one in known_containers(spec) for each in one.get("volumeDevices") or ()}
+        names = (volume["name"] for volume in spec.get("volumes", []))
+        return {name: place / (DEVICES if name in block else "volumes") / name for name in names}
 
     async def refresh(self, pod: Pod) -> None:
         return

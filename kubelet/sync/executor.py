@@ -12,6 +12,7 @@ from typing import Any, Protocol, TypeVar
 
 from componentbase.clock import Clock
 from componentbase.tasks import Background
+from kubelet.base.apart import Apart
 from kubelet.base.restarting import reason as why
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.port import Handler, Runtime, RuntimeFailure
@@ -37,12 +38,13 @@ from kubelet.sync.startlimit import Rank, Turns
 from kubelet.sync.stopping import Stopper
 from kubelet.sync.work import Pod, Recorder
 from kubelet.volumes.claims import read_only
-from kubelet.volumes.manager import SUB_PATHS
-from kubelet.volumes.mounts import Given, bind_sub_path, mounts, read_in_volume
+from kubelet.volumes.manager import DEVICES, SUB_PATHS
+from kubelet.volumes.mounts import Given, bind_sub_path, devices, mounts, read_in_volume
 
 log = logging.getLogger(__name__)
 
 LONGEST_HOOK = 86_400.0  # seconds for a postStart hook; Kubernetes has no limit
+IN_VOLUMES = 120.0  # seconds for a subPath or an env file, whose volume may have lost its server
 Result = TypeVar("Result")
 
 
@@ -119,6 +121,7 @@ class Executor:
         self._host = host
         self._stopper, self._logs, self._ask, self._tasks = stopper, logs, ask, tasks
         self._calls: dict[str, asyncio.Task[None]] = {}
+        self._apart = Apart(IN_VOLUMES)
 
     def place(self, uid: str) -> Place:
         return Place(self._place(uid))
@@ -205,6 +208,7 @@ class Executor:
             read_only(pod["spec"]),
             self._host.handler(handler).recursive_read_only,
             [each for each, path in volumes.items() if path.is_relative_to(self.place(uid).pod_dir)],
+            [each for each, path in volumes.items() if path.parent == self.place(uid).pod_dir / DEVICES],
         )
         wanted = await self._configure(pod, container, attempt, view, given, image, config)
         about = about_container(pod, name)
@@ -289,6 +293,7 @@ class Executor:
                 mounts=places,
                 image=image,
                 node=self._node,
+                devices=devices(container, given),
                 target=_target(container, view),
                 round=view.round,
                 users=users_of(config),
@@ -304,7 +309,12 @@ class Executor:
         def bind(volume: Path, sub: str, name: str) -> Path:
             return bind_sub_path(volume, sub, bound / name)
 
-        return await asyncio.to_thread(mounts, container, given, env, bind)
+        work = partial(mounts, container, given, env, bind)
+        if not any(
+            each.get("subPath") or each.get("subPathExpr") for each in container.get("volumeMounts", [])
+        ):
+            return work()
+        return await self._apart.call(pod["metadata"]["uid"], f"subPaths of {container['name']}", work)
 
     async def _env_sources(
         self, pod: Pod, container: Mapping[str, Any], view: PodView, given: Given
@@ -320,7 +330,11 @@ class Executor:
             host_ips=facts.host_ips,
             allocatable=facts.allocatable,
             files={
-                (volume, path): await asyncio.to_thread(read_in_volume, given.places[volume], path)
+                (volume, path): await self._apart.call(
+                    pod["metadata"]["uid"],
+                    f"env file {volume}/{path}",
+                    partial(read_in_volume, given.places[volume], path),
+                )
                 for volume, path in file_references(container)
             },
         )

@@ -1,6 +1,6 @@
-"""PersistentVolumeClaims: finds the directory of the bound volume on this node. Pure.
+"""PersistentVolumeClaims: finds the source of the bound volume. Pure.
 
-Only `local`, `hostPath` and `csi` volumes are supported. Every error has a message for the pod's events.
+Every error has a message for the pod's events.
 """
 
 from __future__ import annotations
@@ -13,14 +13,18 @@ from kubelet.objects.payload import CONTENT_KINDS, VolumeError
 from kubelet.pods.placement import any_term
 
 Object = Mapping[str, Any]
+SOURCES = ("local", "hostPath", "csi", "nfs", "iscsi")
 
 
 @dataclass(frozen=True, slots=True)
 class Backing:
-    """The source of a bound claim: `kind` is local, hostPath or csi, `source` is from the volume."""
+    """The source of a volume, with its kind of `SOURCES`. The other fields are a PersistentVolume's."""
 
     kind: str
     source: Object
+    name: str = ""
+    options: tuple[str, ...] = ()
+    block: bool = False
 
 
 def claim_name(pod: Object, volume: Object) -> str:
@@ -68,13 +72,13 @@ def backing(claim: Object, volume: Object | None, name: str, labels: Mapping[str
         raise VolumeError(
             f'PV "{name}" is not bound to PVC "{claim["metadata"]["name"]}" (claimRef.uid {holder})'
         )
-    if spec.get("volumeMode", "Filesystem") != "Filesystem":
-        raise VolumeError(f"volumeMode {spec['volumeMode']} is not supported")
+    block = spec.get("volumeMode") == "Block"
     if not reachable(spec, labels):
         raise VolumeError(f'PV "{name}": no matching NodeSelectorTerms: the volume is on another node')
-    for kind in ("local", "hostPath", "csi"):
-        if kind in spec:
-            return Backing(kind, spec[kind])
+    if kind := next((kind for kind in SOURCES if kind in spec), None):
+        if block and kind in ("hostPath", "nfs"):
+            raise VolumeError(f"volumeMode Block is not supported for {kind} volumes")
+        return Backing(kind, spec[kind], name, tuple(spec.get("mountOptions") or ()), block)
     kinds = sorted(key for key in spec if isinstance(spec[key], Mapping) and key not in _NOT_SOURCES)
     raise VolumeError(f"persistent volume source {kinds} is not supported")
 
@@ -95,6 +99,6 @@ def read_only(spec: Object) -> frozenset[str]:
     return frozenset(
         volume["name"]
         for volume in spec.get("volumes", [])
-        if any((volume.get(kind) or {}).get("readOnly") for kind in ("persistentVolumeClaim", "csi"))
+        if any((volume.get(kind) or {}).get("readOnly") for kind in ("persistentVolumeClaim", *SOURCES))
         or any(kind in volume for kind in CONTENT_KINDS)
     )

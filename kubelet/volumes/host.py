@@ -61,10 +61,24 @@ def check_local(source: Mapping[str, Any], group: int | None) -> Path:
     if not path.exists():
         raise VolumeError(f'path "{path}" does not exist')
     if not path.is_dir():
-        raise VolumeError(f'path "{path}" is a block device or file, only directories are supported')
-    if group is not None and path.stat().st_gid != group:
-        hand_to(path, group)
+        raise VolumeError(f'path "{path}" is neither a directory nor a block device')
+    if group is not None:
+        give_to_group(path, group, always=False)
     return path
+
+
+def give_to_group(root: Path, group: int, *, always: bool) -> None:
+    """Give a volume to a pod's fsGroup: `always`, or else if its directory has another group (KEP-695)."""
+    if always or root.stat().st_gid != group:
+        hand_to(root, group)
+
+
+def link_device(device: Path, link: Path) -> Path:
+    """Let `link` lead to the device of a raw block volume, and return `link`."""
+    link.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
+    link.unlink(missing_ok=True)
+    link.symlink_to(device)
+    return link
 
 
 def hand_to(root: Path, group: int) -> None:

@@ -13,10 +13,12 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from kubelet.base import meters
+from kubelet.base.apart import Apart
 from kubelet.linux import atomic
 from kubelet.objects.payload import CONTENT_KINDS, Material, TokenWish, VolumeError, files, needs
 from kubelet.pods.environment import Sources
@@ -25,6 +27,9 @@ from kubelet.pods.spec import mount_points_in, used_volumes
 from kubelet.volumes import claims, host, selinux
 from kubelet.volumes.csi import model
 from kubelet.volumes.csi.volumes import CsiVolumes
+from kubelet.volumes.expansion import Grow
+from kubelet.volumes.intree import iscsi
+from kubelet.volumes.intree.volumes import PLUGINS, InTreeVolumes, Wanted
 
 log = logging.getLogger(__name__)
 
@@ -37,10 +42,13 @@ OWN_DIRECTORIES = {
     "projected": "projected",
 }
 """The volumes that live in the pod's directory, with the names that Kubernetes gives them there."""
-SUPPORTED = (*OWN_DIRECTORIES, "hostPath", "persistentVolumeClaim", "ephemeral", "csi")
+SUPPORTED = (*OWN_DIRECTORIES, "hostPath", "persistentVolumeClaim", "ephemeral", "csi", "nfs", "iscsi")
 CSI, HOST_PATH, LOCAL = "kubernetes.io/csi", "kubernetes.io/host-path", "kubernetes.io/local-volume"
 SUB_PATHS = "volume-subpaths"
 """The directory of a pod for subPath mounts. Each belongs to one container."""
+DEVICES = "volumeDevices"
+"""The directory of a pod with a link to each of its raw block volumes."""
+USAGE_SECONDS = 2.0  # after which a volume's server counts as silent
 
 
 class Usage(NamedTuple):
@@ -76,6 +84,8 @@ class _Held:
 
     places: dict[str, Path] = field(default_factory=dict)
     plugins: dict[str, str] = field(default_factory=dict)
+    devices: dict[str, Path] = field(default_factory=dict)
+    """The raw block volumes. Their `places` are links to these paths."""
     lock: threading.Lock = field(default_factory=threading.Lock)
     removed: bool = False
 
@@ -110,6 +120,7 @@ class VolumeManager:
         labels: Callable[[], Mapping[str, str]] = dict,
         csi: CsiVolumes | None = None,
         file_context: str = "",
+        node: str = "",
     ) -> None:
         """`file_context` is the machine's SELinux label for containers' files; "" without SELinux."""
         self._csi, self._file_context = csi, file_context
@@ -118,6 +129,8 @@ class VolumeManager:
         self._objects = objects
         self._sources = sources
         self._held: dict[str, _Held] = {}
+        self._in_tree = InTreeVolumes(root, node)
+        self._measuring = Apart(USAGE_SECONDS)
 
     def pod_dir(self, uid: str) -> Path:
         return self.root / uid
@@ -155,7 +168,7 @@ class VolumeManager:
             if _kind(volume) in CONTENT_KINDS:
                 await self._write(pod, volume, held)
             elif self._csi is not None:
-                await self._csi.republish(pod, held.places[volume["name"]])
+                await self._csi.republish(pod, (held.places | held.devices)[volume["name"]])
 
         await _for_each([v for v in pod["spec"].get("volumes") or () if v["name"] in held.places], renew)
 
@@ -167,7 +180,9 @@ class VolumeManager:
         if kind == "hostPath":
             return await asyncio.to_thread(host.check_host_path, volume["hostPath"]), HOST_PATH
         if kind in ("persistentVolumeClaim", "ephemeral"):
-            return await self._claimed(pod, volume)
+            return await self._claimed(pod, volume, held)
+        if kind in PLUGINS:
+            return await self._without_driver(pod, volume, claims.Backing(kind, volume[kind]))
         if kind == "csi":
             return await self._mount(pod, model.inline(pod, volume)), CSI
         place = self._place(pod, volume)
@@ -204,24 +219,59 @@ class VolumeManager:
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
         await held.change(lambda: atomic.write(place, content, group=group, mount_points=nested))
 
-    async def _claimed(self, pod: Pod, volume: Mapping[str, Any]) -> tuple[Path, str]:
-        """The directory and the plugin of a bound claim's volume."""
+    async def _claimed(self, pod: Pod, volume: Mapping[str, Any], held: _Held) -> tuple[Path, str]:
+        """The path and the plugin of a bound claim's volume."""
         namespace = pod["metadata"].get("namespace", "default")
         claim = await self._objects.claim(namespace, claims.claim_name(pod, volume))
         name = claims.bound_volume(pod, volume, claim)
         assert claim is not None
         persistent = await self._objects.volume(name)
         found = claims.backing(claim, persistent, name, self._labels())
+        assert persistent is not None
+        place, plugin = await self._persistent(pod, volume, persistent, found)
+        if found.block:
+            device, place = place, self.pod_dir(pod["metadata"]["uid"]) / DEVICES / volume["name"]
+            await held.change(partial(host.link_device, device, place))
+            held.devices[volume["name"]] = device
+        return place, plugin
+
+    async def _persistent(
+        self, pod: Pod, volume: Mapping[str, Any], persistent: Mapping[str, Any], found: claims.Backing
+    ) -> tuple[Path, str]:
         if found.kind == "csi":
-            assert persistent is not None
             read_only = bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
             modes = persistent["spec"].get("accessModes") or []
             label = selinux.mount_label(pod["spec"], volume["name"], modes, self._file_context)
             return await self._mount(pod, model.persistent(persistent, read_only=read_only, label=label)), CSI
         if found.kind == "hostPath":
             return await asyncio.to_thread(host.check_host_path, found.source), HOST_PATH
+        if found.kind == "iscsi" and self._csi is not None:
+            unique = iscsi.unique_name(found.source)
+            await self._csi.attachments.until_attached(pod["metadata"]["uid"], found.name, unique)
+        path = Path(found.source.get("path", ""))
+        if found.kind != "local" or found.block or await asyncio.to_thread(path.is_block_device):
+            return await self._without_driver(pod, volume, found)
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
         return await asyncio.to_thread(host.check_local, found.source, group), LOCAL
+
+    async def _without_driver(
+        self, pod: Pod, volume: Mapping[str, Any], found: claims.Backing
+    ) -> tuple[Path, str]:
+        secret: Mapping[str, str] = {}
+        if (ref := found.source.get("secretRef")) and found.source.get("chapAuthSession"):
+            namespace = ref.get("namespace") or pod["metadata"].get("namespace", "default")
+            if (named := await self._objects.secret(namespace, ref["name"])) is None:
+                raise VolumeError(f'secret "{namespace}/{ref["name"]}" not found')
+            secret = model.secret_values(named)
+        name, security = volume["name"], pod["spec"].get("securityContext") or {}
+        wanted = Wanted(
+            pod["metadata"]["uid"], name, found, name in claims.read_only(pod["spec"]), security, secret
+        )
+        return await self._in_tree.set_up(wanted), f"kubernetes.io/{PLUGINS[found.kind]}"
+
+    async def growers(self) -> dict[str, Grow]:
+        """The functions that expand volumes in use, by the names of their PersistentVolumes."""
+        return self._in_tree.growers() | (await self._csi.growers() if self._csi else {})
 
     async def _mount(self, pod: Pod, volume: model.CsiVolume) -> Path:
         if self._csi is None:
@@ -263,13 +313,21 @@ class VolumeManager:
                 continue
             place, own = held.places[name], _kind(volume) in OWN_DIRECTORIES
             if held.plugins[name] == CSI:
-                figures = drivers.get(place.parent.name)
-            else:
-                own = own and not await asyncio.to_thread(os.path.ismount, place)
+                figures = drivers.get(held.devices.get(name, place).parent.name)
+            elif own:
+                own = not await asyncio.to_thread(os.path.ismount, place)
                 figures = await asyncio.to_thread(host.usage, place, walk=own)
+            else:
+                figures = {} if name in held.devices else await self._measured(pod, name, place)
             if figures:
                 out.append(Usage(name, claim, figures, own))
         return out
+
+    async def _measured(self, pod: Pod, name: str, place: Path) -> dict[str, int]:
+        try:
+            return await self._measuring.call(pod["metadata"]["uid"], name, partial(host.usage, place))
+        except TimeoutError:
+            return {}
 
     async def tear_down(self, uid: str) -> None:
         """Unmount and delete the volumes of a pod that has ended. Idempotent. Raises OSError."""
@@ -277,6 +335,7 @@ class VolumeManager:
             await asyncio.to_thread(self._held[uid].close)
             self._held.pop(uid, None)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / SUB_PATHS)
+        await self._in_tree.tear_down(uid)
         await self._unmount(uid)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / "volumes")
 

@@ -1,4 +1,4 @@
-"""Converts volumeMounts to CRI mounts, and keeps each subPath inside its volume.
+"""Converts volumeMounts and volumeDevices for CRI, and keeps each subPath inside its volume.
 
 A container can write to its volume while another one is being created. So a subPath could change between the
 check and the mount. Therefore the checked directory is kept open and bound to a path that only the kubelet
@@ -46,12 +46,30 @@ class Given:
     """True if the runtime can make mounts below a volume read-only as well."""
     relabel: Collection[str] = ()
     """Volumes whose files get the container's SELinux label. Those of the host keep theirs."""
+    block: Collection[str] = ()
+    """Raw block volumes."""
+
+
+def devices(container: Mapping[str, Any], given: Given) -> list[pb.Device]:
+    """The raw block volumes of one container. Raises `ConfigError`."""
+    out = []
+    for device in container.get("volumeDevices") or ():
+        name = device["name"]
+        if name not in given.block:
+            raise ConfigError(f"volume {name} has volumeMode Filesystem, but is specified in volumeDevices")
+        if not device["devicePath"].startswith("/"):
+            raise ConfigError(f"error DevicePath `{device['devicePath']}` must be an absolute path")
+        rights = "r" if name in given.read_only else "mrw"
+        out.append(
+            pb.Device(
+                container_path=device["devicePath"], host_path=str(given.places[name]), permissions=rights
+            )
+        )
+    return out
 
 
 def mounts(container: Mapping[str, Any], given: Given, env: Mapping[str, str], bind: Bind) -> list[pb.Mount]:
     """The mounts of one container. Raises `ConfigError`, OSError."""
-    if container.get("volumeDevices"):
-        raise ConfigError("volumeDevices is not supported")
     out = []
     for index, mount in enumerate(container.get("volumeMounts", [])):
         sub = mount.get("subPath") or _expanded(mount.get("subPathExpr") or "", env)
@@ -61,6 +79,10 @@ def mounts(container: Mapping[str, Any], given: Given, env: Mapping[str, str], b
         if mount["name"] not in given.places:
             raise ConfigError(
                 f'cannot find volume "{mount["name"]}" to mount into container "{container["name"]}"'
+            )
+        if mount["name"] in given.block:
+            raise ConfigError(
+                f"volume {mount['name']} has volumeMode Block, but is specified in volumeMounts"
             )
         path = given.places[mount["name"]]
         if sub:

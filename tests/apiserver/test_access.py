@@ -259,14 +259,19 @@ def key(volume: str) -> dict[str, str]:
     return {"namespace": "default", "name": f"key-of-{volume}"}
 
 
-def test_a_node_reaches_a_volume_through_the_claim_of_its_pod() -> None:
+@pytest.mark.parametrize("kind", ["csi", "iscsi"])
+def test_a_node_reaches_a_volume_through_the_claim_of_its_pod(kind: str) -> None:
     async def test(api: Harness) -> None:
         await api.ok("POST", "/api/v1/namespaces/default/serviceaccounts", DEFAULT_ACCOUNT)
         for name, claim in (("mine", "data"), ("other", "elsewhere")):
+            sources = {
+                "csi": {"driver": "d.example.com", "volumeHandle": name, "nodeStageSecretRef": key(name)},
+                "iscsi": {"targetPortal": "p", "iqn": "iqn.2026-01.a.b:c", "lun": 0, "secretRef": key(name)},
+            }
             spec = {
                 "capacity": {"storage": "1Gi"},
                 "accessModes": ["ReadWriteOnce"],
-                "csi": {"driver": "d.example.com", "volumeHandle": name, "nodeStageSecretRef": key(name)},
+                kind: sources[kind],
                 "claimRef": {"namespace": "default", "name": claim},
             }
             await api.ok("POST", "/api/v1/persistentvolumes", {"metadata": {"name": name}, "spec": spec})

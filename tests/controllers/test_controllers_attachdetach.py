@@ -139,6 +139,32 @@ def test_a_volume_follows_its_pod_from_node_to_node() -> None:
     run(scenario())
 
 
+@pytest.mark.parametrize(("mode", "at_once"), [("ReadWriteOnce", 1), ("ReadOnlyMany", 2)])
+def test_an_iscsi_disk_goes_to_the_nodes_that_its_mode_allows(mode: str, at_once: int) -> None:
+    async def scenario() -> None:
+        world = World()
+        source = {"targetPortal": "192.0.2.1", "iqn": "iqn.2026-01.test:a", "lun": 1}
+        entry = {"name": "kubernetes.io/iscsi/192.0.2.1:iqn.2026-01.test:a:1", "devicePath": ""}
+        world.api.put(r.PERSISTENTVOLUMES, {**volume(), "spec": {"iscsi": source, "accessModes": [mode]}})
+        world.api.put(r.PERSISTENTVOLUMECLAIMS, CLAIM)
+        for name in ("n1", "n2"):
+            world.api.put(r.NODES, node(name))
+            world.api.put(r.PODS, user(name, name))
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(5)
+            holders = [name for name in ("n1", "n2") if volumes_attached(world, name) == [entry]]
+            assert len(holders) == at_once and not world.api.all(r.VOLUMEATTACHMENTS)
+            world.api.drop(r.PODS, holders[0], "default")
+            (other,) = {"n1", "n2"} - {holders[0]}
+            await world.pass_time(2 * ad.RETRY)
+            assert (volumes_attached(world, holders[0]) or [], volumes_attached(world, other)) == (
+                [],
+                [entry],
+            )
+
+    run(scenario())
+
+
 def test_a_volume_leaves_a_silent_node_after_six_minutes() -> None:
     async def scenario() -> None:
         world = World()

@@ -31,7 +31,7 @@ def pv(hostname: str = "worker-0", **source: Any) -> dict[str, Any]:
 
 def test_a_bound_claim_is_its_volume() -> None:
     assert bound_volume(pod(), VOLUME, CLAIM) == "pv"
-    assert backing(CLAIM, pv(local={"path": "/d"}), "pv", LABELS) == Backing("local", {"path": "/d"})
+    assert backing(CLAIM, pv(local={"path": "/d"}), "pv", LABELS) == Backing("local", {"path": "/d"}, "pv")
 
 
 @pytest.mark.parametrize(
@@ -52,8 +52,8 @@ def test_until_it_is_bound(claim: dict[str, Any] | None, complaint: str) -> None
     [
         (None, "not found"),
         (pv("worker-1", local={"path": "/d"}), "another node"),
-        (pv(nfs={"server": "s", "path": "/"}), r"\['nfs'\] is not supported"),
-        (pv(local={"path": "/d"}, volumeMode="Block"), "volumeMode Block"),
+        (pv(rbd={"image": "i"}), r"\['rbd'\] is not supported"),
+        (pv(nfs={"server": "s", "path": "/"}, volumeMode="Block"), "volumeMode Block"),
         (pv(local={"path": "/d"}, claimRef={"uid": "other"}), "not bound to PVC"),
     ],
 )

@@ -17,7 +17,8 @@ from componentbase.mounted import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
 from kubelet.server.stats import summary
-from kubelet.volumes.csi import attachments, expansion, model, records, registration, volumes
+from kubelet.volumes import expansion
+from kubelet.volumes.csi import attachments, model, records, registration, volumes
 from kubelet.volumes.csi.model import attachment_name, persistent
 from tests.kubelet.csidriver import NAME, MemoryDriver
 from tests.kubelet.world import NODE, World

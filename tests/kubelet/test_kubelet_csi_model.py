@@ -11,9 +11,9 @@ from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import registration_pb2 as rpb
 from kubelet.objects.payload import VolumeError
 from kubelet.volumes.csi import csinode, model
-from kubelet.volumes.csi.expansion import waits_for_node
 from kubelet.volumes.csi.records import Record, Records
 from kubelet.volumes.csi.registration import check
+from kubelet.volumes.expansion import waits_for_node
 
 Mode = pb.VolumeCapability.AccessMode
 NODE: dict[str, Any] = {"metadata": {"name": "n1", "uid": "u", "labels": {"zone": "a"}}}

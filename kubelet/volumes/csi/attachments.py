@@ -51,39 +51,46 @@ class Attachments:
         """Add the volumes that an earlier kubelet mounted."""
         self._used.update(used)
 
-    async def wait(self, uid: str, volume: CsiVolume) -> dict[str, str]:
-        """Wait until the volume is attached. Returns the attacher's data for the driver (publish context).
-
-        Raises `VolumeError`.
-        """
+    async def until_attached(self, uid: str, name: str, unique_name: str) -> None:
+        """Wait until the Node's status lists the PersistentVolume `name`. Raises `VolumeError`."""
         if not self._managed:
             raise VolumeError(
                 "volumes that need attaching are not supported with enableControllerAttachDetach: false"
             )
-        self._used[uid, volume.name] = volume.unique_name
+        self._used[uid, name] = unique_name
         try:
-            if volume.unique_name not in self._reported:
+            if unique_name not in self._reported:
                 await self._report()
                 self._reported = set(self.in_use())
             async with asyncio.timeout(LONGEST):
-                while not await self._is_attached(volume):
+                while not await self._is_attached(unique_name):
                     await self._clock.sleep(POLL)
-            name = attachment_name(volume, self._node)
-            found = await self._client.get(VOLUMEATTACHMENTS, name)
         except TimeoutError as error:
-            raise VolumeError(f"timed out waiting for volume {volume.name} to be attached") from error
+            raise VolumeError(f"timed out waiting for volume {name} to be attached") from error
         except (StatusError, ConnectionFailed) as error:
+            raise VolumeError(f"attachment of volume {name} not read: {error}") from error
+
+    async def wait(self, uid: str, volume: CsiVolume) -> dict[str, str]:
+        """Wait until a CSI volume is attached. Returns the attacher's data for the driver (publish context).
+
+        Raises `VolumeError`.
+        """
+        await self.until_attached(uid, volume.name, volume.unique_name)
+        name = attachment_name(volume, self._node)
+        try:
+            found = await self._client.get(VOLUMEATTACHMENTS, name)
+        except (StatusError, ConnectionFailed, TimeoutError) as error:
             raise VolumeError(f"attachment of volume {volume.name} not read: {error}") from error
         status: dict[str, Any] = found.get("status") or {}
         if not status.get("attached") or found["metadata"].get("deletionTimestamp"):
             raise VolumeError(f"volume attachment {name} is not attached")
         return dict(status.get("attachmentMetadata") or {})
 
-    async def _is_attached(self, volume: CsiVolume) -> bool:
+    async def _is_attached(self, unique_name: str) -> bool:
         # Not from a cache: an older Node could show the volume although it is being detached.
         node = await self._client.get(NODES, self._node)
         attached = (node.get("status") or {}).get("volumesAttached") or ()
-        return any(each["name"] == volume.unique_name for each in attached)
+        return any(each["name"] == unique_name for each in attached)
 
     async def release(self, uid: str) -> None:
         """The volumes of a pod are unmounted: they may be detached."""

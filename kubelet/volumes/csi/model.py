@@ -31,6 +31,7 @@ class CsiVolume:
     name: str
     inline: bool = False
     read_only: bool = False
+    block: bool = False
     fs_type: str = ""
     options: tuple[str, ...] = ()
     modes: tuple[str, ...] = ()
@@ -60,6 +61,7 @@ def persistent(volume: Object, *, read_only: bool = False, label: str = "") -> C
         handle=csi["volumeHandle"],
         name=volume["metadata"]["name"],
         read_only=read_only or bool(csi.get("readOnly")),
+        block=spec.get("volumeMode") == "Block",
         fs_type=csi.get("fsType") or "",
         options=tuple(spec.get("mountOptions") or ()),
         modes=tuple(spec.get("accessModes") or ()),
@@ -123,7 +125,7 @@ def labelled(volume: CsiVolume, rules: Object) -> CsiVolume:
 def takes_group(volume: CsiVolume, rules: Object) -> bool:
     """True if the files of the volume get the pod's fsGroup (CSIDriver.spec.fsGroupPolicy)."""
     policy = rules.get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
-    if volume.read_only or policy == "None":
+    if volume.read_only or volume.block or policy == "None":
         return False
     if policy == "File":
         return True
@@ -170,13 +172,15 @@ def capability(
     volume: CsiVolume, abilities: Collection[int], group: int | None = None
 ) -> pb.VolumeCapability:
     """How the pod uses the volume. `group` is set if the driver applies the fsGroup itself."""
+    mode = Mode(mode=access_mode(volume, finer=Ability.SINGLE_NODE_MULTI_WRITER in abilities))
+    if volume.block:
+        return pb.VolumeCapability(block=pb.VolumeCapability.BlockVolume(), access_mode=mode)
     mount = pb.VolumeCapability.MountVolume(
         fs_type=volume.fs_type,
         mount_flags=volume.options,
         volume_mount_group="" if group is None else str(group),
     )
-    mode = access_mode(volume, finer=Ability.SINGLE_NODE_MULTI_WRITER in abilities)
-    return pb.VolumeCapability(mount=mount, access_mode=Mode(mode=mode))
+    return pb.VolumeCapability(mount=mount, access_mode=mode)
 
 
 def access_mode(volume: CsiVolume, *, finer: bool) -> Mode.Mode:

@@ -82,8 +82,8 @@ class Records:
     def clear(self, folder: Path) -> None:
         """Remove an unmounted volume's directory. Raises OSError if the driver left something there."""
         for name in (PUBLISHED, STAGED):
-            with contextlib.suppress(FileNotFoundError):
-                (folder / name).rmdir()
+            with contextlib.suppress(FileNotFoundError):  # a raw block volume was mounted on a file
+                (folder / name).rmdir() if (folder / name).is_dir() else (folder / name).unlink()
         for name in (FILE, f".{FILE}"):
             (folder / name).unlink(missing_ok=True)
         with contextlib.suppress(FileNotFoundError):

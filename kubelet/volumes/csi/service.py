@@ -11,12 +11,10 @@ from componentbase.clock import Clock
 from componentbase.tasks import Background, forever
 from kubeclient.rest import RestClient
 from kubelet.objects.source import Objects
-from kubelet.volumes.csi import expansion
 from kubelet.volumes.csi.attachments import Attachments
-from kubelet.volumes.csi.expansion import Expansion
 from kubelet.volumes.csi.records import Records
 from kubelet.volumes.csi.registration import Drivers
-from kubelet.volumes.csi.volumes import CsiVolumes, Tell
+from kubelet.volumes.csi.volumes import CsiVolumes
 
 SWEEP = 60.0  # seconds between two searches for volumes that were left staged
 
@@ -31,7 +29,6 @@ class CsiService:
         client: RestClient,
         objects: Objects,
         clock: Clock,
-        tell: Tell,
         node: Callable[[], Mapping[str, Any]],
         report: Callable[[], Awaitable[None]],
         tasks: Background,
@@ -43,13 +40,10 @@ class CsiService:
         self.attachments = Attachments(client, clock, name, report, controller_attaches)
         records = Records(root, name)
         self.volumes = CsiVolumes(records, self._drivers, self.attachments, objects, clock, tasks)
-        self._expansion = Expansion(client, objects, self.volumes, clock, tell)
 
     async def run(self) -> None:
         """Run until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._drivers.run(), name="plugins")
-            expand = forever("expansion of volumes", self._expansion.once, expansion.LOOK, clock=self._clock)
-            group.create_task(expand, name="expansion")
             sweep = forever("staged volumes", self.volumes.sweep, SWEEP, clock=self._clock)
             group.create_task(sweep, name="staged-volumes")

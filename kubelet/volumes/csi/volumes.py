@@ -13,7 +13,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Coroutine, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 from weakref import WeakValueDictionary
@@ -33,12 +34,12 @@ from kubelet.volumes.csi.driver import QUICK, Driver
 from kubelet.volumes.csi.model import Ability, CsiVolume
 from kubelet.volumes.csi.records import PUBLISHED, STAGED, Record, Records, is_complete, record_of
 from kubelet.volumes.csi.registration import Drivers
-from kubelet.volumes.host import hand_to
+from kubelet.volumes.expansion import Grow
+from kubelet.volumes.host import give_to_group
 
 log = logging.getLogger(__name__)
 
 Pod = Mapping[str, Any]
-Tell = Callable[[Any, str, str, str], None]
 REPUBLISH = 50.0  # seconds between two NodePublishVolume for drivers with requiresRepublish; pods sync at 60
 
 
@@ -73,7 +74,7 @@ class CsiVolumes:
     # -- mounting --------------------------------------------------------------------------------------------
 
     async def mount(self, pod: Pod, volume: CsiVolume) -> Path:
-        """Mount a volume for a pod. Returns its directory. Raises `VolumeError`, OSError, `ConfigError`."""
+        """Mount a volume for a pod. Returns its path. Raises `VolumeError`, OSError, `ConfigError`."""
         uid = pod["metadata"]["uid"]
         folder = self.records.published(uid, volume.name)
         if folder not in self._mounted and await asyncio.to_thread(is_complete, folder):
@@ -139,7 +140,8 @@ class CsiVolumes:
         security = pod["spec"].get("securityContext") or {}
         group = security.get("fsGroup")
         if group is not None and not usage.mount.volume_mount_group and model.takes_group(volume, rules):
-            await asyncio.to_thread(_give, folder / PUBLISHED, group, security.get("fsGroupChangePolicy"))
+            always = security.get("fsGroupChangePolicy") != "OnRootMismatch"
+            await asyncio.to_thread(give_to_group, folder / PUBLISHED, group, always=always)
         await asyncio.to_thread(self.records.write, folder, record)
         self._mounted[folder] = volume, self._next(rules)
 
@@ -269,6 +271,30 @@ class CsiVolumes:
                 with contextlib.suppress(DriverFailure):
                     await self._unstage(record)
 
+    # -- expansion -------------------------------------------------------------------------------------------
+
+    async def growers(self) -> dict[str, Grow]:
+        """The functions that expand the mounted volumes, by the names of their PersistentVolumes."""
+        found = await asyncio.to_thread(self.records.of_pods)
+        return {record.name: partial(self._expand, uid, record) for uid, record in found if not record.inline}
+
+    async def _expand(self, uid: str, record: Record, volume: Mapping[str, Any], size: int) -> None:
+        """Call the driver, if it has a part in expansions. Raises `DriverFailure`, `VolumeError`."""
+        driver = self.drivers.get(record.driver)
+        if Ability.EXPAND_VOLUME not in driver.abilities:
+            return
+        wanted = model.persistent(volume)
+        async with self.lock(record.driver, record.handle):
+            request = pb.NodeExpandVolumeRequest(
+                volume_id=record.handle,
+                volume_path=str(self.records.published(uid, record.name) / PUBLISHED),
+                capacity_range=pb.CapacityRange(required_bytes=size),
+                staging_target_path=self.staging_path(driver, record.handle, inline=False),
+                volume_capability=model.capability(wanted, driver.abilities),
+                secrets=await self.secrets(wanted, "expand"),
+            )
+            await driver.call("NodeExpandVolume", request)
+
     # -- usage -----------------------------------------------------------------------------------------------
 
     async def usage(self, pod: Pod) -> dict[str, dict[str, int]]:
@@ -304,9 +330,3 @@ def _usage_of(driver: Driver, pod: Pod, volume: CsiVolume, rules: Mapping[str, A
     group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
     delegated = group if Ability.VOLUME_MOUNT_GROUP in driver.abilities else None
     return model.capability(model.labelled(volume, rules), driver.abilities, delegated)
-
-
-def _give(place: Path, group: int, policy: str | None) -> None:
-    """Give the files of a volume to the pod's fsGroup (KEP-695). Blocking."""
-    if policy != "OnRootMismatch" or place.stat().st_gid != group:
-        hand_to(place, group)

@@ -2,14 +2,15 @@
 
 A resizer outside the kubelet expands the volume itself, writes the new capacity into the PersistentVolume and
 marks the claim: the node has to do the rest. The kubelet calls the driver and then writes the new capacity
-into the claim's status.
+into the claim's status. A local volume has no resizer: the administrator enlarges its device, and then the
+capacity of its PersistentVolume.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 from apimachinery import objects as o
@@ -19,17 +20,17 @@ from apimachinery.objects import Object
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
-from componentbase.csi.pb import csi_pb2 as pb
+from componentbase.tasks import forever
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import RestClient
 from kubelet.objects.source import Objects
-from kubelet.volumes.csi import model
-from kubelet.volumes.csi.model import Ability
-from kubelet.volumes.csi.records import PUBLISHED, Record
-from kubelet.volumes.csi.volumes import CsiVolumes, Tell
 
 log = logging.getLogger(__name__)
 
+Tell = Callable[[Any, str, str, str], None]
+Grow = Callable[[Mapping[str, Any], int], Awaitable[None]]
+"""Does the node's part for a PersistentVolume and its new size. Raises `VolumeError`, OSError."""
+Mounted = Callable[[], Awaitable[Mapping[str, Grow]]]
 PENDING, BUSY, IMPOSSIBLE = "NodeResizePending", "NodeResizeInProgress", "NodeResizeInfeasible"
 CONDITION = "FileSystemResizePending"
 LOOK = 10.0  # seconds between two looks at the claims of mounted volumes
@@ -43,6 +44,12 @@ def waits_for_node(claim: Object) -> bool:
     if stage == IMPOSSIBLE:  # until someone changes the requested size
         return False
     return stage in (PENDING, BUSY) or o.condition_status(claim, CONDITION) == "True"
+
+
+def has_grown(volume: Object, claim: Object) -> bool:
+    """True if a volume is larger than its claim's status says."""
+    sizes = [(part.get("capacity") or {}).get("storage") for part in (o.spec(volume), o.status(claim))]
+    return None not in sizes and quantity.parse(str(sizes[1])) < quantity.parse(str(sizes[0]))
 
 
 def finished(claim: Object, capacity: str) -> Object:
@@ -64,58 +71,62 @@ def marked(claim: Object, stage: str) -> Object:
 
 
 class Expansion:
-    """Looks at the claims of all mounted volumes. `tell` records an event."""
+    """Looks at the claims of the volumes that `mounted` names. `tell` records an event."""
 
     def __init__(
-        self, client: RestClient, objects: Objects, volumes: CsiVolumes, clock: Clock, tell: Tell
+        self, client: RestClient, objects: Objects, mounted: Mounted, clock: Clock, tell: Tell
     ) -> None:
-        self._client, self._objects, self._volumes = client, objects, volumes
+        self._client, self._objects, self._mounted = client, objects, mounted
         self._clock, self._tell = clock, tell
         self._later: dict[str, tuple[float, Backoff]] = {}  # volumes whose expansion has failed
 
+    async def run(self) -> None:
+        """Run until cancelled."""
+        await forever("expansion of volumes", self.once, LOOK, clock=self._clock)
+
     async def once(self) -> None:
         """Expand what is waiting. One failure does not delay the other volumes."""
-        found = await asyncio.to_thread(self._volumes.records.of_pods)
-        mounted = {record.name: (uid, record) for uid, record in found if not record.inline}
+        mounted = await self._mounted()
         for name in set(self._later) - set(mounted):
             del self._later[name]
         now = self._clock.monotonic()
-        due = [
-            each for name, each in mounted.items() if name not in self._later or self._later[name][0] <= now
-        ]
-        await asyncio.gather(*(self._guarded(uid, record) for uid, record in due))
+        due = [name for name in mounted if name not in self._later or self._later[name][0] <= now]
+        await asyncio.gather(*(self._guarded(name, mounted[name]) for name in due))
 
-    async def _guarded(self, uid: str, record: Record) -> None:
+    async def _guarded(self, name: str, grow: Grow) -> None:
         try:
-            await self._look(uid, record)
-            self._later.pop(record.name, None)
+            await self._look(name, grow)
+            self._later.pop(name, None)
         except Exception as error:
-            _, backoff = self._later.get(record.name, (0.0, Backoff(*RETRY)))
-            self._later[record.name] = (self._clock.monotonic() + backoff.next(), backoff)
-            log.warning("volume not expanded: %s", error, extra={"volume": record.name})
+            _, backoff = self._later.get(name, (0.0, Backoff(*RETRY)))
+            self._later[name] = (self._clock.monotonic() + backoff.next(), backoff)
+            log.warning("volume not expanded: %s", error, extra={"volume": name})
 
-    async def _look(self, uid: str, record: Record) -> None:
-        cached = await self._objects.volume(record.name)
+    async def _look(self, name: str, grow: Grow) -> None:
+        cached = await self._objects.volume(name)
         ref = o.spec(cached or {}).get("claimRef")
         if not ref:
             return
         claim = await self._read(PERSISTENTVOLUMECLAIMS, ref["name"], ref["namespace"])
-        if claim is None or o.uid(claim) != ref.get("uid") or not waits_for_node(claim):
+        if claim is None or o.uid(claim) != ref.get("uid"):
             return
-        volume = await self._read(PERSISTENTVOLUMES, record.name)
-        if volume is None:
+        if not waits_for_node(claim) and "local" not in o.spec(cached or {}):
+            return
+        volume = await self._read(PERSISTENTVOLUMES, name)
+        if volume is None or not (waits_for_node(claim) or has_grown(volume, claim)):
             return
         capacity = str(volume["spec"]["capacity"]["storage"])
         claim = await self._write(claim, marked(claim, BUSY))
         try:
-            await self._expand(uid, record, volume, quantity.parse(capacity).value())
-        except DriverFailure as error:
-            await self._write(claim, marked(claim, IMPOSSIBLE if error.final else PENDING))
-            text = f'NodeExpandVolume failed for volume "{record.name}" : {error}'
+            await grow(volume, quantity.parse(capacity).value())
+        except OSError as error:
+            final = isinstance(error, DriverFailure) and error.final
+            await self._write(claim, marked(claim, IMPOSSIBLE if final else PENDING))
+            text = f'NodeExpandVolume failed for volume "{name}" : {error}'
             self._tell(_with_kind(claim), "Warning", "VolumeResizeFailed", text)
             raise
         await self._write(claim, finished(claim, capacity))
-        text = f'MountVolume.NodeExpandVolume succeeded for volume "{record.name}"'
+        text = f'MountVolume.NodeExpandVolume succeeded for volume "{name}"'
         self._tell(_with_kind(claim), "Normal", "FileSystemResizeSuccessful", text)
 
     async def _read(self, gvr: GVR, name: str, namespace: str | None = None) -> Object | None:
@@ -133,23 +144,6 @@ class Expansion:
             return claim
         new = o.with_status(claim, status)
         return await self._client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status")
-
-    async def _expand(self, uid: str, record: Record, volume: Mapping[str, Any], size: int) -> None:
-        """Call the driver, if it has a part in expansions. Raises `DriverFailure`, `VolumeError`."""
-        driver = self._volumes.drivers.get(record.driver)
-        if Ability.EXPAND_VOLUME not in driver.abilities:
-            return
-        wanted = model.persistent(volume)
-        async with self._volumes.lock(record.driver, record.handle):
-            request = pb.NodeExpandVolumeRequest(
-                volume_id=record.handle,
-                volume_path=str(self._volumes.records.published(uid, record.name) / PUBLISHED),
-                capacity_range=pb.CapacityRange(required_bytes=size),
-                staging_target_path=self._volumes.staging_path(driver, record.handle, inline=False),
-                volume_capability=model.capability(wanted, driver.abilities),
-                secrets=await self._volumes.secrets(wanted, "expand"),
-            )
-            await driver.call("NodeExpandVolume", request)
 
 
 def _with_kind(claim: Object) -> Object:

@@ -1,0 +1,46 @@
+"""Mounts and unmounts NFS volumes. Blocking; the functions raise OSError."""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from kubelet.volumes.intree.tools import ToolError, is_mounted, run
+
+MOUNT_SECONDS = 30.0  # the end of a pod waits for its mounts
+UNMOUNT_SECONDS = 10.0
+
+
+def mount(source: Mapping[str, Any], options: Sequence[str], place: Path) -> None:
+    """Mount an export at `place`, unless that was done."""
+    if is_mounted(place):
+        return
+    if str(source["server"]).startswith("-"):
+        raise ToolError(f"nfs.server {source['server']!r} is no name of a host")
+    place.mkdir(mode=0o750, parents=True, exist_ok=True)
+    # The kubelet repeats a failed mount itself. One in the background would outlive its pod.
+    chosen = ",".join([*options, "fg", "retry=0"])
+    try:
+        run("mount.nfs", f"{source['server']}:{source['path']}", place, "-o", chosen, seconds=MOUNT_SECONDS)
+    except ToolError as error:
+        if "No such device" in str(error):
+            raise ToolError(f"{error}: the node's kernel lacks the module nfs") from None
+        raise
+
+
+def unmount(place: Path) -> None:
+    """Take a volume out of the tree.
+
+    The kernel then writes what is left, and holds the caller until the server answers. So the caller is a
+    process of its own, which is left behind.
+    """
+    argv = ["umount", "--lazy", "--no-canonicalize", "--internal-only", str(place)]
+    process = subprocess.Popen(argv, stdin=subprocess.DEVNULL)
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        process.wait(UNMOUNT_SECONDS)
+    if is_mounted(place):
+        process.kill()
+        raise ToolError(f"{place} is still mounted")

@@ -1,0 +1,52 @@
+"""Runs the node's programs for storage. Blocking."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Collection
+from pathlib import Path
+
+from componentbase.mounted import mounted_below
+
+LONGEST = 120.0  # seconds for a program, as in Kubernetes
+PACKAGES = {
+    "mount.nfs": "nfs-common",
+    "iscsiadm": "open-iscsi",
+    "blkid": "util-linux",
+    "resize2fs": "e2fsprogs",
+    "mkfs.ext4": "e2fsprogs",
+    "mkfs.xfs": "xfsprogs",
+    "xfs_growfs": "xfsprogs",
+}
+
+
+class ToolError(OSError):
+    """A program is absent or has failed. The text never has its arguments, which may be passwords."""
+
+
+def run(*argv: str | Path, good: Collection[int] = (0,), seconds: float = LONGEST) -> str:
+    """The output of a program that ends with a status in `good`. Raises `ToolError`."""
+    program = str(argv[0])
+    try:
+        done = subprocess.run(
+            argv,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            errors="replace",
+            timeout=seconds,
+            check=False,
+        )
+    except FileNotFoundError:
+        hint = f"; Debian's package {PACKAGES[program]} has it" if program in PACKAGES else ""
+        raise ToolError(f"the program {program} is not on this node{hint}") from None
+    except subprocess.TimeoutExpired:
+        raise ToolError(f"{program}: no result within {seconds:g}s") from None
+    if done.returncode not in good:
+        said = " ".join((done.stderr or done.stdout).split())[:1000].removeprefix(f"{program}: ")
+        raise ToolError(f"{program}: {said or f'exit status {done.returncode}'}")
+    return done.stdout
+
+
+def is_mounted(place: Path) -> bool:
+    """True if something is mounted there. It does not touch the file system, which may hang."""
+    return str(place) in mounted_below(place.parent)

@@ -1,0 +1,192 @@
+"""NFS, iSCSI and block volumes, with stand-ins for the node's programs. The guest has the real ones."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kubelet.base.apart import Apart
+from kubelet.pods.environment import ConfigError
+from kubelet.volumes import mounts
+from kubelet.volumes.claims import Backing
+from kubelet.volumes.csi import model
+from kubelet.volumes.expansion import has_grown
+from kubelet.volumes.intree import disks, iscsi, nfs, tools
+from kubelet.volumes.intree.volumes import InTreeVolumes, Wanted
+from tests.kubelet.builders import container
+from tests.kubelet.world import World
+
+TARGET = {"targetPortal": "192.0.2.1", "iqn": "iqn.2026-01.test:a", "lun": 1}
+
+
+class Programs:
+    """Records each command. A login makes a session with the LUN 1, and portals in `down` refuse it."""
+
+    def __init__(self, folder: Path) -> None:
+        self.session = folder / "sessions/session3"
+        self.lines: list[str] = []
+        self.probed = ""
+        self.down: set[str] = set()
+
+    def __call__(self, *argv: Any, **_: Any) -> str:
+        self.lines.append(" ".join(map(str, argv)))
+        if "--login" in argv:
+            if self.down & set(argv):
+                raise tools.ToolError("iscsiadm: no route")
+            (self.session / "device/target2:0:0/2:0:0:1/block/null").mkdir(parents=True)
+            (self.session / "ifacename").write_text(f"{argv[argv.index('-I') + 1]}\n")
+        return self.probed if argv[0] == "blkid" else ""
+
+    def having(self, word: str) -> list[str]:
+        return [line for line in self.lines if word in line]
+
+
+@pytest.fixture
+def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Programs:
+    made = Programs(tmp_path)
+    for module in (nfs, disks, iscsi):
+        monkeypatch.setattr(module, "run", made)
+    monkeypatch.setattr(iscsi, "SESSIONS", made.session.parent)
+    return made
+
+
+def wanted(uid: str, backing: Backing, *, read_only: bool = False, **secret: str) -> Wanted:
+    return Wanted(uid, "v", backing, read_only, {}, secret)
+
+
+def test_nfs_gets_the_options_of_its_volume(tmp_path: Path, programs: Programs) -> None:
+    backing = Backing("nfs", {"server": "files", "path": "/a b"}, "pv", ("hard, nfsvers=4.1",))
+    volumes = InTreeVolumes(tmp_path, "n")
+    place = asyncio.run(volumes.set_up(wanted("u", backing, read_only=True)))
+    assert place == tmp_path / "pods/u/volumes/kubernetes.io~nfs/v"
+    assert programs.lines == [f"mount.nfs files:/a b {place} -o hard,nfsvers=4.1,ro,fg,retry=0"]
+    (place / "data").touch()
+    with pytest.raises(OSError, match="not empty"):
+        asyncio.run(volumes.tear_down("u"))
+    assert (place / "data").exists(), "nothing in a volume is ever deleted"
+
+
+@pytest.mark.parametrize(
+    ("probed", "kind", "options", "outcome"),
+    [
+        ("", "", (), "mkfs.ext4 -F -m0 /dev/null"),
+        ("", "xfs", (), "mkfs.xfs /dev/null"),
+        ("TYPE=xfs\n", "", ("noatime",), "mount --read-write --types xfs --options noatime /dev/null"),
+        ("TYPE=ext4\n", "ext4", ("ro",), "mount --read-only --types ext4"),
+    ],
+)
+def test_a_blank_disk_is_formatted(
+    tmp_path: Path, programs: Programs, probed: str, kind: str, options: tuple[str, ...], outcome: str
+) -> None:
+    programs.probed = probed
+    disks.mount(Path("/dev/null"), kind, options, tmp_path / "v", ())
+    assert programs.lines[1].startswith(outcome)
+
+
+@pytest.mark.parametrize(
+    ("probed", "kind", "options", "complaint"),
+    [
+        ("", "", ("ro",), "a read-only volume is not formatted"),
+        ("PTTYPE=gpt\n", "", (), "has a partition table"),
+        ("TYPE=xfs\n", "ext4", (), "has xfs, not ext4"),
+        ("", "d/../../x", (), "not the name of a file system"),
+    ],
+)
+def test_other_disks_are_left_as_they_are(
+    tmp_path: Path, programs: Programs, probed: str, kind: str, options: tuple[str, ...], complaint: str
+) -> None:
+    programs.probed = probed
+    with pytest.raises(OSError, match=complaint):
+        disks.mount(Path("/dev/null"), kind, options, tmp_path / "v", ())
+    assert programs.lines == programs.having("blkid")
+
+
+def test_a_session_lasts_until_its_last_pod_has_ended(tmp_path: Path, programs: Programs) -> None:
+    programs.down = {"192.0.2.1:3260"}
+    source = {**TARGET, "portals": ["192.0.2.2:860"], "chapAuthSession": True}
+    backing = Backing("iscsi", source, "pv", block=True)
+    for uid in ("one", "two"):
+        wish = wanted(uid, backing, **{"node.session.auth.password": "word", "node.startup": "automatic"})
+        assert asyncio.run(InTreeVolumes(tmp_path, "n").set_up(wish)) == Path("/dev/null")
+    assert [line.split()[6] for line in programs.having("--login")] == ["192.0.2.1:3260", "192.0.2.2:860"]
+    assert programs.having("-n node.session.auth.password -v word") and not programs.having("automatic")
+    for uid, logouts in (("one", []), ("two", ["iscsiadm -m session -r 3 --logout"])):
+        asyncio.run(InTreeVolumes(tmp_path, "n").tear_down(uid))  # as after a restart of the kubelet
+        assert programs.having("--logout") == logouts
+    assert not any((tmp_path / "plugins/kubernetes.io/iscsi").iterdir())
+
+
+@pytest.mark.parametrize(
+    "bad", [{"iqn": "iqn.2026-01.test:../../x"}, {"portals": ["-o"]}, {"iscsiInterface": "bnx2i"}]
+)
+def test_a_target_that_cannot_be_named_is_refused(tmp_path: Path, programs: Programs, bad: Any) -> None:
+    with pytest.raises(OSError, match=r"is no address or name|is not supported"):
+        iscsi.connect({**TARGET, **bad}, {}, tmp_path / "iface/uid")
+    assert not programs.lines
+
+
+def test_a_missing_helper_is_named_in_an_event(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(world: World) -> None:
+        monkeypatch.setenv("PATH", str(world.root))
+        mounting = {"name": "c", "image": "busybox:1.36", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+        volume = {"name": "v", "nfs": {"server": "localhost", "path": "/"}}
+        await world.pod("p", volumes=[volume], containers=[mounting])
+        await world.api.until(lambda: world.api.events("FailedMount"))
+        (event,) = world.api.events("FailedMount")
+        assert "mount.nfs is not on this node; Debian's package nfs-common" in event["message"]
+
+    play(scenario)
+
+
+def test_a_call_that_hangs_takes_one_thread_and_holds_up_no_other() -> None:
+    free, begun = threading.Event(), []
+
+    def hang() -> None:
+        begun.append(True)
+        free.wait(60)
+
+    async def scenario() -> None:
+        apart = Apart(0.05)
+        for _ in range(20):
+            with pytest.raises(TimeoutError, match="usage: no result"):
+                await apart.call("pod", "usage", hang)
+        assert apart.is_busy("pod") and not apart.is_busy("other")
+        assert await asyncio.to_thread(int) == 0
+
+    try:
+        asyncio.run(scenario())
+    finally:
+        free.set()
+    assert len(begun) <= 1
+
+
+def test_raw_volumes_become_devices() -> None:
+    given = mounts.Given({"raw": Path("/r"), "files": Path("/f")}, read_only={"raw"}, block={"raw"})
+    (device,) = mounts.devices(container(volumeDevices=[{"name": "raw", "devicePath": "/dev/x"}]), given)
+    assert (device.container_path, device.host_path, device.permissions) == ("/dev/x", "/r", "r")
+    with pytest.raises(ConfigError, match="volume files has volumeMode Filesystem"):
+        mounts.devices(container(volumeDevices=[{"name": "files", "devicePath": "/dev/x"}]), given)
+    with pytest.raises(ConfigError, match="volume raw has volumeMode Block"):
+        mounts.mounts(
+            container(volumeMounts=[{"name": "raw", "mountPath": "/m"}]), given, {}, lambda v, *_: v
+        )
+
+
+def test_a_driver_is_asked_for_a_raw_volume() -> None:
+    spec = {"volumeMode": "Block", "csi": {"driver": "d", "volumeHandle": "h", "fsType": "ext4"}}
+    volume = model.persistent({"metadata": {"name": "pv"}, "spec": spec})
+    assert model.capability(volume, (), 7).WhichOneof("access_type") == "block"
+    assert not model.takes_group(volume, {"fsGroupPolicy": "File"})
+
+
+@pytest.mark.parametrize(("size", "grown"), [("2Gi", True), ("1024Mi", False), ("1Mi", False)])
+def test_a_local_volume_has_grown_when_its_capacity_has(size: str, grown: bool) -> None:
+    claim = {"status": {"capacity": {"storage": "1Gi"}}}
+    assert has_grown({"spec": {"capacity": {"storage": size}}}, claim) is grown
