@@ -63,6 +63,7 @@ class Network:
     cluster_dns: str
     cluster_domain: str
     proxy_mode: str = "nftables"  # KubeProxyConfiguration.mode
+    ipvs_scheduler: str = "rr"
     pod_network: str = "routes"  # of POD_NETWORKS
     load_balancers: ipaddress.IPv4Network | None = None  # addresses for Services of type LoadBalancer
     # what pods and hosts can reach outside the lab: the same as the machine, or none
@@ -73,6 +74,11 @@ class Network:
     def is_open(self) -> bool:
         """True if there is a way out of the lab."""
         return self.outside != "none"
+
+    @property
+    def lends_initiator(self) -> bool:
+        """True if hosts may use the machine's iSCSI initiator. It reaches what the machine reaches."""
+        return self.is_open and "iscsi" in self.outside_allow
 
     @property
     def is_overlay(self) -> bool:
@@ -122,6 +128,15 @@ class Registry:
 
 
 @dataclass(frozen=True)
+class Handler:
+    """A runtime of containerd: a `program` like runc with its `flags`, or the type of a `shim`."""
+
+    program: str = ""
+    flags: tuple[str, ...] = ()
+    shim: str = ""
+
+
+@dataclass(frozen=True)
 class Share:
     """A folder of the machine that appears at `at` on some hosts. Without `hosts`, all get it."""
 
@@ -142,6 +157,7 @@ class Topology:
     units: Mapping[str, UnitOverride]
     kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
     runtime: str = "auto"  # `deploy.access.runtimes` decides what `auto` means on a machine
+    handlers: Mapping[str, Handler] = field(default_factory=dict)  # by the names of their RuntimeClasses
     registries: Mapping[str, Registry] = field(default_factory=dict)
     shares: tuple[Share, ...] = ()
     local_registry: int | None = None  # its port at localhost
@@ -227,8 +243,10 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "network.loadBalancers": lambda found: found.network.load_balancers,
     "network.outside: none": lambda found: not found.network.is_open,
     "network.outsideAllow": lambda found: found.network.outside_allow,
+    "network.proxyMode: ipvs": lambda found: found.network.proxy_mode == "ipvs",
     "network.proxyMode: userspace": lambda found: found.network.proxy_mode == "userspace",
     "runtime: embedded": lambda found: found.runtime == "embedded",
+    "runtimeClasses": lambda found: found.handlers,
     "controlPlane: pods": lambda found: found.has_static_pods,
     "registries": lambda found: found.registries,
     "shares": lambda found: found.shares,
@@ -350,6 +368,7 @@ def _network(given: Fields, name: str, hosts: Sequence[Host]) -> Network:
         cluster_dns=str(dns),
         cluster_domain=given["clusterDomain"],
         proxy_mode=given["proxyMode"],
+        ipvs_scheduler=given["ipvsScheduler"],
         pod_network=way,
         load_balancers=_load_balancers(given["loadBalancers"], name),
         outside=given["outside"],
@@ -393,6 +412,22 @@ def _units(where: str, given: Mapping[str, Fields]) -> dict[str, UnitOverride]:
     return units
 
 
+def _handlers(given: Mapping[str, Fields], runtime: str) -> dict[str, Handler]:
+    for name, entry in given.items():
+        where = f"runtimeClasses.{name}"
+        if runtime == "embedded":
+            raise Invalid(where, "needs containerd, and `runtime` is embedded")
+        if name == "runc":
+            raise Invalid(where, "is the default handler; choose another name")
+        if bool(entry["program"]) == bool(entry["shim"]):
+            raise Invalid(where, "must have either `program` or `shim`")
+        if entry["shim"] and entry["flags"]:
+            raise Invalid(f"{where}.flags", "only a `program` takes flags")
+    return {
+        name: Handler(each["program"], tuple(each["flags"]), each["shim"]) for name, each in given.items()
+    }
+
+
 def _shares(given: Sequence[Fields], hosts: Sequence[Host], base: Path) -> tuple[Share, ...]:
     shares: list[Share] = []
     names = {host.name for host in hosts}
@@ -426,6 +461,7 @@ def _topology(given: Fields, base: Path) -> Topology:
         units=_units("units", given["units"]),
         kubelet=dict(given["kubelet"]),
         runtime=given["runtime"],
+        handlers=_handlers(given["runtimeClasses"], given["runtime"]),
         registries={
             host: Registry(name=host, mirrors=way["mirrors"], ca=way["ca"], plain_http=way["plainHTTP"])
             for host, way in given["registries"].items()

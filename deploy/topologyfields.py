@@ -24,13 +24,14 @@ from apimachinery.userfiles.shapes import (
     Whole,
     wrong,
 )
+from kubeproxy.config import SCHEDULERS
 
 RUNTIMES = ("auto", "containerd", "embedded")
 CONTROL_PLANES = ("units", "pods")
-PROXY_MODES = ("nftables", "iptables", "userspace")
+PROXY_MODES = ("nftables", "iptables", "ipvs", "userspace")
 POD_NETWORKS = ("routes", "overlay")  # the ways of packets between the pods of different nodes
 OUTSIDE = ("machine", "none")
-GUARDED = ("loopback", "linkLocal")  # closed unless `network.outsideAllow` lists them
+GUARDED = ("loopback", "linkLocal", "iscsi")  # closed unless `network.outsideAllow` lists them
 USUAL_PODS = ipaddress.IPv4Network("10.200.0.0/16")
 USUAL_SERVICES = ipaddress.IPv4Network("10.32.0.0/24")
 # The roles of hosts, with the units that such a host can have.
@@ -159,13 +160,16 @@ NETWORK = Record(
           "loopback that depends on `name`: 127.240.1.0/27 for `lab`."),
     Field("proxyMode", Choice(PROXY_MODES), "nftables",
           meaning="How kube-proxy forwards the packets of Services."),
+    Field("ipvsScheduler", Choice(SCHEDULERS), "rr",
+          meaning="How [IPVS](nodes.md#ipvs) chooses an endpoint, with `proxyMode: ipvs`."),
     Field("podNetwork", Choice(POD_NETWORKS), "routes",
           meaning="The way between the pods of two nodes. `overlay` puts their packets into UDP (VXLAN)."),
     Field("outside", Choice(OUTSIDE), "machine",
           meaning="What pods and hosts reach outside the lab: the same as this machine, or nothing. "
           "`HARDWAY_OUTSIDE=none` closes the way, whatever the file says."),
     Field("outsideAllow", ListOf(Choice(GUARDED)), (),
-          meaning="Also open the machine's loopback services, or 169.254.0.0/16 (metadata of clouds)."),
+          meaning="Also open the machine's loopback services, 169.254.0.0/16 (metadata of clouds), or the "
+          "machine's [iSCSI initiator](nodes.md#iscsi)."),
 )
 REGISTRY_WAY = Record(
     Field("mirrors", ListOf(Text("a URL: https://HOST or http://HOST", MIRROR)), (),
@@ -185,6 +189,14 @@ SHARE = Record(
     Field("hosts", ListOf(Text("the name of a host", HOST_NAME)), (), usually="all",
           meaning="The hosts that get it."),
 )
+HANDLER = Record(
+    Field("program", Text("a program", re.compile(r"[^\0-][^\0]*")), "", optional=True,
+          meaning="A runtime with the command line of runc, such as `runsc`, `crun` or `youki`."),
+    Field("flags", ListOf(Text("a flag", re.compile(r"[^\0]+"))), (),
+          meaning="Flags for that program."),
+    Field("shim", Text("a runtime type", re.compile(r"[a-z0-9-]+(\.[a-z0-9-]+)+")), "", optional=True,
+          meaning="A shim of containerd instead of a program, such as `io.containerd.kata.v2`."),
+)
 TOPOLOGY = Record(
     Field("name", Text("a lower-case label of at most 15 characters", SHORT_NAME),
           meaning="The name of the cluster."),
@@ -197,6 +209,8 @@ TOPOLOGY = Record(
           meaning="Where this machine reaches the API. The address may be `localhost`."),
     Field("runtime", Choice(RUNTIMES), "auto",
           meaning="What runs containers. `auto` is containerd with root and its packages, else `embedded`."),
+    Field("runtimeClasses", MapOf(HANDLER, Text("a lower-case label", HOST_NAME), "NAME"), {},
+          meaning="[More runtimes](nodes.md#other-runtimes). Each gets a handler and a RuntimeClass."),
     Field("controlPlane", Choice(CONTROL_PLANES), "units",
           meaning="`pods` runs the daemons of the controllers as static pods, as kubeadm does."),
     Field("localRegistry", Parsed("auto, none, or a port from 1024 to 65535", _registry_port), "auto",

@@ -19,7 +19,7 @@ from typing import Any
 
 from componentbase import installed
 from deploy.access.control import Control
-from deploy.bringup import trouble
+from deploy.bringup import extras, trouble
 from deploy.bringup.finding import Finding
 from deploy.outside import claim
 from deploy.plan.configs import Machine
@@ -180,7 +180,7 @@ def _network(topology: Topology) -> Finding:
         return Finding(
             "network", False, f"no bridge or veth pair: {error}", "sudo modprobe --all bridge veth"
         )
-    if topology.network.proxy_mode == "nftables" and (error := trials.rules()):
+    if topology.network.proxy_mode in ("nftables", "ipvs") and (error := trials.rules()):
         advice = "sudo modprobe --all nft_fib_ipv4 nft_numgen nft_masq, or `network: {proxyMode: userspace}`"
         return Finding("network", False, f"the kernel refuses kube-proxy's rules: {error}", advice)
     return Finding("network", True, "bridges, veth pairs and packet filters can be made")
@@ -337,12 +337,14 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
     yield root
     absent = packages.missing(runtime=topology.runtime, proxy_mode=topology.network.proxy_mode)
     yield (present := _packages((each for each in absent if not each.optional), "packages", fatal=True))
-    tools = (each for each in absent if each.optional and each is not packages.OUTSIDE)  # see `outside`
+    apart = (packages.OUTSIDE, packages.IPVSADM, packages.NFS)  # these have findings of their own
+    tools = (each for each in absent if each.optional and each not in apart)
     yield _packages(tools, "tools", fatal=False)
     if present.ok:
         yield _programs(topology)
         if topology.runtime == "containerd":
             yield _containerd(topology)
+    yield from extras.runtimes(topology)
     yield (disk := trouble.disk(state, trouble.room(state)))
     if root.ok:
         yield _cgroups(topology)
@@ -353,6 +355,8 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
             yield _network(topology)
             if topology.network.is_overlay:
                 yield _tunnels()
+            if topology.network.proxy_mode == "ipvs":
+                yield extras.ipvs(topology.network.ipvs_scheduler)
         yield _bridge_filter()
         yield capability_note()
     yield _inotify(topology)
@@ -377,6 +381,7 @@ def report(topology: Topology, state: State, closed: str) -> list[Finding]:
     findings = [
         *examine(topology, state.root, cluster_up=up),
         outside(topology, closed),
+        *extras.volumes(topology),
         _stand_ins(),
         speed(),
     ]

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from deploy.access.control import Control, HostDown, Refused
-from deploy.hosts import network, staticpods
+from deploy.hosts import network, staticpods, storage
 from deploy.hosts import start as hosts
 from deploy.plan import configs, folder
 from deploy.plan.state import State
@@ -94,9 +94,12 @@ def end(state: State, topology: Topology) -> Ended:
         workers = [host.name for host in topology.by_role("worker")]
         hosts.end_hosts(state, workers, grace=grace + hosts.END_GRACE)
     release_leases(state, topology)
-    ended = hosts.end_hosts(state, known_hosts(state, topology))
+    names = known_hosts(state, topology)
+    ended = hosts.end_hosts(state, names)
     groups = cgroups.find()
     cgroups.kill(groups, state.cgroup)
+    for name in names:
+        storage.log_out(state.host(name))
     network.close_router(state.router_netns)
     leftovers = cgroups.remove(groups, state.cgroup)
     state.forget()

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 
+from apimachinery import yamldoc
 from deploy import addons
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable, tls_context
@@ -25,7 +26,7 @@ from deploy.bringup.plan import Plan
 from deploy.hosts import start as hosts
 from deploy.hosts import staticpods
 from deploy.images import nodes, stored
-from deploy.plan import configs
+from deploy.plan import configs, handlers
 from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, STORE, WORKERS, Step
 from deploy.system import kernel
 from deploy.topology import API_PORT, Host
@@ -243,4 +244,13 @@ class Goals:
         folders, values = Folders(self.plan.topology, self.plan.state), self.plan.addon_values()
         for addon in self._addons:
             folders.write(f"{addon.name}.yaml", addons.render(addon.name, values).encode())
-        return None
+        return self._runtime_classes(folders)
+
+    def _runtime_classes(self, folders: Folders) -> str | None:
+        """The RuntimeClasses of the topology are an add-on too, so those that leave it are deleted."""
+        classes, file = handlers.classes(self.plan.topology.handlers), f"{handlers.ADDON}.yaml"
+        if not classes:
+            folders.remove(file)
+            return None
+        folders.write(file, b"---\n".join(map(yamldoc.write, classes)))
+        return refused(lambda: applying.settle(self.api, classes))

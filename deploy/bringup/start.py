@@ -134,7 +134,9 @@ class Start:
             )
         if self.holds:
             units = apiclients.hold(units)
-        return HostPlan(host=host, units=units, files=self.plan.files(host, machine), sockets=sockets)
+        topology, files = self.plan.topology, self.plan.files(host, machine)
+        initiator = topology.network.lends_initiator and topology.runs_pods(host)
+        return HostPlan(host=host, units=units, files=files, sockets=sockets, initiator=initiator)
 
     def _listen_outside(self) -> socket.socket:
         """The cluster's only listening socket in the machine's own network."""

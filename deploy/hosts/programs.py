@@ -10,10 +10,12 @@ import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from deploy.hosts import storage
 from deploy.plan.units import ETC, PKI, Unit
 from deploy.system.namespaces import PROGRAMS
 
 MODULES = {"systemctl": "deploy.systemd.systemctl", "journalctl": "deploy.systemd.journalctl"}
+FOR_UNITS = Path("/run/hardway/sbin")  # those programs that the daemons find too
 # etcdctl refuses a setting that is both a flag and a variable, so the variables cannot simply be exported.
 ETCDCTL = """\
 #!/bin/sh
@@ -61,6 +63,10 @@ def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> N
         _module(name, module)
     if runs_pods:
         _module("crictl", "kubelet.crictl")
+        _script("iscsiadm", storage.ISCSIADM)
+        FOR_UNITS.mkdir()
+        (FOR_UNITS / "iscsiadm").symlink_to(f"{PROGRAMS}/iscsiadm")
+        os.environ["PATH"] = os.pathsep.join([str(FOR_UNITS), *os.get_exec_path()])
     if units and is_controller and (etcdctl := shutil.which("etcdctl")):
         _script("etcdctl", ETCDCTL % shlex.quote(etcdctl))
 

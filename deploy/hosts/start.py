@@ -19,7 +19,7 @@ from typing import NoReturn
 from componentbase import linux
 from deploy import systemd
 from deploy.access.control import Control, HostDown
-from deploy.hosts import files, network, programs, shares
+from deploy.hosts import files, network, programs, shares, storage
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
 from deploy.plan import mounts
@@ -44,7 +44,7 @@ class HostPlan:
     `files` maps a path on the host to (content, mode). `sockets` are open sockets that its units inherit, by
     the variable that names the descriptor. Without `own_network` the host uses the network of the process
     that starts it. `shows` are folders of the machine, by their path on the host. `shares` are those
-    that the user has asked for.
+    that the user has asked for. With `initiator`, it may use the machine's iSCSI initiator.
     """
 
     host: Host
@@ -54,6 +54,7 @@ class HostPlan:
     own_network: bool = True
     shows: Mapping[str, Path] = field(default_factory=dict)
     shares: Mapping[str, Bind] = field(default_factory=dict)
+    initiator: bool = False
 
     @property
     def sees_router(self) -> bool:
@@ -152,9 +153,10 @@ def _pid_one(
     report: int,
     groups: cgroups.Hierarchies,
     table: int,
+    lent: Sequence[int],
 ) -> int:
-    """The main function of pid 1, inside the host's namespaces."""
-    keep = {listener.fileno(), report, table, *(sock.fileno() for sock in plan.sockets.values())}
+    """The main function of pid 1, inside the host's namespaces. `lent` is the machine's network, or empty."""
+    keep = {listener.fileno(), report, table, *lent, *(sock.fileno() for sock in plan.sockets.values())}
     _close_all_but(keep)
     os.chdir("/")
     cgroups.join(groups, state.host_cgroup(plan.host.name))
@@ -162,6 +164,8 @@ def _pid_one(
     tree = _mount_tree(state, plan, table)
     if plan.runs_pods:
         _hide_unified(groups)
+    for descriptor in lent:
+        storage.lend_initiator(descriptor)
     linux.sethostname(plan.host.name)
     titles.show([INIT, plan.host.name, str(state.root)])
     if plan.own_network:
@@ -177,6 +181,8 @@ def _pid_one(
     Supervisor(
         plan.host.name, plan.units, listener, descriptors=descriptors, tree=tree, has_files=plan.has_services
     ).run()
+    if plan.own_network:
+        storage.leave_nfs()
     return 0
 
 
@@ -218,12 +224,13 @@ def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchie
         os.chown(path, state.run.stat().st_uid, -1)  # the user of the cluster, who may not be root
         shared = 0 if plan.own_network else linux.CLONE_NEWNET
         table = os.open(mounts.OWN, os.O_RDONLY | os.O_CLOEXEC)  # it stays that of the machine
+        lent = [os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)] if plan.initiator else []
         linux.unshare(namespaces.HOST_NAMESPACES & ~shared)
         pid = os.fork()
         if pid == 0:
             # SO_PEERCRED reports the process that called listen(2), so pid 1 must call it.
             listener.listen(16)
-            code = _pid_one(state, plan, listener, report, groups, table)
+            code = _pid_one(state, plan, listener, report, groups, table, lent)
         else:
             os.write(report, f"pid {pid}\n".encode())
             code = 0

@@ -33,6 +33,7 @@ from deploy.plan import mounts
 from deploy.plan.mounts import Mount
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc", "/dev", "/sys")
+DEV = Path("/dev")
 # The machine's tree, while the host's is put together.
 MACHINE = Path("/run/machine")
 # Without root, an overlay cannot copy a folder of the machine's root. These are writable all the same.
@@ -131,6 +132,8 @@ class Builder:
         self._enter(parts.pop(ROOT).source)
         for path, part in own.items():
             _attach(path, part)
+        if own[DEV].source != DEV:
+            self.tree.overlays[DEV] = DEV.stat().st_dev
         self._attach_parts(parts, {layer.path: layer.mount for layer in planned}, bound)
         linux.unmount(MACHINE, linux.MNT_DETACH)
         MACHINE.rmdir()

@@ -12,6 +12,7 @@ from typing import Any
 import yaml
 
 from componentbase.flags import parse_duration
+from deploy.plan import handlers
 from deploy.plan.units import (
     AUDIT_POLICY,
     CLOUD_CONFIG,
@@ -23,7 +24,7 @@ from deploy.plan.units import (
     TLS_SUITES,
     store_servers,
 )
-from deploy.topology import API_PORT, Host, Topology
+from deploy.topology import API_PORT, Handler, Host, Topology
 
 PAUSE_IMAGE = "registry.k8s.io/pause:3.9"
 CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"
@@ -75,6 +76,8 @@ class Machine:
 
 def mode(path: str) -> int:
     """The mode of a rendered file."""
+    if path.startswith(handlers.SCRIPTS):
+        return 0o755
     return 0o600 if path.startswith(CLOSED) else 0o644
 
 
@@ -139,8 +142,22 @@ def cni_conflist(subnet: str, mtu: int | None = None, *, routed: bool = False) -
     return json.dumps(document, indent=2) + "\n"
 
 
-def containerd_config(machine: Machine) -> str:
-    """config.toml of containerd 1.6 (version 2 of the format)."""
+# The handler that every cluster has, unless its topology has one of that name.
+_CRUN = """\
+    # The handler `crun` of a RuntimeClass: the same shim, another program.
+    [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.crun]
+      runtime_type = "io.containerd.runc.v2"
+
+      [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.crun.options]
+        BinaryName = "crun"
+        SystemdCgroup = false
+
+"""
+
+
+def containerd_config(machine: Machine, more: Mapping[str, Handler]) -> str:
+    """config.toml of containerd 1.6 (version 2 of the format), with `more` handlers."""
+    others = ("" if "crun" in more else _CRUN) + handlers.tables(more)
     restrict = str(machine.restrict_oom).lower()
     return f"""\
 version = 2
@@ -178,15 +195,7 @@ oom_score = 0
       [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
         SystemdCgroup = false
 
-    # The handler `crun` of a RuntimeClass: the same shim, another program.
-    [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.crun]
-      runtime_type = "io.containerd.runc.v2"
-
-      [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.crun.options]
-        BinaryName = "crun"
-        SystemdCgroup = false
-
-  [plugins."io.containerd.grpc.v1.cri".cni]
+{others}  [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = {json.dumps(machine.cni)}
     conf_dir = "/etc/cni/net.d"
 """
@@ -315,12 +324,14 @@ def shutdown_seconds(topology: Topology) -> float:
 
 def kube_proxy_config(topology: Topology) -> str:
     """KubeProxyConfiguration (kubeproxy.config.k8s.io/v1alpha1)."""
+    ipvs = {"ipvs": {"scheduler": topology.network.ipvs_scheduler}}
     return _yaml(
         {
             "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
             "kind": "KubeProxyConfiguration",
             "clientConnection": {"kubeconfig": f"{ETC}/kube-proxy.kubeconfig"},
             "mode": topology.network.proxy_mode,
+            **(ipvs if topology.network.proxy_mode == "ipvs" else {}),
             "clusterCIDR": str(topology.network.pods),
             "healthzBindAddress": "0.0.0.0:10256",
             "metricsBindAddress": "127.0.0.1:10249",
@@ -395,7 +406,8 @@ def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: 
         files[f"{ETC}/kubelet-config.yaml"] = kubelet_config(topology, machine, host.role, real=real)
         files[f"{ETC}/kube-proxy-config.yaml"] = kube_proxy_config(topology)
         if topology.runtime != "embedded":
-            files["/etc/containerd/config.toml"] = containerd_config(machine)
+            files["/etc/containerd/config.toml"] = containerd_config(machine, topology.handlers)
+            files |= handlers.scripts(topology.handlers)
         if host.pod_cidr is not None:
             routed = not machine.bridge_filter
             files[CNI_CONF] = cni_conflist(host.pod_cidr, topology.network.pod_mtu, routed=routed)

@@ -67,6 +67,7 @@ WORKERS = Step(
     name="workers",
     files=(
         "/etc/containerd/config.toml",
+        "/etc/containerd/handlers/*",
         "/etc/cni/net.d/10-bridge.conflist",
         "/etc/kubernetes/kubelet-config.yaml",
         "/etc/kubernetes/kube-proxy-config.yaml",

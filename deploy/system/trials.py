@@ -12,6 +12,7 @@ from componentbase import linux
 from deploy.system import cgroups, namespaces
 
 LINKS = "link add bridge0 type bridge\nlink add near type veth peer name far\nlink set near master bridge0\n"
+DUMMY = "link add probe type dummy\n"
 TUNNEL = "link add probe type vxlan id 1 dstport 4789\n"
 # One of each kind of expression in the rules of kube-proxy. Each kind is a module of its own.
 RULES = """table ip probe {
@@ -86,6 +87,11 @@ def links(commands: str = LINKS) -> str:
 def rules() -> str:
     """Program the packet filter of a network of its own."""
     return _in_a_network(["nft", "-f", "-"], RULES)
+
+
+def virtual_server(scheduler: str) -> str:
+    """Add a virtual server of IPVS to a network of its own."""
+    return _in_a_network(["ipvsadm", "-A", "-t", "192.0.2.1:80", "-s", scheduler], "")
 
 
 def _in_a_network(command: Sequence[str], given: str) -> str:

@@ -12,7 +12,7 @@ network:
   loadBalancers: auto           # addresses for LoadBalancers, open on this machine: 127.240.1.0/27, or others for other names
   clusterDNS: 10.32.0.10
   clusterDomain: cluster.local
-  proxyMode: nftables           # or iptables, userspace
+  proxyMode: nftables           # or iptables, ipvs, userspace
   podNetwork: routes            # between nodes; overlay: in UDP packets (VXLAN)
   outside: machine              # pods and hosts reach the same as this machine; none closes the way out
   # outsideAllow: [loopback, linkLocal]  # also its loopback services, and 169.254.0.0/16 (cloud metadata)

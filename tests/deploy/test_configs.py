@@ -46,7 +46,7 @@ def test_every_file_that_a_file_names_is_provided(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("restrict", [True, False])
 def test_containerd_config_is_toml(restrict: bool) -> None:
-    document = tomllib.loads(configs.containerd_config(Machine(restrict_oom=restrict)))
+    document = tomllib.loads(configs.containerd_config(Machine(restrict_oom=restrict), {}))
     cri = document["plugins"]["io.containerd.grpc.v1.cri"]
     assert cri["restrict_oom_score_adj"] is restrict
     assert cri["sandbox_image"] == configs.PAUSE_IMAGE

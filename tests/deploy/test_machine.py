@@ -45,7 +45,7 @@ def test_cni_plugins_count_only_in_a_folder_that_has_all(
     for name in installed.CNI_PLUGINS:
         program(tmp_path / "all" / name)
     assert installed.cni_folder() == tmp_path / "all"
-    assert f'bin_dir = "{tmp_path}/all"' in configs.containerd_config(doctor.machine())
+    assert f'bin_dir = "{tmp_path}/all"' in configs.containerd_config(doctor.machine(), {})
 
 
 @pytest.mark.parametrize(

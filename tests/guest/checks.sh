@@ -95,7 +95,9 @@ container() {
             ls /sys/fs/cgroup/hardway/*/worker-0/kubepods/memory.max"
 }
 
-[ $# != 0 ] || set -- packages rootless readme container
+. "$(dirname "$0")/nodes.sh"
+
+[ $# != 0 ] || set -- packages rootless readme nodes container
 for part; do "$part"; done
 echo "$passed passed, $failed failed"
 [ $failed = 0 ]

@@ -1,0 +1,72 @@
+"""What a host's NFS and iSCSI volumes need of the machine's kernel, at the host's start and at its end."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+from componentbase import linux
+from deploy.plan import mounts
+
+MACHINE_NETWORK = Path("/run/hardway/machine.netns")
+OWN_SYSFS = Path("/run/hardway/sysfs")
+MACHINE_NFS = Path("/sys/fs/nfs")  # /sys of a host is the machine's
+SESSIONS = Path("/sys/class/iscsi_session")
+RECORDS = "var-lib/kubelet/plugins/kubernetes.io/iscsi"  # below a host's state: a folder for each session
+FLUSH_SECONDS = 1.5  # with the grace of the units, it fits into that of a host
+LOGOUT_SECONDS = 30.0
+# The kernel takes orders for iSCSI only from the machine's own network, so its daemon cannot run on a host.
+ISCSIADM = f"""\
+#!/bin/sh
+PATH=/usr/sbin:/usr/bin:/sbin:/bin
+if [ ! -e {MACHINE_NETWORK} ]; then
+    echo "a lab's hosts use the machine's initiator: the topology needs network.outsideAllow: [iscsi]" >&2
+elif ! command -v iscsiadm > /dev/null; then
+    echo "the machine has no iscsiadm: sudo apt-get install open-iscsi" >&2
+else
+    exec nsenter --net={MACHINE_NETWORK} iscsiadm "$@"
+fi
+exit 1
+"""
+
+
+def lend_initiator(network: int) -> None:
+    """Let this host's `iscsiadm` reach the machine's daemon. `network` is the machine's open namespace."""
+    MACHINE_NETWORK.touch(mode=0o600)
+    linux.mount(f"/proc/self/fd/{network}", MACHINE_NETWORK, flags=linux.MS_BIND)
+    os.close(network)
+
+
+def log_out(base: Path) -> None:
+    """End the iSCSI sessions of a host that has ended. They are the machine's, so they would outlive it."""
+    for session in list(SESSIONS.glob("session*")):
+        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+            iface = (session / "ifacename").read_text().strip()
+            if iface.startswith("kubelet-") and (base / RECORDS / iface).is_dir():
+                argv = ["iscsiadm", "-m", "session", "-r", session.name.removeprefix("session"), "--logout"]
+                subprocess.run(argv, capture_output=True, timeout=LOGOUT_SECONDS, check=False)
+
+
+def leave_nfs() -> None:
+    """The last step of pid 1: write what is left to NFS servers, and then stop talking to them.
+
+    Otherwise the kernel would keep the host alive until each server answers. Linux can do this since 6.5.
+    """
+    if os.getpid() != 1 or not MACHINE_NFS.is_dir():
+        return
+    if places := [mount.place for mount in mounts.read() if mount.kind in ("nfs", "nfs4")]:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(-1, signal.SIGKILL)  # as pid 1: the processes of this host, so that none writes on
+        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+            subprocess.Popen(["sync", "--file-system", *places]).wait(FLUSH_SECONDS)
+    with contextlib.suppress(OSError):
+        # A sysfs shows the NFS mounts of the network namespace that has mounted it: only this host's.
+        OWN_SYSFS.mkdir()
+        linux.mount("sysfs", OWN_SYSFS, "sysfs")
+        for switch in OWN_SYSFS.glob("fs/nfs/*/shutdown"):
+            with contextlib.suppress(OSError):
+                if not (MACHINE_NFS / switch.parent.name).exists():
+                    switch.write_text("1")

@@ -1,0 +1,70 @@
+"""The topology's `runtimeClasses`: handlers of containerd, their scripts, and the RuntimeClasses. Pure."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping
+from pathlib import PurePosixPath
+from typing import Any
+
+from deploy.topology import Handler
+
+ADDON = "25-runtime-classes"
+SCRIPTS = "/etc/containerd/handlers"
+RUNC_SHIM = "io.containerd.runc.v2"
+_TABLE = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes'
+# runc's shim waits for one process for each container. runsc has that only if it does not know of the pod.
+# Its own network stack would take the pod's address away from the next container, so it uses the pod's.
+_GVISOR = """\
+for word; do
+    if [ "$last" = --bundle ]; then
+        sed -i -E 's/([{,]")io[.]kubernetes[.]cri[.](container-type|sandbox-id)":/\\1hardway.\\2":/g' "$word/config.json"
+    fi
+    last=$word
+done
+"""  # noqa: E501
+
+
+def _is_gvisor(handler: Handler) -> bool:
+    return PurePosixPath(handler.program).name == "runsc"
+
+
+def scripts(handlers: Mapping[str, Handler]) -> dict[str, str]:
+    """The scripts that runc's shim runs in runc's place, by their paths. The shim cannot pass flags."""
+    out = {}
+    for name, handler in handlers.items():
+        if handler.program:
+            before, own = (_GVISOR, ["--network=host"]) if _is_gvisor(handler) else ("", [])
+            command = shlex.join([handler.program, *own, *handler.flags])
+            out[f"{SCRIPTS}/{name}"] = f'#!/bin/sh\n{before}exec {command} "$@"\n'
+    return out
+
+
+def tables(handlers: Mapping[str, Handler]) -> str:
+    """The part of containerd's config.toml that names the handlers."""
+    text = ""
+    for name, handler in handlers.items():
+        text += f"    [{_TABLE}.{name}]\n      runtime_type = {json.dumps(handler.shim or RUNC_SHIM)}\n\n"
+        if handler.program:
+            text += f'      [{_TABLE}.{name}.options]\n        BinaryName = "{SCRIPTS}/{name}"\n\n'
+    return text
+
+
+def program_of(handler: Handler) -> str:
+    """The program that a node needs. containerd makes the name of a shim from the end of its type."""
+    return handler.program or f"containerd-shim-{'-'.join(handler.shim.split('.')[-2:])}"
+
+
+def classes(handlers: Mapping[str, Handler]) -> list[dict[str, Any]]:
+    """The objects of the add-on."""
+    labels = {"addonmanager.kubernetes.io/mode": "Reconcile"}
+    return [
+        {
+            "apiVersion": "node.k8s.io/v1",
+            "kind": "RuntimeClass",
+            "metadata": {"name": name, "labels": dict(labels)},
+            "handler": name,
+        }
+        for name in handlers
+    ]
