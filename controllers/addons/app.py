@@ -11,6 +11,8 @@ from componentbase import tasks, version
 from componentbase.clock import RealClock
 from componentbase.flags import Flags
 from controllers.addons.keeper import Keeper
+from controllers.ingress import starter
+from kubeclient.events import EventRecorder
 from kubeclient.manager import process
 from kubeclient.rest import RestClient
 
@@ -26,10 +28,12 @@ def declare_flags() -> Flags:
 
 
 class Manager(process.Manager):
-    """Keeps the cluster while it leads."""
+    """Keeps the cluster while it leads, and starts the proxy of Ingresses when one needs it."""
 
     async def lead(self, client: RestClient) -> None:
-        await Keeper(client, Path(self._values.addon_path), RealClock()).run()
+        clock, recorder = RealClock(), EventRecorder(client, starter.AGENT)
+        keeper = Keeper(client, Path(self._values.addon_path), clock)
+        await tasks.all_of([keeper.run(), starter.Starter(client, recorder, clock).run(), recorder.run()])
 
 
 def main(argv: Sequence[str]) -> int:

@@ -40,6 +40,8 @@ KINDS: Mapping[str, tuple[str, str, bool]] = {
     "ServiceAccount": ("/api/v1", "serviceaccounts", True),
     "Service": ("/api/v1", "services", True),
     "ConfigMap": ("/api/v1", "configmaps", True),
+    "PodTemplate": ("/api/v1", "podtemplates", True),
+    "IngressClass": ("/apis/networking.k8s.io/v1", "ingressclasses", False),
     "EndpointSlice": ("/apis/discovery.k8s.io/v1", "endpointslices", True),
     "APIService": ("/apis/apiregistration.k8s.io/v1", "apiservices", False),
     "Deployment": ("/apis/apps/v1", "deployments", True),

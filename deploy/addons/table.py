@@ -30,6 +30,7 @@ ADDONS: Mapping[str, AddOn] = {
         AddOn("30-local-path", CLUSTER_DNS, has_pods=True, removable=True),
         AddOn("30-metrics-server", CLUSTER_DNS, removable=True),
         AddOn("40-webui", CLUSTER_DNS, has_pods=True, removable=True),
+        AddOn("50-ingress", CLUSTER_DNS, has_pods=True, removable=True, lab_only=True),
     )
 }
 

@@ -20,6 +20,7 @@ LATER = {
         "httpx",
     ),
     "controllers": ("pki.selfsigned",),
+    "controllers.addons": ("pki.selfsigned",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
     "kubelet": (
         "kubelet.simulated.directed",

@@ -1,4 +1,4 @@
-"""Stand-ins for the public images that lessons use, and a toolbox. They are built from Debian's packages.
+"""Stand-ins for the public images that lessons use, a toolbox and HAProxy, built from Debian's packages.
 
 All tags of a repository are the same image. A tag that the public registry cannot have is not known here
 either, because lessons use such tags to show a rollout that fails.
@@ -83,6 +83,13 @@ def _toolbox(spare: Path) -> Image:
     return replace(standard.busybox_image(), entries=[*programs, *_common()], command=("bash",))
 
 
+def _haproxy(_: Path) -> Image:
+    """The proxy of Ingresses. It is the machine's HAProxy, which the lab's balancer needs anyway."""
+    small = standard.busybox_image()
+    entries = [*python.program_entries(["haproxy"]), *small.entries]
+    return replace(small, entries=entries, command=("haproxy", "-v"), stop_signal="SIGUSR1")
+
+
 @dataclass(frozen=True)
 class Recipe:
     """The tags of a repository as a regular expression, and the function that gives its image.
@@ -106,6 +113,7 @@ RECIPES = {
         rf"latest|{_BUSYBOX_KIND}|(stable|{_BUSYBOX_VERSION})(-{_BUSYBOX_KIND})?",
         lambda _: standard.busybox_image(),
     ),
+    "hardway/haproxy": Recipe("1", _haproxy),
     "hardway/toolbox": Recipe("latest|1", _toolbox),
 }
 

@@ -4,6 +4,8 @@ Such a port is called a door. Its address depends on the type of the Service:
 
 LoadBalancer   the address in its status; one inside the lab, 10.240.1.3, opens as 127.240.1.3
 NodePort       the address at which the machine reaches the API
+
+A LoadBalancer with the annotation LOCALHOST also opens on 127.0.0.1, for `NAME.localhost` in browsers.
 """
 
 from __future__ import annotations
@@ -13,10 +15,13 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any, NamedTuple
 
+from controllers.ingress.entrances import LOCALHOST
+
 Object = Mapping[str, Any]
 SERVICE_LABEL = "kubernetes.io/service-name"
 # Ports below 1024 that are not available on the machine open SHIFT higher: 80 at 8080, 443 at 8443.
 PRIVILEGED, SHIFT = 1024, 8000
+ON_LOCALHOST = "localhost"  # the kind of such a door
 
 
 class Front(NamedTuple):
@@ -42,7 +47,7 @@ class Door:
 
     service: str  # namespace/name
     port_name: str
-    kind: str  # LoadBalancer or NodePort
+    kind: str  # LoadBalancer, NodePort or localhost
     targets: tuple[Target, ...] = ()
     sticky: bool = False
     sources: tuple[str, ...] = ()  # spec.loadBalancerSourceRanges
@@ -91,25 +96,27 @@ def _fronts(service: Object, port: Object, node_address: str) -> Iterator[tuple[
             if ingress.get("ip"):
                 address = machine_address(str(ingress["ip"]))
                 yield Front(protocol, address, int(port["port"])), "LoadBalancer"
+        if (service["metadata"].get("annotations") or {}).get(LOCALHOST) == "true":
+            yield Front(protocol, "127.0.0.1", int(port["port"])), ON_LOCALHOST
     if spec.get("type") in ("NodePort", "LoadBalancer") and port.get("nodePort"):
         yield Front(protocol, node_address, int(port["nodePort"])), "NodePort"
 
 
 def doors(services: Iterable[Object], slices: Iterable[Object], node_address: str) -> dict[Front, Door]:
-    """All doors that should be open. SCTP ports have none."""
+    """All doors that should be open. SCTP ports have none. If two Services want one, the older gets it."""
     behind: dict[str, list[Object]] = {}
     for each in slices:
         owner = (each["metadata"].get("labels") or {}).get(SERVICE_LABEL, "")
         behind.setdefault(f"{each['metadata'].get('namespace')}/{owner}", []).append(each)
     found: dict[Front, Door] = {}
-    for service in services:
+    for service in sorted(services, key=lambda each: each["metadata"].get("creationTimestamp", "")):
         name = f"{service['metadata'].get('namespace')}/{service['metadata']['name']}"
         spec = service["spec"]
         for port in spec.get("ports") or ():
             pods = targets(behind.get(name, ()), port)
             for front, kind in _fronts(service, port, node_address):
                 if front.protocol in ("TCP", "UDP"):
-                    sources = spec.get("loadBalancerSourceRanges") or () if kind == "LoadBalancer" else ()
+                    sources = spec.get("loadBalancerSourceRanges") or () if kind != "NodePort" else ()
                     sticky = spec.get("sessionAffinity") == "ClientIP"
                     found.setdefault(
                         front, Door(name, port.get("name") or "", kind, pods, sticky, tuple(sources))

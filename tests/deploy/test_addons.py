@@ -84,9 +84,7 @@ def test_other_addons_find_what_they_import_in_the_image_of_cluster_dns() -> Non
     packed = set(
         python.with_requirements(python.top_level(python.loaded_files(["clusterdns.app"], root), sites))
     )
-    needed = set(
-        python.top_level(python.loaded_files(["controllers.localpath.app", "webui.app"], root), sites)
-    )
+    needed = set(python.top_level(python.loaded_files(standard.DNS_MODULES, root), sites))
     own = {root / name for name in standard.DNS_PACKAGES}
     assert needed <= packed | own
 

@@ -107,7 +107,7 @@ def test_there_must_be_a_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[s
     assert "there is no cluster yet" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("name", ["30-local-path", "30-metrics-server", "40-webui"])
+@pytest.mark.parametrize("name", ["30-local-path", "30-metrics-server", "40-webui", "50-ingress"])
 def test_an_add_on_of_the_lab_is_removed_for_good(cluster: Cluster, name: str) -> None:
     cluster.folders.write(f"{name}.yaml", PLAIN.encode())
     assert not cluster.folders.is_removed(name)

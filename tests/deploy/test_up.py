@@ -132,7 +132,7 @@ def test_the_manager_gets_all_add_ons_at_once_except_removed_ones(
     folders = Folders(LAB, goals.plan.state)
     folders.write("40-webui.yaml", REMOVED)
     probes = {goal.name: goal.probe for goal in goals.all()}
-    for addon in list(table.ADDONS.values())[:-1]:
+    for addon in (each for each in table.ADDONS.values() if each.name != "40-webui"):
         assert probes[HANDED_OVER]() == f"waits for: {applied(addon)}"
         assert list(folders.where()) == ["40-webui.yaml"]
         assert probes[applied(addon)]() is None

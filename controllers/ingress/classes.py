@@ -1,0 +1,64 @@
+"""Decides which Ingresses and Gateways are ours. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress.model import CONTROLLER, Notice, Ref
+from controllers.ingress.world import World
+
+NAME = "hardway"  # of the add-on's IngressClass and GatewayClass
+DEFAULT = "ingressclass.kubernetes.io/is-default-class"
+OLD_CLASS = "kubernetes.io/ingress.class"
+
+
+def class_of(ingress: Object) -> str:
+    """The class that an Ingress names, or ""."""
+    return str(o.spec(ingress).get("ingressClassName") or o.annotations_of(ingress).get(OLD_CLASS, ""))
+
+
+def is_default(ingress_class: Object) -> bool:
+    return o.annotations_of(ingress_class).get(DEFAULT) == "true"
+
+
+def our_ingresses(world: World) -> list[Object]:
+    """The Ingresses of our classes, and those without a class if the default class is ours. Oldest first."""
+    ours = [each for each in world.all("IngressClass") if o.spec(each).get("controller") == CONTROLLER]
+    names = {o.name(each) for each in ours} | ({""} if any(map(is_default, ours)) else set())
+    return [each for each in world.all("Ingress") if class_of(each) in names]
+
+
+def our_gateway_classes(world: World) -> list[Object]:
+    return [each for each in world.all("GatewayClass") if o.spec(each).get("controllerName") == CONTROLLER]
+
+
+def our_gateways(world: World) -> list[Object]:
+    """The Gateways of our classes, oldest first. A class with parameters is not accepted."""
+    names = {o.name(each) for each in our_gateway_classes(world) if not o.spec(each).get("parametersRef")}
+    return [each for each in world.all("Gateway") if o.spec(each).get("gatewayClassName") in names]
+
+
+def default_mark(world: World) -> dict[str, str | None]:
+    """The change of our IngressClass' annotations that makes it the default while no other class is.
+
+    A value other than "true" is the user's, and stays.
+    """
+    ours = world.get("IngressClass", NAME)
+    if ours is None or o.spec(ours).get("controller") != CONTROLLER:
+        return {}
+    if any(is_default(each) for each in world.all("IngressClass") if each is not ours):
+        return {DEFAULT: None} if is_default(ours) else {}
+    return {} if DEFAULT in o.annotations_of(ours) else {DEFAULT: "true"}
+
+
+def unserved(world: World) -> Iterator[Notice]:
+    """A notice for each Ingress and Gateway whose class does not exist. No controller will ever serve it."""
+    for kind, field in (("Ingress", "ingressClassName"), ("Gateway", "gatewayClassName")):
+        names = [o.name(each) for each in world.all(f"{kind}Class")]
+        for obj in world.all(kind):
+            if (wanted := o.spec(obj).get(field)) and wanted not in names:
+                there = ", ".join(sorted(names)) or "none"
+                message = f"spec.{field}: {kind}Class {wanted} does not exist (there is: {there})"
+                yield Notice(Ref.of(obj), "ClassNotFound", message)

@@ -1,0 +1,156 @@
+"""The controller in the proxy's pod. One loop keeps the proxy current, and a second one tells the API.
+
+So a thousand statuses that wait to be written do not delay the removal of a pod that ends.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from pathlib import Path
+
+from apimachinery import errors
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from componentbase import tasks
+from componentbase.clock import Clock
+from controllers.ingress import certificates, conditions, config, entrances, watching
+from controllers.ingress.entrances import NAMESPACE
+from controllers.ingress.model import Ref
+from controllers.ingress.plan import Plan, compute_plan
+from controllers.ingress.proxy import Proxy
+from controllers.ingress.watching import Announcer, Watch
+from controllers.ingress.world import World, ref_of
+from kubeclient import resources as r
+from kubeclient.manager.loops import Recorder, ignore_not_found
+from kubeclient.rest import APPLY, RestClient
+
+AGENT = "ingress-controller"
+WATCHED = {
+    **dict.fromkeys((r.INGRESSCLASSES, r.INGRESSES, r.SERVICES, r.ENDPOINTSLICES, r.NAMESPACES)),
+    **dict.fromkeys(
+        (watching.GATEWAYCLASSES, watching.GATEWAYS, watching.HTTPROUTES, watching.REFERENCEGRANTS)
+    ),
+    r.SECRETS: "type!=helm.sh/release.v1",  # these are large
+}
+REFERRED_TO = ("Service", "Secret", "Namespace")  # only those matter that the plan has asked for
+WITH_STATUS = ("Ingress", "Gateway", "HTTPRoute")
+EVERYTHING = Ref("", "")
+
+log = logging.getLogger(__name__)
+
+
+class IngressController:
+    """`owner` is the reference to the proxy's Deployment, with which its Services go."""
+
+    def __init__(
+        self,
+        client: RestClient,
+        recorder: Recorder,
+        clock: Clock,
+        *,
+        settings: config.Settings,
+        owner: Object,
+        first_port: int = entrances.FIRST_PORT,
+    ) -> None:
+        self._client, self._clock = client, clock
+        self._settings, self._owner, self._first_port = settings, owner, first_port
+        self._watch = Watch(client, WATCHED, self._changed)
+        self._announcer = Announcer(self._watch, recorder)
+        self._proxy = Proxy(Path(settings.folder))
+        self._served: Plan | None = None
+        self._touched: set[Ref] = set()
+        self._compile, self._report = asyncio.Event(), asyncio.Event()
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        serving = watching.on_change("serving", self._compile, self._serve)
+        await tasks.all_of(
+            [self._watch.run(), serving, watching.on_change("status", self._report, self._tell)]
+        )
+
+    def _changed(self, old: Object | None, new: Object | None) -> None:
+        if old and new and new["kind"] in WITH_STATUS and _wish(old) == _wish(new):
+            self._report.set()
+            return
+        self._touched |= {ref_of(each) for each in (old, new) if each} or {EVERYTHING}
+        self._compile.set()
+
+    # -- the proxy -------------------------------------------------------------------------------------------
+
+    async def _serve(self) -> None:
+        touched, self._touched = self._touched, set()
+        if not self._watch.synced:
+            return
+        served = self._served
+        if served and not any(each.kind not in REFERRED_TO or each in served.asked for each in touched):
+            return
+        try:
+            plan, configuration = await asyncio.to_thread(self._compiled, self._watch.objects())
+            await self._proxy.serve(configuration)
+        except Exception:
+            self._touched.add(EVERYTHING)
+            raise
+        self._served = plan
+        self._report.set()
+
+    def _compiled(self, objects: list[Object]) -> tuple[Plan, config.Config]:
+        plan = compute_plan(World(objects, certificates.flaw_of), self._first_port)
+        return plan, config.render(plan.fronts, plan.endpoints, self._settings)
+
+    # -- the API ---------------------------------------------------------------------------------------------
+
+    async def _tell(self) -> None:
+        """Write what the proxy now serves. A write that is refused does not hold up the others."""
+        if (plan := self._served) is None:
+            return
+        self._announcer.announce(plan.notices)
+        wanted = {each.service: entrances.service(each, self._owner) for each in plan.entrances}
+        unwanted = [
+            each
+            for each in self._watch.objects("Service")
+            if entrances.is_ours(each) and o.name(each) not in wanted
+        ]
+        refusals = []
+        for write, arguments in (
+            *((self._keep, (each,)) for each in wanted.values()),
+            *((self._write_status, each) for each in plan.statuses.items()),
+            *((self._delete, (each,)) for each in unwanted),
+        ):
+            try:
+                await ignore_not_found(write(*arguments))
+            except errors.StatusError as error:
+                if not errors.is_conflict(error):  # the newer version is on its way, and wakes this loop
+                    refusals.append(error)
+        if refusals:
+            raise refusals[0]
+
+    async def _keep(self, service: Object) -> None:
+        found = self._watch.get(Ref.of(service))
+        if found is not None and not entrances.is_ours(found):
+            log.error(
+                "another Service has the name of ours, so it gets no address", extra={"key": o.key(found)}
+            )
+        elif found is None or not (o.is_terminating(found) or entrances.is_current(found, service)):
+            params = {"fieldManager": AGENT, "force": "true"}
+            await self._client.patch(
+                r.SERVICES, o.name(service), service, NAMESPACE, content_type=APPLY, params=params
+            )
+
+    async def _write_status(self, ref: Ref, wanted: Object) -> None:
+        obj, gvr = self._watch.get(ref), self._watch.gvr(ref.kind)
+        if obj is None or gvr is None:
+            return
+        status = conditions.merged(obj, wanted, o.format_time(self._clock.now()))
+        if status != o.status(obj):
+            await self._client.update(gvr, o.with_status(obj, status), subresource="status")
+
+    async def _delete(self, service: Object) -> None:
+        if not o.is_terminating(service):
+            options = {"preconditions": {"uid": o.uid(service)}}
+            await self._client.delete(r.SERVICES, o.name(service), NAMESPACE, options=options)
+
+
+def _wish(obj: Object) -> tuple[object, ...]:
+    """The parts of an object from which rules are made."""
+    return o.generation(obj), o.spec(obj), o.annotations_of(obj)

@@ -1,0 +1,105 @@
+"""The load balancers that lead to the proxy: one for all Ingresses, one for each Gateway. Pure.
+
+All lead to the same pod, each port to a port of its own there. The Services are the record of these ports.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+from collections.abc import Iterable
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress.model import Entrance, Upstream
+from controllers.ingress.world import World
+
+NAMESPACE = "kube-system"
+NAME = "ingress"  # of the PodTemplate, the Deployment, and the Service of all Ingresses
+LABELS = {"k8s-app": NAME}
+FALLBACK_SECRET = f"{NAME}-default-certificate"
+MANAGED = {"app.kubernetes.io/managed-by": "hardway-ingress"}
+SERVES = "hardway.dev/serves"
+LOCALHOST = "hardway.dev/open-on-localhost"  # the lab's gateway opens such a Service on 127.0.0.1, too
+FIRST_PORT = 10000
+
+
+def service_name(gateway: Object) -> str:
+    """The name of a Gateway's Service. The digest keeps `a-b/c` and `a/b-c` apart."""
+    readable = f"{o.namespace(gateway)}-{o.name(gateway)}".replace(".", "-")[:46]
+    return f"gateway-{readable}-{hashlib.sha256(o.key(gateway).encode()).hexdigest()[:8]}"
+
+
+def is_ours(service: Object) -> bool:
+    return o.namespace(service) == NAMESPACE and MANAGED.items() <= o.labels(service).items()
+
+
+class Ports:
+    """Gives out the ports of the proxy's pod. A port that a Service names stays with it."""
+
+    def __init__(self, services: Iterable[Object], first: int = FIRST_PORT) -> None:
+        holders = {
+            port["targetPort"]: (o.name(service), port["port"])
+            for service in services
+            for port in o.spec(service).get("ports") or ()
+            if isinstance(port.get("targetPort"), int) and port["targetPort"] >= first
+        }
+        self._held = {holder: target for target, holder in holders.items()}
+        self._free = (each for each in itertools.count(first) if each not in holders)
+
+    def target(self, service: str, port: int) -> int:
+        return self._held.get((service, port)) or next(self._free)
+
+
+def service(entrance: Entrance, owner: Object) -> Object:
+    """The manifest of an entrance's Service. `owner` is the reference to the proxy's Deployment."""
+    hosts = (rule.host.name for front in entrance.fronts for rule in front.rules)
+    local = any(f".{host}".endswith(".localhost") for host in hosts)
+    ports = [
+        {
+            "name": f"{each.scheme}-{each.port}",
+            "port": each.port,
+            "targetPort": each.target,
+            "protocol": "TCP",
+        }
+        for each in entrance.fronts
+    ]
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {
+            "name": entrance.service,
+            "namespace": NAMESPACE,
+            "labels": {**LABELS, **MANAGED},
+            "annotations": {SERVES: entrance.serves, LOCALHOST: str(local).lower()},
+            "ownerReferences": [owner],
+        },
+        "spec": {"type": "LoadBalancer", "selector": LABELS, "ports": ports},
+    }
+
+
+def is_current(found: Object, wanted: Object) -> bool:
+    """True if a Service has all that its manifest says."""
+    ports = [{name: port.get(name) for name in wanted["spec"]["ports"][0]} for port in o.spec(found)["ports"]]
+    return (
+        {**o.spec(found), "ports": ports}.items() >= wanted["spec"].items()
+        and o.annotations_of(found).items() >= o.annotations_of(wanted).items()
+        and o.owner_references(found) == o.owner_references(wanted)
+    )
+
+
+def address_of(service: Object | None) -> str:
+    """The address of an entrance's Service, or "" if it has none."""
+    if service is None or not is_ours(service) or o.is_terminating(service):
+        return ""
+    return str(next(iter(o.dig(service, "status", "loadBalancer", "ingress") or ()), {}).get("ip", ""))
+
+
+def answering(world: World, name: str) -> str:
+    """The address of an entrance once the proxy is behind it, else ""."""
+    found = world.get("Service", f"{NAMESPACE}/{name}")
+    if found is None:
+        return ""
+    ports = o.spec(found).get("ports") or ()
+    ready = all(world.endpoints(Upstream(o.key(found), each["port"], each.get("name", ""))) for each in ports)
+    return address_of(found) if ready else ""

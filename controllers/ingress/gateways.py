@@ -1,0 +1,137 @@
+"""Attaches HTTPRoutes to Gateways, and gives the fronts and the status of each Gateway. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from itertools import groupby
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress import conditions, grants
+from controllers.ingress.listeners import Listener
+from controllers.ingress.model import CONTROLLER, Broken, Certificate, Front
+from controllers.ingress.routes import Route
+from controllers.ingress.world import World
+
+# Fields with which a Gateway is not served at all, and the reasons. To ignore them could be dangerous.
+REFUSED = {
+    ("addresses",): "UnsupportedAddress",
+    ("infrastructure", "parametersRef"): "InvalidParameters",
+    ("tls",): "Invalid",
+}
+FIELDS = frozenset({"gatewayClassName", "listeners"})
+FEATURES = (
+    *("Gateway", "GatewayHTTPListenerIsolation", "GatewayPort8080", "HTTPRoute"),
+    *("HTTPRoute303RedirectStatusCode", "HTTPRoute307RedirectStatusCode", "HTTPRoute308RedirectStatusCode"),
+    *("HTTPRouteBackendProtocolH2C", "HTTPRouteBackendProtocolWebSocket"),
+    *("HTTPRouteBackendRequestHeaderModification", "HTTPRouteHostRewrite", "HTTPRouteMethodMatching"),
+    *("HTTPRouteParentRefPort", "HTTPRoutePathRedirect", "HTTPRoutePathRewrite", "HTTPRoutePortRedirect"),
+    *("HTTPRouteQueryParamMatching", "HTTPRouteResponseHeaderModification", "HTTPRouteSchemeRedirect"),
+    "ReferenceGrant",
+)
+
+
+class Gateway:
+    """One Gateway of ours."""
+
+    def __init__(self, world: World, obj: Object) -> None:
+        self.obj = obj
+        self.listeners = [Listener(world, obj, each) for each in o.spec(obj)["listeners"]]
+        self.refused = [
+            Broken(reason, f"spec.{'.'.join(path)} is not supported")
+            for path, reason in REFUSED.items()
+            if o.dig(obj, "spec", *path)
+        ]
+
+    def attach(self, route: Route, parent: Object) -> Broken | None:
+        """Give a route to the listeners that its `parentRef` names. Returns the reason if none takes it."""
+        name, namespace = f"Gateway {o.key(self.obj)}", o.namespace(route.obj)
+        section, port = parent.get("sectionName"), parent.get("port")
+        named = [
+            each for each in self.listeners if section in (None, each.name) and port in (None, each.port)
+        ]
+        if not named:
+            wanted = " with port ".join(str(each) for each in (section, port) if each)
+            return Broken("NoMatchingParent", f"{name} has no listener {wanted}")
+        if not (allowing := [each for each in named if each.allows(namespace)]):
+            return Broken(
+                "NotAllowedByListeners", f"{name} allows no HTTPRoutes of {namespace} (allowedRoutes)"
+            )
+        if not (fitting := [each for each in allowing if any(each.hosts(route.obj))]):
+            served = ", ".join(each.host.name for each in allowing)
+            return Broken("NoMatchingListenerHostname", f"{name} serves only the hostnames {served}")
+        for listener in fitting:
+            listener.routes[o.key(route.obj)] = route
+        return None
+
+    def fronts(self, target_of: Callable[[int], int]) -> Iterator[Front]:
+        """One front for each port. A request belongs to the listener with the most specific hostname."""
+        served = [] if self.refused else [each for each in self.listeners if not each.problems]
+        served.sort(key=lambda each: (each.port, each.host.rank))
+        for port, group in groupby(served, lambda each: each.port):
+            listeners = list(group)
+            rules = tuple(rule for each in listeners for rule in each.rules())
+            named = tuple(Certificate(pem, each.host.name) for each in listeners for pem in each.certificates)
+            yield Front(port, target_of(port), rules, next(iter(listeners[-1].certificates), b""), named)
+
+    def status(self, address: str) -> Object:
+        """The status without times. `address` is empty until the Gateway answers there."""
+        accepted = self._accepted()
+        waiting = None
+        if accepted["status"] == "False":
+            waiting = Broken("Invalid", accepted["message"])
+        elif not address:
+            waiting = Broken(
+                "AddressNotAssigned", "its Service in kube-system has no address or no ready pod"
+            )
+        return {
+            **({} if waiting else {"addresses": [{"type": "IPAddress", "value": address}]}),
+            "conditions": [accepted, conditions.unless(self.obj, "Programmed", [waiting] if waiting else [])],
+            "listeners": [each.status(waiting) for each in self.listeners],
+        }
+
+    def _accepted(self) -> Object:
+        if self.refused:
+            return conditions.unless(self.obj, "Accepted", self.refused)
+        if invalid := [each for each in self.listeners if each.problems]:
+            message = "; ".join(
+                f"listener {each.name}: {conditions.summary(each.problems)}" for each in invalid
+            )
+            some = len(invalid) < len(self.listeners)
+            return conditions.condition(self.obj, "Accepted", some, "ListenersNotValid", message)
+        ignored = ", ".join(f"spec.{name}" for name in sorted(o.spec(self.obj).keys() - FIELDS))
+        return conditions.condition(
+            self.obj, "Accepted", True, "Accepted", ignored and f"not supported: {ignored}"
+        )
+
+
+def parent_key(route: Object, parent: Object) -> str:
+    """The key of the Gateway that a `parentRef` names. It is empty for a parent of another kind."""
+    if (parent.get("group", grants.GROUP), parent.get("kind", "Gateway")) != (grants.GROUP, "Gateway"):
+        return ""
+    return f"{parent.get('namespace') or o.namespace(route)}/{parent['name']}"
+
+
+def attach(world: World, obj: Object, gateways: Mapping[str, Gateway]) -> Object:
+    """Attach an HTTPRoute to its parents among our Gateways. Returns our part of its status."""
+    parents = [each for each in o.spec(obj).get("parentRefs") or () if parent_key(obj, each) in gateways]
+    if not parents:
+        return {"parents": []}
+    route = Route(world, obj)
+    outcomes = [(each, gateways[parent_key(obj, each)].attach(route, each)) for each in parents]
+    return {
+        "parents": [
+            {"parentRef": parent, "controllerName": CONTROLLER, "conditions": route.conditions(refused)}
+            for parent, refused in outcomes
+        ]
+    }
+
+
+def class_status(gateway_class: Object) -> Object:
+    """The status of a GatewayClass of ours, without times."""
+    refused = o.spec(gateway_class).get("parametersRef")
+    problems = [Broken("InvalidParameters", "spec.parametersRef is not supported")] if refused else []
+    return {
+        "conditions": [conditions.unless(gateway_class, "Accepted", problems)],
+        "supportedFeatures": [{"name": name} for name in FEATURES],
+    }

@@ -1,0 +1,34 @@
+"""References of the Gateway API. One that leaves its namespace needs a ReferenceGrant. Pure."""
+
+from __future__ import annotations
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress.model import Broken
+from controllers.ingress.world import World
+
+GROUP = "gateway.networking.k8s.io"
+
+
+def target(world: World, source: Object, reference: Object, kind: str, reason: str) -> str:
+    """The key of the core object of this kind to which `source` refers.
+
+    Raises Broken: with `reason` for another kind, or with RefNotPermitted.
+    """
+    group, named = reference.get("group", ""), reference.get("kind", kind)
+    if (group, named) != ("", kind):
+        raise Broken(reason, f"{f'{named}.{group}'.rstrip('.')} is not supported, only {kind}")
+    own, name = o.namespace(source), reference["name"]
+    namespace = reference.get("namespace") or own
+    grants = (each for each in world.all("ReferenceGrant") if o.namespace(each) == namespace)
+    if namespace != own and not any(_permits(grant, source, kind, name) for grant in grants):
+        message = f"no ReferenceGrant in {namespace} lets a {source['kind']} of {own} use {kind} {name}"
+        raise Broken("RefNotPermitted", message)
+    return f"{namespace}/{name}"
+
+
+def _permits(grant: Object, source: Object, kind: str, name: str) -> bool:
+    spec, sender = o.spec(grant), (GROUP, source["kind"], o.namespace(source))
+    return any((each["group"], each["kind"], each["namespace"]) == sender for each in spec["from"]) and any(
+        (each["group"], each["kind"], each.get("name") or name) == ("", kind, name) for each in spec["to"]
+    )

@@ -1,0 +1,177 @@
+"""One listener of a Gateway: whether it can be served, which routes it takes, and their order. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from apimachinery import objects as o
+from apimachinery import selectors
+from apimachinery.errors import StatusError
+from apimachinery.objects import Object
+from controllers.ingress import conditions, grants, model
+from controllers.ingress.model import (
+    Backend,
+    Broken,
+    Choice,
+    Host,
+    Match,
+    Redirect,
+    Ref,
+    Refusal,
+    Rule,
+    Unsupported,
+)
+from controllers.ingress.routes import Route
+from controllers.ingress.world import World
+
+PROTOCOLS = ("HTTP", "HTTPS")
+HTTP_ROUTE = {"group": grants.GROUP, "kind": "HTTPRoute"}
+
+
+@dataclass
+class Listener:
+    """`spec` is the entry in the Gateway's `listeners`. `routes` are those that it took, oldest first."""
+
+    world: World
+    gateway: Object
+    spec: Object
+    refused: list[Broken] = field(default_factory=list)
+    conflicts: list[Broken] = field(default_factory=list)
+    unresolved: list[Broken] = field(default_factory=list)
+    certificates: list[bytes] = field(default_factory=list)
+    takes_routes: bool = False
+    routes: dict[str, Route] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.name, self.port, self.protocol = self.spec["name"], int(self.spec["port"]), self.spec["protocol"]
+        self.host = Host(self.spec.get("hostname", ""), deep=True)
+        try:
+            self._check()
+        except Broken as error:
+            self.refused.append(error)
+        if self.protocol in PROTOCOLS:
+            self._find_conflicts()
+            self._read_kinds()
+        if self.protocol == "HTTPS":
+            self._read_certificates()
+
+    def _check(self) -> None:
+        if self.protocol not in PROTOCOLS:
+            message = f"the protocol {self.protocol} is not supported, only HTTP and HTTPS"
+            raise Broken("UnsupportedProtocol", message)
+        model.host_name(self.host.name)
+        tls = self.spec.get("tls") or {}
+        if tls.get("mode", "Terminate") != "Terminate":
+            raise Unsupported(f"tls.mode {tls['mode']} is not supported")
+        if others := sorted(name for name in tls.keys() - {"mode", "certificateRefs"} if tls[name]):
+            raise Unsupported(f"tls.{others[0]} is not supported")
+
+    def _find_conflicts(self) -> None:
+        for other in o.spec(self.gateway)["listeners"]:
+            if other is self.spec or other["port"] != self.port or other["protocol"] not in PROTOCOLS:
+                continue
+            same = f"listener {other['name']} has the same port"
+            if other["protocol"] != self.protocol:
+                self.conflicts.append(Broken("ProtocolConflict", f"{same} and another protocol"))
+            elif other.get("hostname", "") == self.host.name:
+                self.conflicts.append(Broken("HostnameConflict", f"{same} and hostname"))
+
+    def _read_kinds(self) -> None:
+        for kind in o.dig(self.spec, "allowedRoutes", "kinds") or [HTTP_ROUTE]:
+            if {"group": grants.GROUP, **kind} == HTTP_ROUTE:
+                self.takes_routes = True
+            else:
+                message = f"routes of the kind {kind['kind']} are not supported, only HTTPRoute"
+                self.unresolved.append(Broken("InvalidRouteKinds", message))
+
+    def _read_certificates(self) -> None:
+        references = o.dig(self.spec, "tls", "certificateRefs") or ()
+        if not references:
+            self.unresolved.append(Broken("InvalidCertificateRef", "tls.certificateRefs names no Secret"))
+        for reference in references:
+            try:
+                key = grants.target(self.world, self.gateway, reference, "Secret", "InvalidCertificateRef")
+                self.certificates.append(self.world.certificate(key))
+            except Broken as error:
+                self.unresolved.append(error)
+
+    @property
+    def problems(self) -> list[Broken]:
+        """The reasons why the listener is not served."""
+        lacks_certificate = self.protocol == "HTTPS" and not self.certificates
+        return [*self.refused, *self.conflicts, *(self.unresolved if lacks_certificate else ())]
+
+    # -- routes ----------------------------------------------------------------------------------------------
+
+    def allows(self, namespace: str) -> bool:
+        """True if HTTPRoutes of this namespace may attach."""
+        allowed = o.dig(self.spec, "allowedRoutes", "namespaces") or {}
+        origin = allowed.get("from", "Same")
+        if origin == "Selector":
+            found = self.world.get("Namespace", namespace)
+            fits = found is not None and _selects(allowed.get("selector"), found)
+        else:
+            fits = origin == "All" or (origin == "Same" and namespace == o.namespace(self.gateway))
+        return fits and self.takes_routes
+
+    def hosts(self, route: Object) -> Iterator[tuple[Host, Host]]:
+        """Each hostname of the route that this listener can serve, and the part of it that it serves."""
+        for name in o.spec(route).get("hostnames") or [self.host.name]:
+            wanted = Host(name, deep=True)
+            if self.host.matches(name):
+                yield wanted, wanted
+            elif wanted.matches(self.host.name):
+                yield wanted, self.host
+
+    def rules(self) -> list[Rule]:
+        """The rules in their order. The last one keeps the listener's hosts away from other listeners."""
+        ranked = [
+            ((wanted.rank, rule.match.rank), rule._replace(host=served, choices=self._here(rule.choices)))
+            for route in self.routes.values()
+            for wanted, served in self.hosts(route.obj)
+            for rule in route.rules
+        ]
+        ranked.sort(key=lambda each: each[0])
+        nothing = Choice(Backend(Refusal(404, "no route of this listener matches")))
+        last = Rule(Ref.of(self.gateway), f"listener {self.name}", self.host, Match(), (nothing,))
+        return [*(rule for _, rule in ranked), last]
+
+    def _here(self, choices: Sequence[Choice]) -> tuple[Choice, ...]:
+        """Redirects get the listener's scheme and port if they have none."""
+        found = []
+        for backend, weight in choices:
+            if isinstance(to := backend.destination, Redirect):
+                to = to._replace(scheme=to.scheme or self.protocol.lower(), port=to.port or self.port)
+            found.append(Choice(Backend(to, backend.filters), weight))
+        return tuple(found)
+
+    # -- status ----------------------------------------------------------------------------------------------
+
+    def status(self, waiting: Broken | None) -> Object:
+        """The entry in the Gateway's status. `waiting` says why the Gateway does not answer."""
+        gateway, conflicts = self.gateway, self.conflicts
+        unserved = [Broken("Invalid", str(each)) for each in self.problems]
+        pending = [Broken("Pending", str(waiting))] if waiting else []
+        reason = conflicts[0].reason if conflicts else "NoConflicts"
+        return {
+            "name": self.name,
+            "supportedKinds": [HTTP_ROUTE] if self.takes_routes else [],
+            "attachedRoutes": sum(bool(route.whole) for route in self.routes.values()),
+            "conditions": [
+                conditions.unless(gateway, "Accepted", [*self.refused, *conflicts]),
+                conditions.condition(
+                    gateway, "Conflicted", bool(conflicts), reason, conditions.summary(conflicts)
+                ),
+                conditions.unless(gateway, "ResolvedRefs", self.unresolved),
+                conditions.unless(gateway, "Programmed", unserved or pending),
+            ],
+        }
+
+
+def _selects(selector: Object | None, namespace: Object) -> bool:
+    """No CRD checks the operators of a selector. An invalid one selects nothing."""
+    try:
+        return selectors.label_selector_from(selector).matches(o.labels(namespace))
+    except StatusError:
+        return False

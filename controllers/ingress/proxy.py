@@ -1,0 +1,100 @@
+"""Gives a configuration to the HAProxy that runs beside us, through its files and its master's socket.
+
+A change of pods is a few commands to the running process. Any other change is a reload: a new process takes
+over the listening sockets, and the old one ends with its last connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+from pathlib import Path
+
+from componentbase.backoff import Backoff
+from componentbase.tasks import deadline
+from controllers.ingress.config import FILE, MASTER, Config
+
+PATIENCE = 60.0  # seconds for HAProxy to start, or to load a configuration
+ANSWER = 10.0  # seconds for one command
+MOST_COMMANDS = 200  # a reload is faster than more
+GOOD = ("", "New server registered.", "Already exists a server with the same name in backend.")
+_PID = re.compile(r"^Pid: (\d+)", re.MULTILINE)
+
+log = logging.getLogger(__name__)
+
+
+class Proxy:
+    """One HAProxy in master-worker mode, whose files are in `folder`. `reloads` counts its reloads."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._running: Config | None = None
+        self.reloads = 0
+
+    async def serve(self, config: Config) -> None:
+        """Return once new requests follow this configuration. Raises OSError, TimeoutError."""
+        old, self._running = self._running, None  # after an error, only a reload gives a known state
+        if config != old:
+            await asyncio.to_thread(self._write, config)
+            commands = None if old is None else config.commands_after(old)
+            if commands is None or len(commands) > MOST_COMMANDS or not await self._obeys(commands):
+                await self._reload()
+                await asyncio.to_thread(self._remove_unused, config)
+        self._running = config
+
+    def _write(self, config: Config) -> None:
+        """The file always has the present servers too, since HAProxy may be started again at any time."""
+        new = {name: content for name, content in config.files.items() if not (self._folder / name).exists()}
+        for name, content in (*new.items(), (FILE, config.text.encode())):
+            unfinished = self._folder / "unfinished"
+            unfinished.touch(0o600)
+            unfinished.write_bytes(content)
+            unfinished.replace(self._folder / name)
+
+    def _remove_unused(self, config: Config) -> None:
+        for path in self._folder.iterdir():
+            if path.suffix in (".pem", ".list") and path.name not in config.files:
+                path.unlink()
+
+    async def _obeys(self, commands: list[str]) -> bool:
+        for command in commands:
+            if (answer := await self._ask(f"@1 {command}")) not in GOOD:
+                log.warning("a reload replaces a command that failed: %s", answer, extra={"command": command})
+                return False
+        return True
+
+    async def _reload(self) -> None:
+        async with deadline(PATIENCE, "a new process of HAProxy (its log may say why)"):
+            old = await self._worker(other_than="")
+            await self._ask("reload")
+            await self._worker(other_than=old)
+        self.reloads += 1
+        log.info("reloaded")
+
+    async def _worker(self, *, other_than: str) -> str:
+        """Wait for a worker, and return its pid. The master does not answer while it starts or reloads."""
+        backoff = Backoff(0.005, 0.2)
+        while True:
+            try:
+                found = _PID.search(await self._ask("@1 show info"))
+            except OSError:
+                found = None
+            if found and found[1] != other_than:
+                return found[1]
+            await asyncio.sleep(backoff.next())
+
+    async def _ask(self, command: str) -> str:
+        """One command to the master. With `@1` before it, the present worker gets it."""
+        async with deadline(ANSWER, f"HAProxy's answer to `{command}`"):
+            reader, writer = await asyncio.open_unix_connection(self._folder / MASTER)
+            try:
+                writer.write(f"{command}\n".encode())
+                writer.write_eof()
+                return (await reader.read()).decode(errors="replace").strip()
+            except ConnectionResetError:
+                if command != "reload":  # the master executes itself anew, and need not say goodbye
+                    raise
+                return ""
+            finally:
+                writer.close()

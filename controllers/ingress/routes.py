@@ -1,0 +1,92 @@
+"""Turns an HTTPRoute into rules that have no host yet, and says what is wrong with it. Pure.
+
+A match that is not supported is dropped. A rule with a filter or a backend that cannot be served stays, and
+answers 500: a request must not get around a filter.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress import conditions, filters, grants
+from controllers.ingress.model import (
+    Backend,
+    Broken,
+    Choice,
+    Host,
+    Match,
+    Ref,
+    Refusal,
+    Rule,
+    Unsupported,
+)
+from controllers.ingress.world import World
+
+RULE_FIELDS = frozenset({"name", "matches", "filters", "backendRefs", "timeouts"})
+
+
+@dataclass
+class Route:
+    """One HTTPRoute. `whole` counts its rules that are served as they are written."""
+
+    world: World
+    obj: Object
+    rules: list[Rule] = field(default_factory=list)
+    unsupported: list[Broken] = field(default_factory=list)
+    unresolved: list[Broken] = field(default_factory=list)
+    whole: int = 0
+
+    def __post_init__(self) -> None:
+        for number, rule in enumerate(o.spec(self.obj).get("rules") or [{}]):
+            for match in rule.get("matches") or [{}]:
+                self._add(f"spec.rules[{number}]", rule, match)
+
+    def _add(self, place: str, rule: Object, entry: Object) -> None:
+        match = None
+        try:
+            match = filters.match_of(entry)
+            choices = self._choices(place, rule, match)
+            self.whole += 1
+        except Unsupported as error:
+            self.unsupported.append(Unsupported(f"{place}: {error}"))
+            choices = (Choice(Backend(Refusal(500, str(error)))),)
+        if match is not None:
+            self.rules.append(Rule(Ref.of(self.obj), place, Host(), match, choices))
+
+    def _choices(self, place: str, rule: Object, match: Match) -> tuple[Choice, ...]:
+        """Raises Unsupported."""
+        if others := sorted(rule.keys() - RULE_FIELDS):
+            raise Unsupported(f"the field {others[0]} is not supported")
+        common, timeout = rule.get("filters") or [], filters.timeout_of(rule)
+        changes, redirect = filters.read(common, match)
+        if redirect is not None:
+            return (Choice(Backend(redirect, changes)),)
+        choices = []
+        for reference in rule.get("backendRefs") or ():
+            changes, redirect = filters.read([*common, *(reference.get("filters") or ())], match)
+            try:
+                key = grants.target(self.world, self.obj, reference, "Service", "InvalidKind")
+                upstream = self.world.upstream(key, reference.get("port", 0))
+                backend = Backend(redirect or upstream, changes._replace(timeout=timeout))
+            except Broken as error:
+                self.unresolved.append(Broken(error.reason, f"{place}: {error}"))
+                backend = Backend(Refusal(500, str(error)))
+            if (weight := reference.get("weight", 1)) > 0:
+                choices.append(Choice(backend, weight))
+        return tuple(choices) or (Choice(Backend(Refusal(500, "the rule has no backend with a weight"))),)
+
+    def conditions(self, refused: Broken | None) -> list[Object]:
+        """The conditions for one parent. `refused` says why no listener of it takes the route."""
+        problems = [refused] if refused else [] if self.whole else self.unsupported
+        found = [
+            conditions.unless(self.obj, "Accepted", problems),
+            conditions.unless(self.obj, "ResolvedRefs", self.unresolved),
+        ]
+        if self.unsupported and not problems:
+            message = f"Dropped Rule {conditions.summary(self.unsupported)}"
+            found.append(
+                conditions.condition(self.obj, "PartiallyInvalid", True, "UnsupportedValue", message)
+            )
+        return found

@@ -1,0 +1,155 @@
+"""Runs the proxy only while an Ingress or a Gateway needs it. This loop is a part of the add-on manager.
+
+The add-on holds a PodTemplate, from which the starter makes a Deployment. Without the add-on it does nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+from collections.abc import Iterator
+
+from apimachinery import errors
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from componentbase import tasks
+from componentbase.clock import TimerClock
+from controllers.ingress import classes, conditions, entrances, gateways, watching
+from controllers.ingress.entrances import LABELS, NAME, NAMESPACE
+from controllers.ingress.model import CONTROLLER
+from controllers.ingress.watching import Announcer, Watch
+from controllers.ingress.world import World
+from kubeclient import resources as r
+from kubeclient.manager.loops import Recorder, ignore_not_found
+from kubeclient.rest import APPLY, RestClient
+
+AGENT = "ingress-starter"
+LINGER = 60.0  # seconds that the proxy stays after its last use. It takes back statuses in this time.
+MADE_FROM = "hardway.dev/template-version"
+KEY = f"{NAMESPACE}/{NAME}"
+WATCHED = {
+    **dict.fromkeys((r.PODTEMPLATES, r.DEPLOYMENTS), f"metadata.namespace={NAMESPACE},metadata.name={NAME}"),
+    **dict.fromkeys((r.INGRESSCLASSES, r.INGRESSES, watching.GATEWAYCLASSES, watching.GATEWAYS)),
+}
+
+
+def deployment_of(template: Object) -> Object:
+    """The manifest of the proxy's Deployment. It leaves the number of replicas to the user. Pure."""
+    return {
+        "apiVersion": r.DEPLOYMENTS.api_version,
+        "kind": r.DEPLOYMENTS.kind,
+        "metadata": {
+            "name": NAME,
+            "namespace": NAMESPACE,
+            "labels": {**LABELS, **entrances.MANAGED},
+            "annotations": {MADE_FROM: o.meta(template)["resourceVersion"]},
+            "ownerReferences": [o.owner_reference(template, "v1", "PodTemplate")],
+        },
+        "spec": {"selector": {"matchLabels": LABELS}, "template": template["template"]},
+    }
+
+
+class Starter:
+    """Keeps the classes, and the proxy's Deployment with its fallback certificate."""
+
+    def __init__(self, client: RestClient, recorder: Recorder, clock: TimerClock) -> None:
+        self._client, self._clock = client, clock
+        self._changed = asyncio.Event()
+        self._watch = Watch(client, WATCHED, lambda *_: self._changed.set())
+        self._announcer = Announcer(self._watch, recorder)
+        self._unused_since: float | None = None
+        self._certified = ""  # the uid of the Deployment that has its certificate
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        await tasks.all_of([self._watch.run(), watching.on_change(AGENT, self._changed, self._step)])
+
+    async def _step(self) -> None:
+        world = World(self._watch.objects())
+        template, found = world.get("PodTemplate", KEY), world.get("Deployment", KEY)
+        if not self._watch.synced or template is None or o.is_terminating(template):
+            return
+        if found is not None and not entrances.is_ours(found):
+            raise ValueError(f"the Deployment {KEY} is not ours, so the proxy cannot start")
+        if classes.our_ingresses(world) or classes.our_gateways(world):
+            self._unused_since = None
+            await self._start(template, found)
+        elif found is not None:
+            await self._stop_later(found)
+        if mark := classes.default_mark(world):
+            await self._client.patch(r.INGRESSCLASSES, classes.NAME, {"metadata": {"annotations": mark}})
+        if await self._keep_gateway_classes(world):
+            self._announcer.announce(classes.unserved(world))
+
+    async def _start(self, template: Object, found: Object | None) -> None:
+        wanted = deployment_of(template)
+        if found is None or o.annotations_of(found).get(MADE_FROM) != o.annotations_of(wanted)[MADE_FROM]:
+            params = {"fieldManager": AGENT, "force": "true"}
+            found = await self._client.patch(
+                r.DEPLOYMENTS, NAME, wanted, NAMESPACE, content_type=APPLY, params=params
+            )
+        if self._certified != o.uid(found):
+            secret = await asyncio.to_thread(_fallback_secret, found)
+            with _unless_it_exists():
+                await self._client.create(r.SECRETS, secret, NAMESPACE)
+            self._certified = o.uid(found)
+
+    async def _stop_later(self, deployment: Object) -> None:
+        now = self._clock.monotonic()
+        if self._unused_since is None:
+            self._unused_since = now
+            self._clock.call_later(LINGER + 1, self._changed.set)
+        elif now - self._unused_since >= LINGER:
+            options = {"preconditions": {"uid": o.uid(deployment)}, "propagationPolicy": "Background"}
+            await ignore_not_found(self._client.delete(r.DEPLOYMENTS, NAME, NAMESPACE, options=options))
+
+    async def _keep_gateway_classes(self, world: World) -> bool:
+        """Make our GatewayClass, and accept all classes that name us. False if ours is not there yet."""
+        gvr, owner = self._watch.gvr("GatewayClass"), world.get("IngressClass", classes.NAME)
+        if gvr is None or owner is None:
+            return owner is not None
+        for each in classes.our_gateway_classes(world):
+            status = conditions.dated(
+                gateways.class_status(each), o.status(each), o.format_time(self._clock.now())
+            )
+            if status["conditions"] != o.status(each).get("conditions"):
+                await ignore_not_found(
+                    self._client.update(gvr, o.with_status(each, status), subresource="status")
+                )
+        if world.get("GatewayClass", classes.NAME) is not None:
+            return True
+        reference = o.owner_reference(owner, r.INGRESSCLASSES.api_version, r.INGRESSCLASSES.kind)
+        made = {
+            "apiVersion": gvr.api_version,
+            "kind": gvr.kind,
+            "metadata": {"name": classes.NAME, "ownerReferences": [reference]},  # it goes with the add-on
+            "spec": {"controllerName": CONTROLLER},
+        }
+        with _unless_it_exists():
+            await self._client.create(gvr, made)
+        return False
+
+
+def _fallback_secret(deployment: Object) -> Object:
+    """A certificate that nobody trusts, for names that have none."""
+    from pki.selfsigned import serving_pair  # cryptography is large, and most clusters never need this
+
+    pair = (base64.b64encode(each).decode() for each in serving_pair("default.ingress.hardway.internal"))
+    owner = o.owner_reference(deployment, r.DEPLOYMENTS.api_version, r.DEPLOYMENTS.kind)
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": entrances.FALLBACK_SECRET, "namespace": NAMESPACE, "ownerReferences": [owner]},
+        "type": "kubernetes.io/tls",
+        "data": dict(zip(("tls.crt", "tls.key"), pair, strict=True)),
+    }
+
+
+@contextlib.contextmanager
+def _unless_it_exists() -> Iterator[None]:
+    try:
+        yield
+    except errors.StatusError as error:
+        if not errors.is_already_exists(error):
+            raise

@@ -1,0 +1,106 @@
+"""The objects of a cluster at one moment, and the references between them. Pure."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Callable, Iterable
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress.model import Broken, Ref, Upstream
+
+SERVICE_LABEL = "kubernetes.io/service-name"
+H2C = "kubernetes.io/h2c"
+WITH_TLS = ("https", "kubernetes.io/wss")
+_IPV4 = re.compile(r"(?:[0-9]{1,3}\.){3}[0-9]{1,3}")
+_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
+_KEY = re.compile(rb"-----BEGIN ((?:RSA |EC )?PRIVATE KEY)-----[^-]+-----END \1-----")
+
+
+def ref_of(obj: Object) -> Ref:
+    """The name under which an object is asked for. An EndpointSlice is a part of its Service."""
+    if obj["kind"] == "EndpointSlice":
+        return Ref("Service", f"{o.namespace(obj)}/{o.labels(obj).get(SERVICE_LABEL, '')}")
+    return Ref.of(obj)
+
+
+def age(obj: Object) -> tuple[str, str]:
+    """Sorts the oldest first, and then by name. The oldest object wins a conflict."""
+    return o.meta(obj).get("creationTimestamp") or "", o.key(obj)
+
+
+class World:
+    """Objects by kind and key. `asked` has all names that were looked for, also of absent objects.
+
+    `flaw_of` says why a chain with its key cannot be served, or gives "".
+    """
+
+    def __init__(self, objects: Iterable[Object], flaw_of: Callable[[bytes], str] = lambda _: "") -> None:
+        self._kinds: dict[str, dict[str, Object]] = {}
+        self._slices: dict[str, list[Object]] = {}
+        self._flaw_of = flaw_of
+        self.asked: set[Ref] = set()
+        for obj in objects:
+            if obj["kind"] == "EndpointSlice":
+                self._slices.setdefault(ref_of(obj).key, []).append(obj)
+            else:
+                self._kinds.setdefault(obj["kind"], {})[o.key(obj)] = obj
+
+    def all(self, kind: str) -> list[Object]:
+        """The objects of a kind, the oldest first."""
+        return sorted(self._kinds.get(kind, {}).values(), key=age)
+
+    def get(self, kind: str, key: str) -> Object | None:
+        self.asked.add(Ref(kind, key))
+        return self._kinds.get(kind, {}).get(key)
+
+    def upstream(self, key: str, port: int | str) -> Upstream:
+        """The port of a Service, by its number or its name. Raises Broken."""
+        service = self.get("Service", key)
+        if service is None:
+            raise Broken("BackendNotFound", f"Service {key} does not exist")
+        if o.spec(service).get("type") == "ExternalName":
+            raise Broken("InvalidKind", f"Service {key} has the type ExternalName, which is not supported")
+        ports = [each for each in o.spec(service).get("ports") or () if each.get("protocol", "TCP") == "TCP"]
+        found = next((each for each in ports if port in (each["port"], each.get("name"))), None)
+        if found is None:
+            has = ", ".join(f"{each['port']} {each.get('name') or ''}".strip() for each in ports) or "none"
+            raise Broken("BackendNotFound", f"Service {key} has no TCP port {port} (it has {has})")
+        if (protocol := found.get("appProtocol")) in WITH_TLS:
+            message = f"port {port} of Service {key} has the appProtocol {protocol}"
+            raise Broken("UnsupportedProtocol", f"{message}, but TLS to pods is not supported")
+        return Upstream(key, int(found["port"]), found.get("name") or "", protocol == H2C)
+
+    def endpoints(self, upstream: Upstream) -> tuple[str, ...]:
+        """The ready pods as `address:port`. If there are none, those that serve while they end (KEP-1669)."""
+        ready, ending = set(), set()
+        for each in self._slices.get(upstream.service, ()):
+            ports = {port.get("name") or "": port.get("port") for port in each.get("ports") or ()}
+            if not (number := ports.get(upstream.port_name)):
+                continue
+            for endpoint in each.get("endpoints") or ():
+                address, said = endpoint["addresses"][0], endpoint.get("conditions") or {}
+                if not _IPV4.fullmatch(address):
+                    continue
+                if said.get("ready") is not False:
+                    ready.add(f"{address}:{int(number)}")
+                elif said.get("serving") and said.get("terminating"):
+                    ending.add(f"{address}:{int(number)}")
+        return tuple(sorted(ready or ending))
+
+    def certificate(self, key: str) -> bytes:
+        """The chain and the key of a Secret, without any other text. Raises Broken."""
+        secret = self.get("Secret", key)
+        if secret is None:
+            raise Broken("InvalidCertificateRef", f"Secret {key} does not exist")
+        data = secret.get("data") or {}
+        chain = _CERTIFICATE.findall(base64.b64decode(data.get("tls.crt") or ""))
+        private = _KEY.search(base64.b64decode(data.get("tls.key") or ""))
+        if not chain or private is None:
+            lacking = "unencrypted private key in tls.key" if chain else "certificate in tls.crt"
+            raise Broken("InvalidCertificateRef", f"Secret {key} has no {lacking} (in PEM format)")
+        pem = b"\n".join([*chain, private[0], b""])
+        if flaw := self._flaw_of(pem):
+            raise Broken("InvalidCertificateRef", f"Secret {key} cannot be used: {flaw}")
+        return pem

@@ -1,0 +1,15 @@
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.ingress.running import Served, running
+from tests.needs import require
+
+
+@pytest.fixture(scope="module")
+def served() -> Iterator[Served]:
+    require("haproxy")
+    with running() as found:
+        yield found

@@ -1,0 +1,233 @@
+"""What the real HAProxy does with requests: headers, TLS, filters, and changes under a steady client."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import rsa
+
+from apimachinery.objects import Object
+from controllers.ingress.entrances import FALLBACK_SECRET
+from pki.ca import Authority, certificate_pem, key_pem
+from pki.certs import Profile, Usage
+from tests.ingress import make
+from tests.ingress.make import filter_of, gateway, ingress, pairs, prefix, route, rule, secret, slice_of
+from tests.ingress.running import Served, exchange
+from tests.ports import free_port
+
+pytestmark = pytest.mark.slow
+
+FALLBACK = secret(f"kube-system/{FALLBACK_SECRET}")
+ALL_TO_A = ingress("all", ("", "Prefix", "/", "a"))
+
+
+@pytest.mark.parametrize(("scheme", "port"), [("http", "80"), ("https", "443")])
+def test_pods_learn_the_client_and_not_what_it_claims(served: Served, scheme: str, port: str) -> None:
+    served.serve(ALL_TO_A, FALLBACK)
+    claims = {"X-Forwarded-For": "10.9.9.9", "X-Forwarded-Proto": "ftp", "Forwarded": "for=10.9.9.9"}
+    headers = served.ask(f"{scheme}://shop.example/", **claims).echoed["headers"]
+    assert {name: values for name, values in headers.items() if name != "accept-encoding"} == {
+        "host": ["shop.example"],
+        "x-forwarded-for": ["127.0.0.1"],
+        "x-real-ip": ["127.0.0.1"],
+        "x-forwarded-host": ["shop.example"],
+        "x-forwarded-port": [port],
+        "x-forwarded-proto": [scheme],
+    }
+
+
+def rsa_secret(name: str) -> Object:
+    authority, key = (
+        Authority.create("ca", rsa.generate_private_key(65537, 2048)),
+        rsa.generate_private_key(65537, 2048),
+    )
+    issued: x509.Certificate = authority.issue(
+        Profile(common_name=name, usages=frozenset({Usage.SERVER})), key
+    )
+    return secret(name, certificate_pem(issued), key_pem(key))
+
+
+def test_the_server_name_chooses_the_certificate(served: Served) -> None:
+    tls = [
+        {"secretName": "of-rules"},
+        {"hosts": ["*.shop.example"], "secretName": "wild"},
+        {"hosts": ["eu.shop.example"], "secretName": "named"},
+        {"hosts": ["rsa.shop.example"], "secretName": "rsa"},
+        {"hosts": ["broken.example"], "secretName": "broken"},
+        {"hosts": ["gone.example"], "secretName": "gone"},
+    ]
+    served.serve(
+        ingress("one", ("ruled.example", "Prefix", "/", "a"), tls=tls),
+        ingress("hostless", ("", "Prefix", "/", "b"), tls=[{"secretName": "own.example"}]),
+        *map(secret, ("wild", "named", "of-rules", "own.example")),
+        rsa_secret("rsa"),
+        secret("broken", private=make.pair("wild")[1]),
+        FALLBACK,
+    )
+    wanted = {"eu.shop.example": "named", "us.shop.example": "wild", "rsa.shop.example": "rsa"}
+    wanted |= {"ruled.example": "of-rules", "own.example": "own.example"}
+    wanted |= dict.fromkeys(("broken.example", "gone.example", "other.example"), FALLBACK_SECRET)
+    assert {host: served.certificate(host) for host in wanted} == wanted
+    assert served.ask("https://ruled.example/").outcome == "a"
+    served.serve(ALL_TO_A)
+    assert list(served.folder.glob("*.pem")) == []
+
+
+def test_listeners_have_their_own_certificates(served: Served) -> None:
+    listeners = make.https("any", "general"), make.https("shop", "special", hostname="shop.example")
+    served.serve(gateway(*listeners), route("one", rule("a")), secret("general"), secret("special"))
+    assert [served.certificate(host) for host in ("shop.example", "other")] == ["special", "general"]
+    assert served.ask("https://shop.example/").outcome == "a"
+
+
+def test_a_websocket_outlives_reloads(served: Served) -> None:
+    served.serve(ALL_TO_A)
+    with (
+        contextlib.closing(served.connect("http://x")) as connection,
+        connection.sock.makefile("rwb", 0) as wire,
+    ):
+        wire.write(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: websocket\r\n")
+        wire.write(b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
+        assert next(iter(list(iter(wire.readline, b"\r\n")))).startswith(b"HTTP/1.1 101")
+        for path in ("/1", "/2"):
+            served.serve(ALL_TO_A, ingress("other", ("y", "Exact", path, "b")))
+            wire.write(f"{path}\n".encode())
+            assert wire.readline() == f"{path}\n".encode()
+
+
+@pytest.mark.parametrize(
+    ("matched", "change", "sent", "arrives"),
+    [
+        ("/old", {"replacePrefixMatch": "/new"}, "/old/1?q=1", "/new/1?q=1"),
+        ("/old/", {"replacePrefixMatch": "/new/"}, "/old/1", "/new/1"),
+        ("/old", {"replacePrefixMatch": "/new"}, "/old", "/new"),
+        ("/old", {"replacePrefixMatch": "/new"}, "/old/", "/new/"),
+        ("/old", {"replacePrefixMatch": ""}, "/old/1", "/1"),
+        ("/old", {"replacePrefixMatch": "/"}, "/old/", "/"),
+        ("/old", {"replacePrefixMatch": "/"}, "/old?q", "/?q"),
+        ("/", {"replacePrefixMatch": "/new"}, "/1", "/new/1"),
+        ("/old", {"replaceFullPath": "/%[src] é"}, "/old/1?q=1", "/%[src]%20%C3%A9?q=1"),
+    ],
+)
+def test_rewrites(served: Served, matched: str, change: Object, sent: str, arrives: str) -> None:
+    path = {"type": next(iter(change)).replace("r", "R", 1), **change}
+    filters = [filter_of("URLRewrite", path=path, hostname="inner.example")]
+    served.serve(gateway(), route("one", rule("a", prefix(matched), filters=filters)))
+    echoed = served.ask(f"http://x{sent}").echoed
+    assert (echoed["path"], echoed["headers"]["host"]) == (arrives, ["inner.example"])
+
+
+@pytest.mark.parametrize(
+    ("settings", "url", "answer"),
+    [
+        ({"hostname": "new"}, "http://x/p?q=1", (302, "http://new/p?q=1")),
+        ({"hostname": "new"}, "http://x:8080/p", (302, "http://new:8080/p")),
+        ({"hostname": "new"}, "https://x/p", (302, "https://new/p")),
+        ({"scheme": "https", "statusCode": 301}, "http://x:8080/p", (301, "https://x/p")),
+        ({"scheme": "https", "port": 8443, "statusCode": 308}, "http://x/", (308, "https://x:8443/")),
+        ({"port": 80}, "http://x:8080/", (302, "http://x/")),
+        (
+            {"path": {"type": "ReplaceFullPath", "replaceFullPath": "/n"}},
+            "http://x/p?q",
+            (302, "http://x/n?q"),
+        ),
+        (
+            {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": "/n"}},
+            "http://x/p",
+            (302, "http://x/n/p"),
+        ),
+    ],
+)
+def test_redirects(served: Served, settings: Object, url: str, answer: tuple[int, str]) -> None:
+    listeners = make.listener(), make.listener("more", 8080), make.https("tls", "any")
+    served.serve(
+        gateway(*listeners),
+        secret("any"),
+        route("one", {"filters": [filter_of("RequestRedirect", **settings)]}),
+    )
+    got = served.ask(url)
+    assert (got.status, got.headers["Location"]) == answer
+
+
+def test_header_changes_of_the_rule_and_of_its_backend(served: Served) -> None:
+    odd = 'a  "b" %[src] $HOME \\n # }'
+    filters = [
+        filter_of(
+            "RequestHeaderModifier", set=pairs(one=odd, long="=" * 4096), add=pairs(two="2"), remove=["Three"]
+        ),
+        filter_of("ResponseHeaderModifier", set=pairs(out=odd), remove=["x-own"]),
+    ]
+    own = {"name": "a", "port": 80, "filters": [filter_of("RequestHeaderModifier", set=pairs(four="4"))]}
+    served.serve(gateway(), route("one", {"filters": filters, "backendRefs": [own]}))
+    answer = served.ask("http://x/", one="old", two="1", three="3")
+    got = [answer.echoed["headers"].get(name) for name in ("one", "two", "three", "four", "long")]
+    assert got == [[odd], ["1", "2"], None, ["4"], ["=" * 4096]]
+    assert (answer.headers["out"], answer.headers["x-own"]) == (odd, None)
+
+
+def test_weights_and_the_share_of_a_missing_service(served: Served) -> None:
+    weights = {"a": 6, "b": 3, "gone": 1, "c": 0}
+    references = [{"name": name, "port": 80, "weight": weight} for name, weight in weights.items()]
+    served.serve(gateway(), route("one", {"backendRefs": references}))
+    counts = collections.Counter(served.ask("http://x/").outcome for _ in range(1000))
+    assert counts == pytest.approx({"a": 600, "b": 300, 500: 100}, abs=95)  # six standard deviations
+
+
+def test_a_timeout_gives_504(served: Served) -> None:
+    with socket.create_server(("127.0.0.1", port := free_port())):
+        silent = slice_of("a", port, "127.0.0.1")
+        served.serve(gateway(), route("one", rule("a", timeouts={"request": "50ms"})), silent)
+        assert served.ask("http://x/").status == 504
+
+
+def test_pods_change_without_a_reload(served: Served) -> None:
+    served.serve(ALL_TO_A)
+    reloads = served.proxy.reloads
+    for apps in ("b", "bc", "", "a", "b"):
+        slices = [slice_of("a", served.apps[app], "127.0.0.1") for app in apps] or [slice_of("a", 1)]
+        served.serve(ALL_TO_A, *slices)
+        assert {served.ask("http://x/").outcome for _ in range(4)} == (set(apps) or {503})
+    assert served.proxy.reloads == reloads
+
+
+def test_a_pod_that_has_gone_unnoticed_fails_no_request(served: Served) -> None:
+    served.serve(ALL_TO_A, *(slice_of("a", port, "127.0.0.1") for port in (free_port(), served.apps["a"])))
+    assert {served.ask("http://x/", method).outcome for method in ("GET", "POST") * 3} == {"a"}
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_an_open_connection_follows_the_new_rules(served: Served, scheme: str) -> None:
+    served.serve(ALL_TO_A, FALLBACK)
+    with contextlib.closing(served.connect(f"{scheme}://x")) as connection:
+        assert exchange(connection, "http://x/").outcome == "a"
+        served.serve(ingress("all", ("", "Prefix", "/", "b")), FALLBACK)
+        answer = exchange(connection, "http://x/")
+    assert (answer.outcome, answer.echoed["headers"]["x-forwarded-proto"]) == ("b", [scheme])
+
+
+def test_a_hundred_changes_fail_no_request(served: Served) -> None:
+    served.serve(ALL_TO_A)
+    done = threading.Event()
+
+    def steady(**headers: str) -> set[str | int]:
+        outcomes = set()
+        with contextlib.closing(served.connect("http://x")) as connection:
+            while not done.wait(0.005):
+                outcomes.add(exchange(connection, "http://x/", "POST", **headers).outcome)
+        return outcomes
+
+    with ThreadPoolExecutor() as pool:
+        clients = [pool.submit(steady), pool.submit(steady, Connection="close")]
+        try:
+            for number in range(100):
+                served.serve(ALL_TO_A, ingress("other", ("y", "Exact", f"/{number}", "b")))
+                assert served.ask(f"http://y/{number}").outcome == "b"
+        finally:
+            done.set()
+    assert [client.result() for client in clients] == [{"a"}, {"a"}]
