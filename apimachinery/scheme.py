@@ -20,15 +20,17 @@ ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "up
 @dataclass(frozen=True, slots=True)
 class Column:
     """One column of the server-side `Table` (`meta/v1` TableColumnDefinition), with
-    the function for its cells.
+    the function for its cells. With a `summary`, that function gets its result instead of the object. Columns
+    with the same summary share one result.
     """
 
     name: str
-    cell: Callable[[Object], Any]
+    cell: Callable[[Any], Any]
     type: str = "string"
     format: str = ""
     description: str = ""
     priority: int = 0
+    summary: Callable[[Object], Any] | None = None
 
 
 def _keep(_: Object) -> None:

@@ -137,8 +137,14 @@ def column_definitions(kind: Kind) -> list[Object]:
 
 def row(kind: Kind, obj: Object, *, include_object: IncludeObject = "Metadata", now: float) -> Object:
     """One row of a table; `now` in Unix seconds."""
-    cells = [column.cell(obj) for column in kind.columns or GENERIC]
-    out: Object = {"cells": [cell.render(now) if isinstance(cell, Since) else cell for cell in cells]}
+    cells: list[Any] = []
+    summaries: dict[Any, Any] = {None: obj}
+    for column in kind.columns or GENERIC:
+        if column.summary and column.summary not in summaries:
+            summaries[column.summary] = column.summary(obj)
+        cell = column.cell(summaries[column.summary])
+        cells.append(cell.render(now) if isinstance(cell, Since) else cell)
+    out: Object = {"cells": cells}
     if kind.row_conditions and (conditions := kind.row_conditions(obj)):
         out["conditions"] = conditions
     if include_object == "Metadata":

@@ -8,6 +8,7 @@ from typing import Any
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, column, spec_of, status_of
 from apimachinery.objects import Object
+from apimachinery.scheme import Column
 
 
 class _Summary:
@@ -104,13 +105,11 @@ def _exit(ended: Mapping[str, Any]) -> str:
     return f"ExitCode:{ended.get('exitCode', 0)}"
 
 
-def _ready(pod: Object) -> str:
-    summary = _Summary(pod)
+def _ready(summary: _Summary) -> str:
     return f"{summary.ready}/{summary.total}"
 
 
-def _restarts(pod: Object) -> common.Since | str:
-    summary = _Summary(pod)
+def _restarts(summary: _Summary) -> common.Since | str:
     if summary.restarts and summary.last_restart:
         return common.Since(summary.last_restart, f"{summary.restarts} ({{}} ago)")
     return str(summary.restarts)
@@ -146,9 +145,9 @@ def row_conditions(pod: Object) -> list[Object] | None:
 
 COLUMNS = (
     common.NAME,
-    column("Ready", _ready),
-    column("Status", lambda pod: _Summary(pod).reason),
-    column("Restarts", _restarts),
+    Column("Ready", _ready, summary=_Summary),
+    Column("Status", lambda summary: summary.reason, summary=_Summary),
+    Column("Restarts", _restarts, summary=_Summary),
     common.AGE,
     column("IP", _ip, wide=True),
     column("Node", common.text("spec", "nodeName", absent=NONE), wide=True),
