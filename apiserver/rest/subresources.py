@@ -54,7 +54,7 @@ class Subresources:
         out: dict[tuple[str, str, str], Mapping[str, Endpoint]] = {
             ("*", "*", name): whole for name in REPLACED_BY_NAME
         }
-        out[("", "namespaces", "finalize")] = {"update": self.finalize}
+        out[("", "namespaces", "finalize")] = {"update": render.negotiated(self.finalize)}
         out[("*", "*", "scale")] = {
             "get": self.get_scale,
             "update": self.put_scale,
@@ -68,7 +68,8 @@ class Subresources:
             ("resize", resize.take_resources, resize.validate_resize),
         ):
             part = PodPart(self._registry, verbs, take, check)
-            out[("", "pods", name)] = {"get": verbs.get, "update": part.update, "patch": part.patch}
+            update, patch = render.negotiated(part.update), render.negotiated(part.patch)
+            out[("", "pods", name)] = {"get": verbs.get, "update": update, "patch": patch}
         return out
 
     async def finalize(self, request: Request, kind: Kind) -> Answer:

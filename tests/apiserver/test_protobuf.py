@@ -9,7 +9,7 @@ from apimachinery.protobuf import decode, wire
 from apiserver import kinds
 from apiserver.request import protobuf
 from tests.apiserver.extensions.test_crds import WIDGETS, define
-from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
+from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
 
 SENT = {"content-type": protobuf.MEDIA_TYPE}
 ONLY = {"accept": protobuf.MEDIA_TYPE}
@@ -220,3 +220,18 @@ def test_a_time_beyond_all_years_is_a_bad_request() -> None:
     run(test)
     with pytest.raises(wire.Malformed):
         decode.message(meta, "io.k8s.api.core.v1.ConfigMap")
+
+
+def test_subresources_with_their_own_writes_answer_in_protobuf() -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", "/api/v1/namespaces/default/serviceaccounts", DEFAULT_ACCOUNT)
+        made, namespace = (
+            await api.ok("POST", PODS, pod("p")),
+            await api.ok("GET", "/api/v1/namespaces/default"),
+        )
+        writes = {f"{PODS}/p/{name}": made for name in ("resize", "ephemeralcontainers")}
+        for path, sent in {**writes, "/api/v1/namespaces/default/finalize": namespace}.items():
+            answer = await api.call("PUT", path, sent, headers={"accept": protobuf.MEDIA_TYPE})
+            assert protobuf.read(answer.content)["metadata"]["uid"] == sent["metadata"]["uid"]
+
+    run(test)
