@@ -218,6 +218,7 @@ class Registry:
         allowed = create_missing or call.kind.strategy.allow_create_on_update
         if not allowed or call.subresource:
             raise errors.not_found(call.kind.group, call.kind.resource, call.name)
+        call.old = None  # an earlier attempt may have found the object in a cache that lags
         try:
             return await self.create(call, await compute({}))
         except StatusError as error:

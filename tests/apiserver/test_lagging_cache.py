@@ -197,6 +197,18 @@ def test_a_deletion_is_not_refused_for_a_state_that_is_over() -> None:
     run(test)
 
 
+def test_an_apply_after_a_deletion_is_admitted_as_a_creation() -> None:
+    guard = policies.policy("false")
+    guard["spec"]["matchConstraints"]["resourceRules"] = [{**policies.RULE, "operations": ["CREATE"]}]
+
+    async def test(api: Harness) -> None:
+        await policies.install(api, guard)
+        await api.ok("DELETE", MAP)
+        await api.fails(422, "Invalid", "PATCH", f"{MAP}?{AS_TEST}", FIRST, headers=APPLY)
+
+    run(test)
+
+
 def test_a_policy_selects_a_namespace_that_another_server_has_just_stored() -> None:
     selecting = policies.binding(matchResources={"namespaceSelector": {"matchLabels": {"guarded": ""}}})
 
