@@ -125,9 +125,14 @@ class NodeProxy:
         headers["connection"] = "Upgrade"
         url = f"{base}{path}?{urlencode(query)}" if query else base + path
         try:
-            return await tunnel(request, url, self._context, headers)
+            answer = await tunnel(request, url, self._context, headers)
         except (OSError, ValueError) as error:
             raise _unreachable(base, error) from error
+        if isinstance(answer, Response) and answer.status >= 400 and "json" not in answer.content_type:
+            # kubectl reads a text with a colon as YAML, and then prints an error without a message.
+            assert isinstance(answer.body, bytes)
+            raise _from_kubelet(answer.status, answer.body[:4096].decode(errors="replace").strip())
+        return answer
 
     async def _read(self, base: str, path: str, query: list[tuple[str, str]]) -> Stream:
         """Pass on a text from the kubelet as a stream.

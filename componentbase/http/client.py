@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import ssl
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
@@ -15,6 +16,7 @@ Headers = Mapping[str, str] | Iterable[tuple[str, str]]  # pairs may give a name
 
 MAX_HEAD = 64 * 1024
 DIAL_TIMEOUT = 30.0
+CHUNK = re.compile(rb"([0-9A-Fa-f]{1,8})(?:;[^\r]*)?\r\n")
 
 
 class UpgradeRefused(Exception):
@@ -77,7 +79,18 @@ async def read_refusal(status: int, headers: dict[str, str], stream: RawStream) 
         pass
     finally:
         stream.close()
-    return UpgradeRefused(status, headers, bytes(body[:MAX_HEAD]))
+    content = bytes(body[:MAX_HEAD])
+    is_chunked = headers.get("transfer-encoding", "").lower() == "chunked"
+    return UpgradeRefused(status, headers, _unchunked(content) if is_chunked else content)
+
+
+def _unchunked(body: bytes) -> bytes:
+    """The data of the chunks at the start of a body (RFC 9112, 7.1). The body may be cut off."""
+    parts, at = [], 0
+    while (head := CHUNK.match(body, at)) and (size := int(head[1], 16)):
+        parts.append(body[head.end() : head.end() + size])
+        at = head.end() + size + len(b"\r\n")
+    return b"".join(parts)
 
 
 def _target(url: str) -> str:

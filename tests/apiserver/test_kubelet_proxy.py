@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -125,6 +126,19 @@ def test_exec_is_tunnelled_both_ways(tmp_path: Path) -> None:
         stream.close()
         plain = await api.fails(400, "BadRequest", "POST", f"{PODS}/p/exec?command=sh")
         assert plain["message"] == "Upgrade request required"
+
+    asyncio.run(with_node(tmp_path, test))
+
+
+def test_a_refused_stream_is_a_status_with_the_words_of_the_kubelet(tmp_path: Path) -> None:
+    async def test(api: Harness, port: int) -> None:
+        waiting = pod("waiting", node="n1")
+        waiting["spec"]["containers"][0]["name"] = "missing"
+        await api.ok("POST", PODS, waiting)
+        url = f"http://127.0.0.1:{port}{PODS}/waiting/attach?stdout=true"
+        refused = await read_refusal(*await dial(url, headers={"Upgrade": "echo"}, method="POST"))
+        status = json.loads(refused.body)
+        assert (refused.status, status["kind"], status["message"]) == (404, "Status", "no such container")
 
     asyncio.run(with_node(tmp_path, test))
 
