@@ -14,7 +14,6 @@ from componentbase.flags import parse_duration
 from deploy.chaos import active, catalogue, schema, targets
 from deploy.chaos.catalogue import FAULTS, Entry
 from deploy.chaos.lab import Lab
-from deploy.operate.status import table
 from deploy.plan.state import State
 from deploy.topology import Topology
 
@@ -22,7 +21,7 @@ Commands = argparse._SubParsersAction
 
 
 def options(chaos: argparse.ArgumentParser) -> None:
-    """Declare the actions of `chaos`, which `run` executes."""
+    """Declare the actions of `chaos`, which `run` executes, except for `list`."""
     chaos.set_defaults(chaos_run=_run, scenarios=[], seed=None, report=None)
     actions = chaos.add_subparsers(
         metavar="action", dest="action", help="none: run all scenarios that come with Hardway"
@@ -32,11 +31,8 @@ def options(chaos: argparse.ArgumentParser) -> None:
     run_.add_argument("--seed", type=int, help="replay with this seed instead of the scenario's own")
     run_.add_argument("--report", type=Path, help="where to write the HTML report")
     run_.set_defaults(chaos_run=_run)
-    for name, help_, action in (
-        ("list", "list all faults with their parameters, and all scenarios", list_all),
-        ("active", "list the faults in force", _active),
-    ):
-        actions.add_parser(name, help=help_).set_defaults(chaos_run=action)
+    actions.add_parser("list", help="list all faults with their parameters, and all scenarios")
+    actions.add_parser("active", help="list the faults in force").set_defaults(chaos_run=_active)
     undo = actions.add_parser("undo", help="undo faults: by id, or all")
     undo.add_argument("ids", nargs="*", metavar="id")
     undo.set_defaults(chaos_run=_undo)
@@ -82,7 +78,7 @@ def _lab(topology: Topology, state: State, arguments: argparse.Namespace) -> Lab
 
 def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
     """Run the chosen subcommand; return the exit code. Raises ValueError if it does not know the cluster."""
-    if topology.has_static_pods and arguments.chaos_run not in (list_all, _active, _undo):
+    if topology.has_static_pods and arguments.chaos_run not in (_active, _undo):
         raise ValueError(
             "chaos: not with `controlPlane: pods`: faults need the daemons as units of their hosts"
         )
@@ -104,21 +100,6 @@ def _run(lab: Lab, arguments: argparse.Namespace) -> int:
     names: Sequence[str] = arguments.scenarios
     scenarios = [schema.find(name) for name in names] if names else schema.shipped()
     return 0 if campaign.run(lab, scenarios, seed=arguments.seed, report=arguments.report) else 1
-
-
-def list_all(lab: Lab, arguments: argparse.Namespace) -> int:
-    """`chaos list`."""
-    rows = []
-    for entry in FAULTS.values():
-        knobs = " ".join(f"--{each.name} {each.default}" for each in entry.parameters)
-        rows.append((entry.name, entry.target, entry.summary, knobs))
-    print(table(("FAULT", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), rows))
-    print()
-    selectors = [(name, meaning) for name, (meaning, _) in targets.SELECTORS.items()]
-    print(table(("TARGET", "WHO IT IS WHEN ITS TURN COMES"), selectors))
-    print()
-    print(table(("SCENARIO", "TITLE"), [(each.name, each.title) for each in schema.shipped()]))
-    return 0
 
 
 def _active(lab: Lab, arguments: argparse.Namespace) -> int:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from deploy import etcdtools
-from deploy.chaos import commands as chaos_line
 from deploy.commands import (
     addons,
     backups,
@@ -27,7 +26,6 @@ from deploy.commands import (
     why,
 )
 from deploy.commands.command import Command
-from deploy.labs import command as lab_line
 
 # fmt: off
 GROUPS: Mapping[str, tuple[Command, ...]] = {
@@ -98,11 +96,11 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     ),
     "Learn, and study failure": (
         Command("lab", "prepare, check or run the labs of docs/labs",
-                lab_line.options, experiments.lab, None, reads=("list",)),
+                experiments.lab_options, experiments.lab, None, reads=("list",)),
         Command("drill", "break the cluster, and practise its repair",
                 drills.options, drills.drill, drills.drill, reads=drills.READS),
         Command("chaos", "inject faults, and check that no acknowledged write is lost",
-                chaos_line.options, experiments.chaos, experiments.chaos_on_machines, reads=("list",)),
+                experiments.chaos_options, experiments.chaos, experiments.chaos_on_machines, reads=("list",)),
         Command("console", "open a web page that shows the cluster and injects faults",
                 pages.console_options, pages.console, pages.console_on_machines),
     ),

@@ -23,7 +23,7 @@ MEMBERS = 3  # of the store, in the text of the labs
 
 
 def options(lab: argparse.ArgumentParser) -> None:
-    """Declare the actions of `lab`, which `run` executes."""
+    """Declare the actions of `lab`, which `run` executes, except for `list`."""
     lab.description = (
         "`lab 08` does the work of the labs before 08. `lab check 08` names the problems in your "
         "work on 08. `lab hosts` starts hosts without daemons. `lab folder` prints the directory for "
@@ -149,9 +149,6 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     """Run one `hardway lab` command; return the exit code."""
     labs = text.load()
     what, words = given.action, given.numbers
-    if what == "list":
-        print("\n".join(f"{lab.number:02}  {lab.title:<46} {lab.path}" for lab in labs))
-        return 0
     if what == "folder":
         print(folder(state))
         return 0

@@ -14,11 +14,9 @@ import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from deploy.chaos import commands
 from deploy.chaos.catalogue import FAULTS, Entry
 from deploy.machines import plan
 from deploy.machines.ssh import HostTrouble, command_line, explain, user_of
-from deploy.operate.status import table
 from deploy.topology import Host, Topology
 from deploy.topologyfields import MACHINE
 
@@ -112,10 +110,6 @@ SETTINGS = {"partition": frozenset({"direction"})}
 
 def run(topology: Topology, arguments: argparse.Namespace) -> int:
     """Run a subcommand of `chaos`. Raises ValueError for what does not work here, and HostTrouble."""
-    if arguments.chaos_run is commands.list_all:
-        rows = [(name, FAULTS[name].target, FAULTS[name].summary) for name in BUILD]
-        print(table(("FAULT", "STRIKES", "WHAT HAPPENS"), rows))
-        return 0
     name = getattr(arguments, "fault", "")
     if name not in BUILD:
         said = f"chaos {name}" if name else "chaos"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 from pathlib import Path
@@ -51,6 +52,15 @@ def test_the_state_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 def run(tmp_path: Path, *arguments: str) -> int:
     return main(["--state", str(tmp_path / "state"), *arguments])
+
+
+@pytest.mark.parametrize(("command", "part", "name"), [("lab", None, "01"), ("chaos", "faults", "kill")])
+def test_lists_are_data_too(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str, part: str | None, name: str
+) -> None:
+    assert run(tmp_path, command, "list", "-o", "json") == 0
+    data = json.loads(capsys.readouterr().out)
+    assert (data[part] if part else data)[0]["name"] == name
 
 
 def test_pki_is_made_and_shown(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
