@@ -64,6 +64,23 @@ def ok(_: bytes) -> bytes:
     return b"HTTP/1.1 201 Created\r\nContent-Length: 5\r\n\r\nhello"
 
 
+def test_the_relay_answers_why_itself_and_refuses_what_is_no_question() -> None:
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}}
+
+    async def ask(client: httpx.AsyncClient) -> None:
+        answer = await client.post("/ui/why", json={"objects": [node], "replies": {}, "now": 0})
+        assert "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/n" in answer.json()["needs"]
+        for body in (b"", b"[]", b'{"objects": [1], "replies": {}, "now": 0}', b'{"replies": {"a": 1}}'):
+            assert (await client.post("/ui/why", content=body)).status_code == 400
+        reader, writer = await asyncio.open_connection("127.0.0.1", client.base_url.port)
+        writer.write(b"POST /ui/why HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 9000000\r\n\r\n")
+        assert (await reader.read()).startswith(b"HTTP/1.1 413 ")
+        writer.close()
+        await writer.wait_closed()
+
+    assert relayed(ok, ask) == []
+
+
 def test_requests_go_to_the_api_as_the_user() -> None:
     async def ask(client: httpx.AsyncClient) -> None:
         answer = await client.post("/api/v1/pods", content=b"x" * 300_000)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from kubeclient.resources import LEASES
@@ -33,13 +35,20 @@ def leader(world: World, daemon: str) -> Chain:
     return [Step(lease, title, Decider(daemon, ELECTION), words, advice, silent=daemon)]
 
 
-def awaited(world: World, obj: Object, title: str, by: Decider) -> Chain:
-    """An object waits for a daemon. That passes, unless the daemon is down or has ignored it for long."""
-    writes = (o.parse_time(each.get("time")) for each in o.meta(obj).get("managedFields") or ())
-    waited = world.now - max([o.created_at(obj), *writes])
-    if (stopped := leader(world, by.daemon)) or (waited < PATIENCE or o.is_terminating(obj)):
+def awaited(world: World, obj: Object, title: str, by: Decider, inputs: Iterable[Object] = ()) -> Chain:
+    """An object waits for a daemon. That passes, unless the daemon is down or has ignored it for long.
+
+    `inputs` are other objects whose change the daemon may not have seen yet.
+    """
+    waited = world.now - max(map(_last_change, (obj, *inputs)))
+    if (stopped := leader(world, by.daemon)) or waited < PATIENCE or o.is_terminating(obj):
         return [Step(obj, title, by, passing=True), *stopped]
     advice = f"See `journalctl -u {by.daemon}` on a controller."
     if by.daemon == MANAGER:
         advice += " Its flag `--controllers` may switch this controller off."
     return [Step(obj, title, by, f"Nothing has changed it for {waited:.0f} s.", advice)]
+
+
+def _last_change(obj: Object) -> float:
+    writes = (o.parse_time(each.get("time")) for each in o.meta(obj).get("managedFields") or ())
+    return max([o.created_at(obj), *writes])

@@ -30,6 +30,9 @@ SETUP = {
 
 def pod(world: World, obj: Object) -> Chain:
     status = o.status(obj)
+    if "kubernetes.io/config.mirror" in o.annotations_of(obj):
+        place = f"/etc/kubernetes/manifests on {o.spec(obj).get('nodeName')}"
+        world.note(f"Pod {o.name(obj)} only mirrors a static pod. Change its file in {place}.")
     if status.get("phase") == "Succeeded":
         return []
     if status.get("phase") == "Failed" and status.get("reason"):

@@ -57,10 +57,11 @@ def _selected(world: World, obj: Object) -> Chain:
             return chains[0]
         if wrong := next(filter(None, chains), None):
             world.note(f"Some connections may fail. {wrong[-1].title}.")
+    if cause := workloads.worst_pod(world, ready):
+        return [Step(obj, "One of its pods does not work", by.SLICES), *cause]
     if not _has_endpoints(world, obj):
-        return daemons.awaited(world, obj, "Its ready pods are not yet its endpoints", by.SLICES)
-    cause = workloads.worst_pod(world, ready)
-    return [Step(obj, "One of its endpoints does not work", by.SLICES), *cause] if cause else []
+        return daemons.awaited(world, obj, "Its ready pods are not yet its endpoints", by.SLICES, ready)
+    return []
 
 
 def _without_pods(world: World, obj: Object) -> Chain:

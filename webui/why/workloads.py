@@ -69,7 +69,7 @@ def deployment(world: World, obj: Object) -> Chain:
     if progress.get("reason") == "ReplicaSetCreateError":
         return refusals.refused(world, obj, progress.get("message", ""), "ReplicaSet")
     old = [pod for each in sets[1:] for pod in world.children(each, PODS, selector_of(obj))]
-    waiting = daemons.awaited(world, obj, title, by.DEPLOYMENT)
+    waiting = daemons.awaited(world, obj, title, by.DEPLOYMENT, sets)
     return waiting if len(waiting) > 1 else [*waiting, *worst_pod(world, old)]
 
 
@@ -108,7 +108,7 @@ def _pods(world: World, obj: Object, wanted: int) -> Chain:
         return [Step(obj, title, decider), *cause]
     if ready >= wanted:
         return []
-    waiting = daemons.awaited(world, obj, title, decider)
+    waiting = daemons.awaited(world, obj, title, decider, owned)
     return waiting if len(waiting) > 1 else [*waiting, *worst_pod(world, owned)]
 
 
@@ -136,7 +136,7 @@ def job(world: World, obj: Object) -> Chain:
         return refusals.refused(world, obj, words)
     if cause := worst_pod(world, active or pods):
         return [Step(obj, "It has not completed", by.JOB), *cause]
-    return [] if active else daemons.awaited(world, obj, "It waits for its controller", by.JOB)
+    return [] if active else daemons.awaited(world, obj, "It waits for its controller", by.JOB, pods)
 
 
 def cron_job(world: World, obj: Object) -> Chain:
