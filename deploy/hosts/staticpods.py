@@ -18,7 +18,6 @@ import yaml
 
 from deploy.hosts import files
 from deploy.hosts.edits import Edits
-from deploy.images.python import HOME
 from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import ETC, METRICS_PORT, ROUTER_NETNS, Unit, static_units
@@ -26,6 +25,7 @@ from deploy.topology import API_PORT, Host, Topology, TopologyError
 
 MANIFESTS = f"{ETC}/manifests"
 PRIORITY_CLASS, PRIORITY = "system-node-critical", 2_000_001_000
+COMM = 15  # the characters that the kernel keeps of a process's name
 RESTARTED = "hardway.dev/restarted"
 # The labels that kubeadm gives to controllers. The second keeps them out of load balancers.
 NODE_LABELS = {
@@ -122,7 +122,7 @@ def manifest(unit: Unit, host: Host, image: str, *, seccomp: bool) -> dict[str, 
         "name": component.name,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
-        "command": [f"{HOME}/bin/python3", "-m", unit.package, *unit.argv],
+        "command": [component.name, *unit.argv],
         "resources": {"requests": dict(component.requests)},
         "volumeMounts": mounts,
         **_probes(component, host),
@@ -219,13 +219,16 @@ def log_of(state: State, host: Host, unit: str) -> Path | None:
 def processes(pid: int, units: Iterable[Unit]) -> Iterator[tuple[str, int]]:
     """The running daemons of `units` on the host whose pid 1 is `pid`: (unit, process).
 
-    Pods with `hostNetwork` are in the host's network namespace, which no other host shares.
+    Pods with `hostNetwork` are in the host's network namespace, which no other host shares. A daemon has
+    the name of its component, or is `python3 -m PACKAGE` if its manifest is from an earlier version.
     """
     packages = {unit.package: unit.name for unit in units}
+    programs = {COMPONENTS[name].name[:COMM]: name for name in packages.values()}
     network = Path(f"/proc/{pid}/ns/net").stat().st_ino
     for entry in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             words = (entry / "cmdline").read_bytes().split(b"\0")
             name = packages.get(os.fsdecode(words[2])) if words[1:2] == [b"-m"] else None
+            name = name or programs.get(os.fsdecode((entry / "comm").read_bytes().strip()))
             if name is not None and (entry / "ns" / "net").stat().st_ino == network:
                 yield name, int(entry.name)

@@ -27,7 +27,7 @@ from pathlib import Path
 
 from deploy.images import elf
 from deploy.images.oci import Entry, Image
-from deploy.system import offers
+from deploy.system import offers, titles
 
 HOME = "/usr/lib/hardway"
 VERSION = f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -324,6 +324,16 @@ def program_entries(names: Iterable[str]) -> list[Entry]:
     return [*entries, *_library_entries(list(found.values()), set()), *unpacked]
 
 
+def named_entries(programs: Mapping[str, str]) -> list[Entry]:
+    """Programs that run our packages, and show their own names in `ps`. `programs`: name -> package."""
+    script = f"#!{HOME}/bin/python3\nimport sys, titles\ntitles.run({{!r}}, {{!r}}, sys.argv[1:])\n"
+    entries = [
+        Entry(f"{HOME}/bin/{each[0]}", 0o755, content=script.format(*each).encode())
+        for each in programs.items()
+    ]
+    return [*entries, Entry(f"{SITE}/titles.py", 0o644, source=Path(titles.__file__))]
+
+
 def fingerprint(packages: Sequence[str], root: Path) -> str:
     """Twelve hexadecimal digits that change with our sources, the interpreter or its environment."""
     digest = hashlib.sha256(sys.version.encode())
@@ -333,7 +343,7 @@ def fingerprint(packages: Sequence[str], root: Path) -> str:
         for path in sorted(path for path in (root / package).rglob("*") if path.suffix in SOURCES):
             digest.update(str(path.relative_to(root)).encode())
             digest.update(path.read_bytes())
-    for path in (Path(__file__), *map(Path(__file__).with_name, ("elf.py", "oci.py"))):
+    for path in (Path(__file__), Path(titles.__file__), *map(Path(__file__).with_name, ("elf.py", "oci.py"))):
         digest.update(path.read_bytes())
     return digest.hexdigest()[:12]
 
@@ -346,14 +356,17 @@ def daemon_image(
     *,
     others: Sequence[str] = (),
     programs: Sequence[str] = (),
+    named: Mapping[str, str] | None = None,
 ) -> Image:
     """An image whose entrypoint is `python -m <package>`. Raises PackingError.
 
-    `others` are the modules of further daemons that run from it.
+    `others` are the modules of further daemons that run from it, and `named` their programs.
     """
     entries = python_entries([f"{package}.app", *others], packages, root)
     if programs:
         entries += program_entries(programs)
+    if named:
+        entries += named_entries(named)
     return Image(
         references=(reference,),
         entries=entries,

@@ -33,6 +33,16 @@ DAEMONS_MODULES = (
     *("apiserver.app", "cloudcontroller.app", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
 )
+# The programs that the manifests of static pods name, with their packages.
+DAEMONS_PROGRAMS = {
+    "etcd": "etcdlite",
+    "kube-apiserver": "apiserver",
+    "kube-controller-manager": "controllers",
+    "kube-scheduler": "scheduler",
+    "cloud-controller-manager": "cloudcontroller",
+    "metrics-server": "metricsserver",
+    "kube-addon-manager": "controllers.addons",
+}
 # The cloud-controller-manager changes the lab's router with them.
 ROUTER_PROGRAMS = ("ip", "nft", "nsenter")
 # It only waits and thereby holds a pod's namespaces. As their pid 1, it must also reap children and obey
@@ -186,6 +196,7 @@ def build_daemons(archive: Archive, root: Path) -> None:
             root,
             others=DAEMONS_MODULES,
             programs=ROUTER_PROGRAMS,
+            named=DAEMONS_PROGRAMS,
         )
         write_archive([image], archive.path)
         shared.keep(archive.path)

@@ -2,6 +2,7 @@
 
 A fork has the command line of its parent, and a new interpreter that of Python.
 `python -m deploy.system.titles NAME PACKAGE ARGUMENT...` runs a package under another name.
+The image of static pods has a copy of this file, so it imports nothing of `deploy`.
 """
 
 from __future__ import annotations
@@ -40,8 +41,12 @@ def show(words: Sequence[str]) -> None:
     control(PR_SET_MM, ctypes.c_ulong(PR_SET_MM_MAP), wanted, size, zero)
 
 
-if __name__ == "__main__":
-    name, package, *arguments = sys.argv[1:]
+def run(name: str, package: str, arguments: Sequence[str]) -> None:
+    """Run a package as `python -m` does, under another name."""
     show([name, *arguments])
     sys.argv[1:] = arguments
     runpy.run_module(package, run_name="__main__", alter_sys=True)
+
+
+if __name__ == "__main__":
+    run(sys.argv[1], sys.argv[2], sys.argv[3:])

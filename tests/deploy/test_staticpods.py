@@ -21,10 +21,13 @@ from deploy.bringup.start import UpError
 from deploy.bringup.up import BringUp
 from deploy.hosts import start as hosts
 from deploy.hosts import staticpods
+from deploy.images import python
+from deploy.images.standard import DAEMONS_PROGRAMS
 from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.plan.units import Unit, static_units, unit_names, units_for
+from deploy.systemd import REAL_NAMES
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
 from deploy.topologyfields import UNITS
 from kubelet.pods.static import static_pod
@@ -78,7 +81,8 @@ def test_kubelets_accept_the_manifests_and_the_pods_do_what_the_units_do() -> No
         path = staticpods.manifest_path(name)
         pod, _ = static_pod(yaml.safe_dump(found[path]).encode(), Path(path).name, HOST.name)
         [container] = pod["spec"]["containers"]
-        assert container["command"][2:] == [unit.package, *unit.argv]
+        assert container["command"] == [REAL_NAMES[name], *unit.argv]
+        assert DAEMONS_PROGRAMS[REAL_NAMES[name]] == unit.package
         assert (pod["spec"]["hostNetwork"], pod["spec"]["priorityClassName"]) == (
             True,
             "system-node-critical",
@@ -90,7 +94,7 @@ def test_pods_see_every_file_that_their_flags_name() -> None:
     for path, pod in manifests().items():
         [container] = pod["spec"]["containers"]
         seen = tuple(f"{mount['mountPath']}/" for mount in container["volumeMounts"])
-        named = [word.rpartition("=")[2] for word in container["command"][3:]]
+        named = [word.rpartition("=")[2] for word in container["command"][1:]]
         files = [f"{word}/" for word in named if word.startswith(("/etc/", "/var/", "/run/"))]
         assert files, path
         assert [file for file in files if not file.startswith(seen)] == [], path
@@ -162,12 +166,26 @@ def test_renewed_certificates_reach_units_and_static_pods(tmp_path: Path) -> Non
 
 
 def test_daemons_are_found_by_their_network_and_command() -> None:
-    unit = Unit(name="example", package="code")
+    unit = Unit(name="scheduler", package="code")
     with subprocess.Popen(
         [sys.executable, "-m", "code"], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
     ) as one:
-        assert ("example", one.pid) in list(staticpods.processes(one.pid, [unit]))
-        assert list(staticpods.processes(one.pid, [Unit(name="other", package="cod")])) == []
+        assert ("scheduler", one.pid) in list(staticpods.processes(one.pid, [unit]))
+        assert list(staticpods.processes(one.pid, [Unit(name="addonmanager", package="cod")])) == []
+
+
+def test_a_program_of_the_image_has_the_real_name_and_is_found(tmp_path: Path) -> None:
+    program, module = python.named_entries({"kube-controller-manager": "waiting"})
+    assert program.content is not None and module.source is not None
+    (tmp_path / "program").write_bytes(program.content)
+    (tmp_path / "titles.py").write_bytes(module.source.read_bytes())
+    (tmp_path / "waiting.py").write_text("import sys; print(sys.argv[1:], flush=True); sys.stdin.read()")
+    command = [sys.executable, str(tmp_path / "program"), "--v=2"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as one:
+        assert one.stdout is not None and one.stdout.readline() == "['--v=2']\n"
+        assert Path(f"/proc/{one.pid}/comm").read_text() == "kube-controller\n"
+        found = staticpods.processes(one.pid, [Unit(name="controllers", package="controllers")])
+        assert ("controllers", one.pid) in list(found)
 
 
 @pytest.mark.parametrize(("asked", "has"), [(PODS, UNITS["controller"]), (LAB, UNITS["worker"])])
