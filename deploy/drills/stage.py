@@ -79,6 +79,8 @@ class Stage:
         environment |= self.variables(host)
         # Each step starts kubectl several times, which is quick only with a cache.
         environment |= {"KUBECONFIG": f"{ETC}/admin.kubeconfig", "KUBECACHEDIR": "/tmp/drill-kubectl"}
+        # The script runs as `solve` shows it, so our variables also work between single quotes.
+        script = self.fill(script, host)
         command = ["sh", "-ec", 'eval "$1"; eval "$2"', "drill", HELPERS.read_text(), script]
         with subprocess.Popen(
             namespaces.inside(self.control(host).pid(), command),

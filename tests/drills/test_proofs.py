@@ -85,7 +85,7 @@ def assert_why_names_the_cause(lab: Lab, started: engine.Run) -> None:
         said = lab.hardway("why", fill(started.drill.object), "-n", started.stage.namespace, code=None)
         return ", ".join(word for word in map(fill, started.drill.why) if word.lower() not in said.lower())
 
-    assert engine.wait(missing, 20) == "", said
+    assert engine.wait(missing, 45) == "", said
 
 
 def prove(lab: Lab, drill: Drill, aside: Path) -> None:

@@ -6,7 +6,8 @@ symptom: The cluster has run for a year without a change. Since this morning, no
 break:
   controllers: |
     cd /etc/kubernetes/pki
-    openssl x509 -in apiserver.pem -CA ca.pem -CAkey ca-key.pem -days 0 -out /tmp/apiserver.pem
+    openssl x509 -x509toreq -copy_extensions copyall -in apiserver.pem -signkey apiserver-key.pem -out /tmp/apiserver.csr
+    openssl x509 -req -copy_extensions copyall -in /tmp/apiserver.csr -CA ca.pem -CAkey ca-key.pem -days 0 -out /tmp/apiserver.pem
     cat /tmp/apiserver.pem > apiserver.pem
     restart kube-apiserver
 shows:
@@ -18,12 +19,12 @@ check:
 hints:
   - The balancer hides the reason. In `hardway shell $CONTROLLER`, ask one server directly with `kubectl --server https://$CONTROLLER_ADDRESS:6443 get nodes`.
   - Read `openssl x509 -noout -dates -in /etc/kubernetes/pki/apiserver.pem`. The authority and its key are in the same folder.
-  - On each controller, sign it again with `openssl x509 -in apiserver.pem -CA ca.pem -CAkey ca-key.pem -days 365 -out new.pem`. Put the result in its place, and restart kube-apiserver.
+  - On each controller, make a request with `openssl x509 -x509toreq -copy_extensions copyall -in apiserver.pem -signkey apiserver-key.pem -out request`. Sign it with `openssl x509 -req -copy_extensions copyall -in request -CA ca.pem -CAkey ca-key.pem -days 365 -out apiserver.pem`, and restart kube-apiserver.
 solve:
   controllers: |
     cd /etc/kubernetes/pki
-    openssl x509 -in apiserver.pem -CA ca.pem -CAkey ca-key.pem -days 365 -out new.pem
-    mv new.pem apiserver.pem
+    openssl x509 -x509toreq -copy_extensions copyall -in apiserver.pem -signkey apiserver-key.pem -out /tmp/apiserver.csr
+    openssl x509 -req -copy_extensions copyall -in /tmp/apiserver.csr -CA ca.pem -CAkey ca-key.pem -days 365 -out apiserver.pem
     systemctl restart kube-apiserver
 cause: >
   The serving certificate of the API servers had expired. They ran on, but no client trusted them, and the balancer's

@@ -31,7 +31,7 @@ cause: >
   nothing happens, and there is no event either. Only the leader of the managers works, so all of them need the repair.
 code: controllers/registry.py
 object: deployment/web
-why: [controller]
+why: [--controllers]
 proof:
   half:
     controllers: sed -i 's/,-replicaset//' /etc/systemd/system/controllers.service

@@ -21,7 +21,7 @@ cause: >
   node's lease, so the node controller sets its conditions to Unknown, and evicts its pods five minutes later.
 code: controllers/nodelifecycle/health.py
 object: node/$WORKER
-why: [kubelet]
+why: [kubelet is not running]
 proof:
   half:
     worker: systemctl start kubelet

@@ -25,7 +25,7 @@ cause: >
   socket. It reports the node as not ready while the runtime does not answer. Running containers go on, under their shims.
 code: kubelet/node/status.py
 object: node/$WORKER
-why: [runtime]
+why: [runtime does not answer, config.toml]
 proof:
   half:
     worker: systemctl stop containerd; systemctl restart kubelet

@@ -27,7 +27,7 @@ cause: >
   are easy to overlook. systemd reads changed files only at a daemon-reload.
 code: deploy/systemd/services.py
 object: node/$WORKER
-why: [kubelet]
+why: [kubelet is not running, --max-pod]
 proof:
   half:
     worker: rm /etc/systemd/system/kubelet.service.d/20-tuning.conf

@@ -20,7 +20,7 @@ cause: >
   reports the node as not ready. Pods that have their interfaces already keep working.
 code: kubelet/node/status.py
 object: node/$WORKER
-why: [network]
+why: [/etc/cni/net.d]
 proof:
   half:
     worker: mv /etc/cni/net.d/10-bridge.conflist.bak /etc/cni/net.d/10-bridge.old

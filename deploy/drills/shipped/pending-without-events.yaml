@@ -26,7 +26,7 @@ cause: >
   not need the scheduler, so only new ones show the fault. One scheduler is enough to work, and the others stand by.
 code: scheduler/app.py
 object: deployment/web
-why: [scheduler]
+why: [kube-scheduler is not running, schedular.kubeconfig]
 proof:
   half:
     controller: rm /etc/kubernetes/scheduler-config.yaml

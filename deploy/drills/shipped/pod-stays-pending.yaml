@@ -17,7 +17,7 @@ cause: >
   does not look at the true load. So a node can be idle and still too small.
 code: scheduler/plugins/resources_fit.py
 object: deployment/web
-why: [cpu]
+why: [Insufficient cpu]
 proof:
   half: kubectl set resources deployment/web --requests=cpu=2000
   wrong: kubectl delete deployment web

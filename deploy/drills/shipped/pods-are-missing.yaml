@@ -8,7 +8,7 @@ break: |
   kubectl create quota budget --hard=requests.memory=100Mi
   eventually prints 100Mi kubectl get quota budget -o 'jsonpath={.status.hard}'
   web 'containers: [{name: web, resources: {requests: {memory: 64Mi}}}]'
-  kubectl scale deployment/web --replicas=2
+  kubectl patch deployment web -p '{"spec": {"replicas": 2, "strategy": {"rollingUpdate": {"maxUnavailable": 2}}}}'
 shows: eventually prints 'exceeded quota' kubectl get events; eventually page
 check:
   The Deployment web has two ready pods or more: |
@@ -19,11 +19,11 @@ check:
 hints:
   - The missing pod is not Pending. It does not exist. So look at the object that should have made it.
   - Read `kubectl -n $NS describe replicasets` and `kubectl -n $NS describe quota`.
-  - Type `kubectl -n $NS set resources deployment/web --requests=memory=24Mi`. An old pod counts too, until it is gone.
+  - Type `kubectl -n $NS set resources deployment/web --requests=memory=24Mi`.
 solve: kubectl -n $NS set resources deployment/web --requests=memory=24Mi
 cause: >
   Two pods asked for 128Mi, and the ResourceQuota allows 100Mi. A quota is enforced when a pod is created, so the refusal
-  is an event of the ReplicaSet. A rolling update needs room for one more pod.
+  is an event of the ReplicaSet.
 code: apiserver/admission/quotas.py
 object: deployment/web
 why: [budget]

@@ -34,7 +34,7 @@ cause: >
   replica is rounded down to none. And the anti-affinity keeps the new pod off the node while the old one is there.
 code: controllers/deployment/rollout.py
 object: deployment/web
-why: [affinity]
+why: [anti-affinity]
 proof:
   half: kubectl rollout pause deployment/web
   wrong: kubectl rollout resume deployment/web; kubectl rollout undo deployment/web
