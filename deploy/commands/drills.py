@@ -10,6 +10,7 @@ import shlex
 import sys
 import textwrap
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -167,7 +168,7 @@ def _start(context: Context) -> int:
     engine.refuse_unfit(context.topology, context.state, drill)
     with context.lock():
         if last := records.current():
-            if last.result == TRIED:
+            if last.is_planted and last.result == TRIED:
                 raise DrillError("another drill runs: repair it, or end it with `hardway drill reset`")
             _heal(context)
         run, risk = engine.prepare(context.topology, context.state, drill)
@@ -194,9 +195,6 @@ def _show(context: Context) -> int:
     name = "A secret drill" if current.is_secret else drill.name
     print(f"{name}, level {drill.level} ({LEVELS[drill.level]})\n")
     _say(context, run.stage.fill(drill.symptom), "  ")
-    print("\nYou are done when:")
-    for goal in drill.check:
-        _say(context, f"- {run.stage.fill(goal)}", "  ")
     print(_for_this_cluster(context, ADVICE.format(namespace=current.namespace)))
     return 0
 
@@ -206,6 +204,8 @@ def _heal(context: Context) -> None:
     current, run = _running(context, whole=False)
     print(f"Ending the drill {current.name}.", flush=True)
     run.heal(records.before(), records.aside)
+    if current.is_planted:
+        records.save(replace(current, is_secret=False))
     records.end()
     if run.drill.changes_hosts:
         kept = f" Copies of the replaced ones are in {records.aside}." if records.aside.exists() else ""

@@ -9,11 +9,12 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypedDict
 
 from apimachinery.objects import Object
 from deploy.access import readiness
 from deploy.access.api import Api, APIError, Unreachable
-from deploy.access.control import HostDown
+from deploy.bringup import renewal
 from deploy.drills import hostfiles, needs
 from deploy.drills.schema import Drill, DrillError
 from deploy.drills.stage import Stage
@@ -23,6 +24,7 @@ from deploy.topology import Topology
 
 NAMESPACE = "drill"
 LABEL = "hardway.dev/drill"
+MERGE = "application/merge-patch+json"
 CHECK_TIMEOUT = 30.0  # for one script
 HEALTH_TIMEOUT = 15.0  # before a start
 SETTLE_TIMEOUT = 180.0
@@ -112,6 +114,13 @@ def prepare(topology: Topology, state: State, drill: Drill, stem: str = NAMESPAC
     return Run(stage, drill), stage.fill(" ".join(risks))
 
 
+class Memory(TypedDict):
+    """The cluster before a drill. `node` is the Node of the drill's worker."""
+
+    hosts: dict[str, hostfiles.Before]
+    node: Object
+
+
 @dataclass(frozen=True)
 class Verdict:
     """The goals that are met, then the first that is not, with the last line of its script."""
@@ -128,9 +137,14 @@ class Run:
     stage: Stage
     drill: Drill
 
-    def remember(self) -> dict[str, hostfiles.Before]:
-        """The hosts as they are, for `heal`."""
-        return {host.name: hostfiles.remember(self.stage.control(host)) for host in self.stage.topology.hosts}
+    def remember(self) -> Memory:
+        """The cluster as it is, for `heal`."""
+        stage = self.stage
+        with _api(stage.state) as api:
+            node = api.get(f"/api/v1/nodes/{stage.worker}")
+        meta = {key: node["metadata"].get(key) for key in ("name", "labels", "annotations")}
+        hosts = {host.name: hostfiles.remember(stage.control(host)) for host in stage.topology.hosts}
+        return Memory(hosts=hosts, node={"metadata": meta, "spec": node["spec"]})
 
     def plant(self) -> None:
         """Make the drill's namespace, and break the cluster."""
@@ -146,7 +160,7 @@ class Run:
         """Wait until the user can see the symptom."""
         self.stage.run(self.drill.shows, "shows")
         if wait(lambda: "" if self.judge().unmet else "passes", CHECK_TIMEOUT):
-            raise DrillError("`check` passes although nothing was repaired")
+            raise DrillError("`check` passes before any repair; an object of an earlier one may be left")
 
     def judge(self) -> Verdict:
         """Try the goals in their order, once."""
@@ -171,23 +185,44 @@ class Run:
         wait(unmet, timeout)
         return verdict
 
-    def heal(self, before: Mapping[str, hostfiles.Before], aside: Path) -> None:
+    def heal(self, before: Memory, aside: Path) -> None:
         """Make the cluster healthy, whatever has been repaired. `aside` gets the files that hosts lose."""
-        stage = self.stage
-        controls = [stage.control(host) for host in stage.topology.hosts if host.name in before]
+        stage, hosts, on_hosts = self.stage, before["hosts"], self.drill.changes_hosts
+        controls = [stage.control(host) for host in stage.topology.hosts if host.name in hosts]
         if down := [control.host for control in controls if not control.is_up()]:
-            raise HostDown(
-                f"{', '.join(down)}: not up. Run `hardway up`, which may fail at the drill's fault. "
+            raise DrillError(
+                f"hosts are down ({', '.join(down)}): run `hardway up`, which may fail at the drill's fault. "
                 "Then reset again"
             )
-        for control in controls if self.drill.changes_hosts else ():
-            hostfiles.restore_files(control, before[control.host], aside)
+        for control in controls if on_hosts else ():
+            hostfiles.restore_files(control, hosts[control.host], aside)
         for control in controls:
-            hostfiles.restart_units(control, before[control.host], only_stopped=not self.drill.changes_hosts)
+            hostfiles.restart_units(control, hosts[control.host], only_stopped=not on_hosts)
         stage.run(self.drill.reset, "reset")
-        for probe in (self._remove_namespace, lambda: illness(stage.topology, stage.state)):
+        for probe in (
+            lambda: readiness.refused(lambda: self._restore_node(before["node"])) or "",
+            self._remove_namespace,
+            lambda: illness(stage.topology, stage.state),
+        ):
             if problem := wait(probe, SETTLE_TIMEOUT):
                 raise DrillError(f"the cluster is not healthy yet ({problem}): run the same command again")
+
+    def _restore_node(self, before: Object) -> None:
+        """Undo two usual attempts on a broken worker: to drain it, and to delete its Node.
+
+        A Node that registers anew gets another range for pods, which the host's network does not have.
+        """
+        path = f"/api/v1/nodes/{self.stage.worker}"
+        for host in self.stage.hosts("worker") if self.drill.changes_hosts else ():
+            with _api(self.stage.state) as api:
+                nodes = api.get(f"/api/v1/nodes?fieldSelector=metadata.name%3D{host.name}")["items"]
+                if nodes and nodes[0]["spec"].get("podCIDR") == before["spec"].get("podCIDR"):
+                    api.request("PATCH", path, {"spec": {"unschedulable": None}}, MERGE)
+                    return
+                if nodes:
+                    api.request("DELETE", path)
+                api.request("POST", "/api/v1/nodes", before)
+            renewal.restart(self.stage.control(host), ["kubelet"])
 
     def _remove_namespace(self) -> str:
         """Delete the namespace if it is still ours. Returns why it is not gone yet."""

@@ -16,6 +16,7 @@ from typing import TypedDict
 
 from deploy import systemd
 from deploy.access.control import Control
+from deploy.bringup import renewal
 from deploy.hosts import programs
 from deploy.hosts.edits import Edits
 from deploy.hosts.files import write_file
@@ -32,6 +33,8 @@ WATCHED = (
     systemd.DIRECTORY,
     KUBELET_DEFAULTS,
 )
+# Add-ons are the user's objects. With an older key for encryption, the user's Secrets could not be read.
+LEFT_ALONE = (f"{ADDONS}/", f"{ETC}/encryption-config.yaml")
 
 
 class Before(TypedDict):
@@ -58,7 +61,7 @@ def _files(root: Path) -> Iterator[tuple[str, Path]]:
         below = (Path(folder, name) for folder, _, names in os.walk(start) for name in names)
         for file in (start, *below):
             path = f"/{file.relative_to(root)}"
-            if file.is_file() and not file.is_symlink() and not Path(path).is_relative_to(ADDONS):
+            if file.is_file() and not file.is_symlink() and not path.startswith(LEFT_ALONE):
                 yield path, file
 
 
@@ -134,5 +137,4 @@ def restart_units(control: Control, before: Before, *, only_stopped: bool) -> No
     now, known = _processes(control), control.call("status")["units"]
     for unit, process in before["processes"].items():
         if unit in known and (unit not in now if only_stopped else now.get(unit) != process):
-            control.stop(unit)
-            control.call("start", unit=unit)
+            renewal.restart(control, [unit])

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from deploy.drills.hostfiles import Before
+from deploy.drills.engine import Memory
 from deploy.drills.schema import Drill, DrillError, load
 from deploy.hosts.files import write_file
 from deploy.plan.state import State
@@ -81,18 +81,21 @@ class Records:
         """The drill as it was at its start. Its own file may have changed since."""
         return load(self._run / "drill.yaml", current.name)
 
-    def before(self) -> dict[str, Before]:
-        return dict(_read(self._run / "before.json").get("hosts", {}))
+    def before(self) -> Memory:
+        found = _read(self._run / "before.json")
+        return Memory(hosts=found["hosts"], node=found["node"])
 
-    def begin(self, current: Current, drill: Drill, before: Mapping[str, Before]) -> None:
+    def begin(self, current: Current, drill: Drill, before: Memory) -> None:
         """Record a drill before it breaks anything, so that `reset` can follow an interrupted start."""
         write_file(self.state.root, self._run / "drill.yaml", drill.file.read_bytes(), 0o644)
-        _write(self._run / "before.json", {"hosts": before}, 0o600)  # it has keys
+        _write(self._run / "before.json", before, 0o600)  # it has keys
         _write(self._run / "current.json", asdict(current))
 
     def save(self, current: Current) -> None:
         """Record a change of the running drill. The progress has the best result, with the fewest hints."""
         _write(self._run / "current.json", asdict(current))
+        if current.is_secret and current.result == TRIED:
+            return  # the list would give its name away
         progress = self.progress()
         best = progress.get(current.name, {"result": NEW, "hints": 0})
         is_better = RESULTS.index(current.result) > RESULTS.index(best["result"])

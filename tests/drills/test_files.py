@@ -12,6 +12,7 @@ import pytest
 
 from deploy import ROOT, cli, topology
 from deploy.drills import catalogue, needs, records
+from deploy.drills.engine import Memory
 from deploy.drills.records import Current, Records
 from deploy.drills.schema import FILE, DrillError, Step, load
 from deploy.drills.stage import HELPERS, Stage
@@ -115,7 +116,7 @@ def test_progress_keeps_the_best_result_and_outlives_the_cluster(
     kept = Records(State("one", tmp_path / "one"))
     for result, hints in [("shown", 0), ("repaired", 2), ("repaired", 1), ("repaired", 3), ("tried", 0)]:
         current = Current("mine", "drill", "worker-0", is_secret=False, hints=hints, result=result)
-        kept.begin(current, load(written(tmp_path)), {})
+        kept.begin(current, load(written(tmp_path)), Memory(hosts={}, node={}))
         kept.save(current)
         assert kept.current() == current
         kept.end()

@@ -69,11 +69,11 @@ def planted(lab: Lab, drill: Drill, aside: Path) -> Iterator[engine.Run]:
     finally:
         started.heal(before, aside)
     after = started.remember()
-    for host, was in before.items():
-        assert (after[host]["enabled"], after[host]["files"] | was["files"]) == (
-            was["enabled"],
-            after[host]["files"],
-        )
+    assert after["node"]["spec"] == before["node"]["spec"]
+    for host, was in before["hosts"].items():
+        now = after["hosts"][host]
+        assert now["enabled"] == was["enabled"]
+        assert [path for path, file in was["files"].items() if now["files"].get(path) != file] == []
     assert lab.get("configmap", "mine")["data"] == {"kept": "yes"}
 
 
@@ -152,7 +152,7 @@ def test_a_session_at_the_command_line(lab: Lab, tmp_path: Path) -> None:
     lab.kubectl("-n", "drill-2", "scale", "deployment/web", "--replicas=2")
     assert "Someone had scaled" in drill("check", "--wait", "120")
 
-    assert "ok The account can list" not in drill("start", "account-is-forbidden")
+    assert "Ending the drill scaled-away" in drill("start", "account-is-forbidden")
     assert "kubectl -n drill-2 patch role reporter" in drill("solve")
     drill("check")
     listed = {each["name"]: each for each in json.loads(lab.hardway("drill", "list", "-o", "json"))}
@@ -161,7 +161,9 @@ def test_a_session_at_the_command_line(lab: Lab, tmp_path: Path) -> None:
     said = drill("start", "--random", "--level", "1") + drill("show") + drill("hint")
     assert "A secret drill" in said
     assert [name for name in DRILLS if name in said] == []
-    assert not any(each["running"] for each in json.loads(lab.hardway("drill", "list", "-o", "json")))
+    assert json.loads(lab.hardway("drill", "list", "-o", "json")) == [
+        {**each, "running": False} for each in listed.values()
+    ]
     assert "The cluster is healthy" in drill("reset")
     assert "NotFound" in lab.kubectl("get", "namespace", "drill-2", code=1)
     lab.kubectl("delete", "namespace", "drill")

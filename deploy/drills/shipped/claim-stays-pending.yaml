@@ -4,11 +4,13 @@ area: storage
 symptom: The Deployment `web` in the namespace $NS keeps its data in the claim `data`. Neither of them gets ready.
 break: |
   prints '\(default\)' kubectl get storageclasses || { echo "this drill needs a default StorageClass"; exit 1; }
+  class=ssd
+  while kubectl get storageclass $class; do class=$class-new; done
   kubectl create -f - <<END
   apiVersion: v1
   kind: PersistentVolumeClaim
   metadata: {name: data}
-  spec: {storageClassName: fast-$NS, accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}
+  spec: {storageClassName: $class, accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}
   END
   web 'volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
   containers: [{name: web, volumeMounts: [{name: data, mountPath: /var/www}]}]'
@@ -33,7 +35,7 @@ cause: >
   that field gets the default class, and works on most clusters.
 code: controllers/volumes/binder.py
 object: pvc/data
-why: [fast-$NS]
+why: [ssd]
 proof:
   half: kubectl delete pvc data --wait=false
   wrong: |

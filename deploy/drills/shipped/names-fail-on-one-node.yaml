@@ -12,8 +12,9 @@ break:
 shows: eventually ready web; eventually ready client; eventually node_works
 check:
   The client gets the page at http://web: fetches client http://web
-  The kubelet of $WORKER gives all new pods the right server: |
-    prints "\"clusterDNS\": ?\[\"$DNS\"" kubectl get --raw /api/v1/nodes/$WORKER/proxy/configz
+  It still runs on $WORKER, and has no resolver of its own: |
+    prints '^$WORKER ClusterFirst $' kubectl get pods -l app=client \
+      -o 'jsonpath={range .items[*]}{.spec.nodeName} {.spec.dnsPolicy} {.spec.dnsConfig}{.spec.hostAliases}{"\n"}{end}'
 hints:
   - Compare `kubectl -n $NS exec deployment/client -- cat /etc/resolv.conf` with `kubectl -n kube-system get service kube-dns`.
   - The kubelet writes that file when it makes a pod. Read /var/lib/kubelet/config.yaml in `hardway shell $WORKER`.

@@ -24,4 +24,5 @@ object: node/$WORKER
 why: [kubelet is not running]
 proof:
   half:
-    worker: systemctl start kubelet
+    - kubectl cordon $WORKER
+    - worker: systemctl start kubelet

@@ -28,4 +28,4 @@ object: node/$WORKER
 why: [runtime does not answer, config.toml]
 proof:
   half:
-    worker: systemctl stop containerd; systemctl restart kubelet
+    worker: systemctl disable --now containerd

@@ -30,4 +30,5 @@ object: node/$WORKER
 why: [kubelet is not running, --max-pod]
 proof:
   half:
-    worker: rm /etc/systemd/system/kubelet.service.d/20-tuning.conf
+    - worker: rm /etc/systemd/system/kubelet.service.d/20-tuning.conf
+    - kubectl delete node $WORKER
