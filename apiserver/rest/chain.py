@@ -5,11 +5,12 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Any, Protocol
 
 from starlette.middleware import Middleware
 
@@ -122,7 +123,14 @@ class AddHeaders:
                 message["headers"] = self._complete([*message["headers"]], request)
             await send(message)
 
+        if take := request.extensions.get("hardway.upgrade"):
+            request.extensions["hardway.upgrade"] = functools.partial(self._switch, scope, take)
         await self.app(scope, receive, with_headers)
+
+    def _switch(self, scope: Scope, take: Callable[[bytes], Any], head: bytes) -> Any:
+        """Take the connection over with the answer 101, which leaves as bytes and not through `send`."""
+        added = b"".join(b"%b: %b\r\n" % header for header in self._complete([], scope[STATE]))
+        return take(head.removesuffix(b"\r\n") + added + b"\r\n")
 
     @staticmethod
     def _complete(headers: list[tuple[bytes, bytes]], request: Request) -> list[tuple[bytes, bytes]]:

@@ -30,6 +30,7 @@ async def opened(port: int, path: str, *protocols: str, accept: str = "*/*") -> 
     headers = {**client_headers(protocols), "Accept": accept}
     status, answer, stream = await dial(f"http://127.0.0.1:{port}{path}", headers=headers)
     assert (status, answer.get("sec-websocket-protocol", "")) == (101, protocols[-1] if protocols else "")
+    assert answer["audit-id"] and answer["cache-control"] == "no-cache, private"
     socket = WebSocket(stream, client=True)
     try:
         yield socket
