@@ -66,6 +66,11 @@ class About:
         return json.dumps(asdict(self), indent=1).encode()
 
 
+def is_member(name: str) -> bool:
+    """True if a backup can have a file of this name."""
+    return name in SINGLE or SEVERAL.fullmatch(name) is not None
+
+
 class Writer:
     """Writes the members of a backup, each without a copy in between."""
 
@@ -81,6 +86,8 @@ class Writer:
     @contextlib.contextmanager
     def member(self, name: str) -> Iterator[IO[bytes]]:
         """The file, to which the block or its programs append a member. After an error, there is none."""
+        if not is_member(name):
+            raise BackupError(f"a backup cannot have {name!r}, since `restore` would not read it")
         file, info = self._file, tarfile.TarInfo(name)
         info.mode, info.mtime = 0o600, int(time.time())
         head = file.seek(0, os.SEEK_END)
@@ -185,7 +192,7 @@ def _unpack(content: IO[bytes], folder: Path) -> dict[str, str]:
     with tarfile.open(fileobj=content, mode="r|", bufsize=streams.CHUNK) as tar:
         for member in tar:
             name, source = member.name.removeprefix("./"), tar.extractfile(member) if member.isreg() else None
-            if source is not None and (name in SINGLE or SEVERAL.fullmatch(name)):
+            if source is not None and is_member(name):
                 (folder / name).parent.mkdir(parents=True, exist_ok=True)
                 with (folder / name).open("wb") as target:
                     sums[name] = _copy(source, target)
