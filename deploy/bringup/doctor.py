@@ -1,6 +1,6 @@
 """`hardway doctor`: checks what this machine lacks for a lab, and names the command that helps.
 
-`up` runs the same checks first.
+`up` runs the same checks first. Those for several machines are in `deploy/machines/facts.py`.
 """
 
 from __future__ import annotations

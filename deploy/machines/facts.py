@@ -1,4 +1,4 @@
-"""The programs that a machine needs, and the problems that `up` reports before it changes one. Pure."""
+"""The programs that a machine needs, and its problems, which `doctor` and `up` report. Pure."""
 
 from __future__ import annotations
 

@@ -117,8 +117,11 @@ def _without_value(encoded: bytes) -> bytes:
 # -- put and delete
 
 
-def check_put(view: View, leases: Leases, request: rpc.PutRequest) -> None:
-    """Refuse a put before anything is changed. Raises KeyNotFound, LeaseNotFound."""
+def require_key_and_lease(view: View, leases: Leases, request: rpc.PutRequest) -> None:
+    """The key and the lease that a put refers to must exist. Raises KeyNotFound, LeaseNotFound.
+
+    The rules for every put are in `etcdlite/server/validate.py`.
+    """
     if (request.ignore_value or request.ignore_lease) and view.find(request.key) is None:
         raise KeyNotFound
     if request.lease and not leases.exists(request.lease):
@@ -189,7 +192,7 @@ def check_branch(view: View, leases: Leases, branch: Branch) -> None:
     taken = list(_taken(branch)) if branch.nested else branch.operations
     for op in taken:
         if op.WhichOneof("request") == "request_put":
-            check_put(view, leases, op.request_put)
+            require_key_and_lease(view, leases, op.request_put)
     for op in taken:
         if op.WhichOneof("request") == "request_range":
             view.check_operation(op.request_range.revision)

@@ -243,7 +243,7 @@ class Machine:
         self.counts["put"] += 1
         if request.lease:
             self.lessor.get(request.lease)  # here etcd checks the lease first, in a transaction last
-        txn.check_put(self.store.view(), self.lessor, request)
+        txn.require_key_and_lease(self.store.view(), self.lessor, request)
         with self.store.write() as write:
             return txn.apply_put(write, request)
 

@@ -29,7 +29,7 @@ def check_range(request: rpc.RangeRequest) -> None:
 
 
 def check_put(request: rpc.PutRequest) -> None:
-    """Raises EmptyKey, ValueProvided, LeaseProvided."""
+    """The rules for every put, alone or in a transaction. Raises EmptyKey, ValueProvided, LeaseProvided."""
     if not request.key:
         raise errors.EmptyKey
     if request.ignore_value and request.value:

@@ -14,6 +14,7 @@ from kubelet.config.periods import Period, periods
 from kubelet.config.thresholds import DEFAULT_HARD, SIGNALS, amount
 
 GROUP_VERSION = "kubelet.config.k8s.io/v1beta1"
+LONGEST_CRASH_BACKOFF = 300.0  # seconds; the configuration can only shorten it
 
 
 class ConfigurationError(Exception):
@@ -97,7 +98,7 @@ class KubeletConfig:
     log_max_files: int = 5
     log_workers: int = 1
     log_interval: float = 10.0
-    crash_max: float = 300.0
+    crash_max: float = LONGEST_CRASH_BACKOFF
     shutdown_periods: tuple[Period, ...] = ()
     cgroups_per_qos: bool = True
     oom_score_adj: int | None = None
@@ -301,7 +302,7 @@ def _crash_back_off(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     for name, value in tree.items():
         if name != "maxContainerRestartPeriod":
             raise ConfigurationError(f'unknown field "crashLoopBackOff.{name}"')
-        values["crash_max"] = seconds(1.0, 300.0)(value)
+        values["crash_max"] = seconds(1.0, LONGEST_CRASH_BACKOFF)(value)
 
 
 def _user_namespaces(tree: Mapping[str, Any], values: dict[str, Any]) -> None:

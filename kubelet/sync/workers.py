@@ -69,9 +69,9 @@ class PodWorkers:
         clock: Clock,
         tasks: Background,
         host_ips: tuple[str, ...],
-        runtime_name: str = "containerd",
-        resync: float = 60.0,
-        crash_max: float = 300.0,
+        runtime_name: str,
+        resync: float,
+        crash_max: float,
     ) -> None:
         """`resync`: seconds between two checks of a pod at most. `crash_max`: the longest back-off."""
         self._resync, self._crash_max = resync, crash_max
