@@ -15,30 +15,32 @@ SCRIPTS = "/etc/containerd/handlers"
 RUNC_SHIM = "io.containerd.runc.v2"
 _TABLE = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes'
 # runc's shim waits for one process for each container. runsc has that only if it does not know of the pod.
-# Its own network stack would take the pod's address away from the next container, so it uses the pod's.
-_GVISOR = """\
+# The shim also needs runc's words for a container that has ended, or it never lets go of it.
+_GVISOR = r"""hide='s/([{,]")io[.]kubernetes[.]cri[.](container-type|sandbox-id)":/\1hardway.\2":/g' last=
 for word; do
     if [ "$last" = --bundle ]; then
-        sed -i -E 's/([{,]")io[.]kubernetes[.]cri[.](container-type|sandbox-id)":/\\1hardway.\\2":/g' "$word/config.json"
+        sed -i -E "$hide" "$word/config.json"
+    elif [ "$word" = kill ]; then
+        said=$(COMMAND "$@" 2>&1) && exit
+        echo "$said" | sed 's/sandbox is not running/container not running/' >&2
+        exit 1
     fi
     last=$word
 done
-"""  # noqa: E501
-
-
-def _is_gvisor(handler: Handler) -> bool:
-    return PurePosixPath(handler.program).name == "runsc"
+"""
 
 
 def scripts(handlers: Mapping[str, Handler]) -> dict[str, str]:
     """The scripts that runc's shim runs in runc's place, by their paths. The shim cannot pass flags."""
-    out = {}
-    for name, handler in handlers.items():
-        if handler.program:
-            before, own = (_GVISOR, ["--network=host"]) if _is_gvisor(handler) else ("", [])
-            command = shlex.join([handler.program, *own, *handler.flags])
-            out[f"{SCRIPTS}/{name}"] = f'#!/bin/sh\n{before}exec {command} "$@"\n'
-    return out
+    return {f"{SCRIPTS}/{name}": _script(handler) for name, handler in handlers.items() if handler.program}
+
+
+def _script(handler: Handler) -> str:
+    is_gvisor = PurePosixPath(handler.program).name == "runsc"
+    # Its own network stack would take the pod's address away from the next container.
+    command = shlex.join([handler.program, *(["--network=host"] if is_gvisor else []), *handler.flags])
+    before = _GVISOR.replace("COMMAND", command) if is_gvisor else ""
+    return f'#!/bin/sh\n{before}exec {command} "$@"\n'
 
 
 def tables(handlers: Mapping[str, Handler]) -> str:

@@ -60,6 +60,16 @@ def test_gvisor_does_not_see_the_pod_and_flags_stay_text(tmp_path: Path) -> None
     }
 
 
+def test_killing_a_sandbox_that_has_ended_fails_in_the_words_of_runc(tmp_path: Path) -> None:
+    program = tmp_path / "runsc"
+    program.write_text("#!/bin/sh\necho sandbox is not running >&2; exit 128\n")
+    program.chmod(0o755)
+    script = files(topology(runtimeClasses={"g": {"program": str(program)}}))[f"{handlers.SCRIPTS}/g"]
+    argv = ["sh", "-c", script, "g", "--root", "/r", "kill", "--all", "id", "9"]
+    said = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
+    assert (said.returncode, said.stderr) == (1, "container not running\n")
+
+
 @pytest.mark.parametrize(
     ("more", "complaint"),
     [
