@@ -95,8 +95,9 @@ class ServiceController(Controller):
             await self._release(old)
         self._taken[address] = key
         await self.cloud.ensure_balancer(plan.balancer(service, address, self._behind(service)))
-        if fresh:
+        if o.dig(service, "status", "loadBalancer") != plan.status_of(address):  # also after an older version
             await self._set_status(service, plan.status_of(address))
+        if fresh:
             self.event(service, SERVICES, "EnsuredLoadBalancer", "Ensured load balancer")
 
     def _behind(self, service: Object) -> tuple[str, ...]:

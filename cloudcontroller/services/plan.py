@@ -108,8 +108,7 @@ def _within(text: str, pool: Sequence[IPv4Address]) -> bool:
 def status_of(address: str) -> Object:
     """`status.loadBalancer` of a service with this address (KEP-1860).
 
-    Mode VIP: packets arrive at the node with this destination, so kube-proxy must know the address. Mode
-    Proxy is for an address in the machine's loopback range: such packets never arrive at a node, because the
-    lab's gateway listens there and sends to the pods itself.
+    Mode VIP: packets arrive at the node with this destination, so kube-proxy must know the address. For an
+    address in the machine's loopback range, these are the packets of pods.
     """
-    return {"ingress": [{"ip": address, "ipMode": "Proxy" if IPv4Address(address).is_loopback else "VIP"}]}
+    return {"ingress": [{"ip": address, "ipMode": "VIP"}]}

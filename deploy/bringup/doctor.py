@@ -56,6 +56,7 @@ def machine() -> Machine:
         seccomp=filters_calls(),
         cni=str(installed.cni_folder()),
         bridge_filter=kernel.filters_bridges(),
+        tuning=(installed.cni_folder() / "tuning").exists(),
     )
 
 

@@ -20,7 +20,7 @@ from deploy.access.readiness import deployment_lacking, node_lacking, refused
 from deploy.addons import applying, table
 from deploy.addons.folders import Folders
 from deploy.addons.table import AddOn
-from deploy.bringup import apiclients
+from deploy.bringup import apiclients, doctor
 from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images
 from deploy.bringup.plan import Plan
 from deploy.hosts import start as hosts
@@ -28,7 +28,6 @@ from deploy.hosts import staticpods
 from deploy.images import nodes, stored
 from deploy.plan import configs, handlers
 from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, STORE, WORKERS, Step
-from deploy.system import kernel
 from deploy.topology import API_PORT, Host
 from pki import kubeconfig
 
@@ -166,8 +165,7 @@ class Goals:
             cidr = self.api.get(f"/api/v1/nodes/{host.name}").get("spec", {}).get("podCIDR")
             if not cidr:
                 return "the node has no podCIDR yet"
-            routed = not kernel.filters_bridges()
-            text = configs.cni_conflist(cidr, self.plan.topology.network.pod_mtu, routed=routed).encode()
+            text = configs.lab_conflist(self.plan.topology, cidr, doctor.machine()).encode()
             hosts.write_files(
                 self.plan.root(host), {configs.CNI_CONF: (text, configs.mode(configs.CNI_CONF))}
             )

@@ -193,7 +193,9 @@ class Check:
                 yield f"node {host.name} has no podCIDR"
             elif not file.exists():
                 yield f"{host.name}: {configs.CNI_CONF} is absent"
-            elif file.read_text() != (text := configs.cni_conflist(cidr, self.plan.topology.network.pod_mtu)):
+            elif file.read_text() != (
+                text := configs.lab_conflist(self.plan.topology, cidr, configs.Machine(restrict_oom=False))
+            ):
                 yield f"{host.name}: {configs.CNI_CONF} {text_difference(text.encode(), file.read_bytes())}"
 
     def _images(self, building: Building) -> Iterator[str]:

@@ -60,7 +60,7 @@ class Machine:
     `limits` is false if no cgroup can be made. `python` is the folder of the interpreter that has the daemons
     installed. `search` are the machine's search domains. `seccomp`: the kernel can filter system calls.
     `shared` is false if the host has a disk of its own. `cni` is the folder of the CNI plugins.
-    `bridge_filter`: the packet filter sees what passes a bridge.
+    `bridge_filter`: the packet filter sees what passes a bridge. `tuning`: `cni` has this plugin.
     """
 
     restrict_oom: bool
@@ -72,6 +72,7 @@ class Machine:
     shared: bool = True
     cni: str = "/usr/lib/cni"
     bridge_filter: bool = True
+    tuning: bool = True
 
 
 def mode(path: str) -> int:
@@ -114,12 +115,24 @@ def resolv_conf(topology: Topology, machine: Machine) -> str:
     return f"{note}\noptions timeout:1 attempts:1\n"
 
 
-def cni_conflist(subnet: str, mtu: int | None = None, *, routed: bool = False) -> str:
+def cni_conflist(
+    subnet: str,
+    mtu: int | None = None,
+    *,
+    routed: bool = False,
+    balancers: ipaddress.IPv4Network | None = None,
+    tuning: bool = True,
+) -> str:
     """The CNI configuration of the hard way: a bridge per node, with addresses from its range `subnet`.
 
     With `routed`, pods send to their neighbours through the node too, so its rules see those packets without
     br_netfilter. Routes to the two halves of the range win over the one that the pod's address brings.
+
+    A pod would take `balancers` in 127.0.0.0/8 for its own loopback. A route sends them to the node instead,
+    which the kernel allows only with `route_localnet`. The plugin `tuning` sets that, or a runtime that has
+    no plugins.
     """
+    local = [{"dst": str(balancers)}] if balancers is not None and balancers.is_loopback else []
     halves = [{"dst": str(half)} for half in ipaddress.IPv4Network(subnet).subnets()] if routed else []
     bridge: dict[str, Any] = {
         "type": "bridge",
@@ -130,7 +143,7 @@ def cni_conflist(subnet: str, mtu: int | None = None, *, routed: bool = False) -
         "ipam": {
             "type": "host-local",
             "ranges": [[{"subnet": subnet}]],
-            "routes": [{"dst": "0.0.0.0/0"}, *halves],
+            "routes": [{"dst": "0.0.0.0/0"}, *halves, *local],
             # Leases of containers that ended in a crash must not survive a restart of the host.
             "dataDir": "/run/cni/networks",
         },
@@ -138,7 +151,10 @@ def cni_conflist(subnet: str, mtu: int | None = None, *, routed: bool = False) -
     if mtu is not None:
         bridge["mtu"] = mtu
     portmap = {"type": "portmap", "capabilities": {"portMappings": True}}
-    document = {"cniVersion": "0.4.0", "name": "bridge", "plugins": [bridge, portmap]}
+    tuned = (
+        [{"type": "tuning", "sysctl": {"net.ipv4.conf.eth0.route_localnet": "1"}}] if local and tuning else []
+    )
+    document = {"cniVersion": "0.4.0", "name": "bridge", "plugins": [bridge, portmap, *tuned]}
     return json.dumps(document, indent=2) + "\n"
 
 
@@ -153,6 +169,14 @@ _CRUN = """\
         SystemdCgroup = false
 
 """
+
+
+def lab_conflist(topology: Topology, subnet: str, machine: Machine) -> str:
+    """The CNI configuration of a node of this topology."""
+    network, routed = topology.network, not machine.bridge_filter
+    return cni_conflist(
+        subnet, network.pod_mtu, routed=routed, balancers=network.load_balancers, tuning=machine.tuning
+    )
 
 
 def containerd_config(machine: Machine, more: Mapping[str, Handler]) -> str:
@@ -409,8 +433,7 @@ def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: 
             files["/etc/containerd/config.toml"] = containerd_config(machine, topology.handlers)
             files |= handlers.scripts(topology.handlers)
         if host.pod_cidr is not None:
-            routed = not machine.bridge_filter
-            files[CNI_CONF] = cni_conflist(host.pod_cidr, topology.network.pod_mtu, routed=routed)
+            files[CNI_CONF] = lab_conflist(topology, host.pod_cidr, machine)
     if host.role == "balancer":
         files["/etc/haproxy/haproxy.cfg"] = haproxy_config(topology, host)
     return files

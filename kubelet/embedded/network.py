@@ -220,6 +220,8 @@ class Bridge:
             await self._ip(host_plan(self, link), force=True)
             await self._ip(cable_plan(self, link))
             await self._ip(pod_plan(self, address), inside=link.netns)
+            if any(ipaddress.ip_network(each, strict=False).is_loopback for each in self.routes):
+                await _route_loopback(link)
         except BaseException:
             self.release(link.sandbox)
             raise
@@ -235,6 +237,14 @@ class Bridge:
         code, _, err = await _run(argv, "\n".join(plan) + "\n", {})
         if code != 0 and not force:
             raise OSError(f"ip: {err.strip()}")
+
+
+async def _route_loopback(link: PodLink) -> None:
+    """Let the pod use its routes to addresses in 127.0.0.0/8. With plugins, `tuning` does this."""
+    setting = f"/proc/sys/net/ipv4/conf/{INTERFACE}/route_localnet"
+    code, _, err = await _run(["nsenter", f"--net={link.netns}", "tee", setting], "1", {})
+    if code != 0:
+        raise OSError(f"route_localnet: {err.strip()}")
 
 
 def cable(link: PodLink) -> str:

@@ -123,7 +123,7 @@ def test_a_new_manager_keeps_addresses_and_withdraws_those_of_nobody() -> None:
     async def scenario() -> None:
         world = world_of_two()
         held = service("held")
-        held["status"] = {"loadBalancer": {"ingress": [{"ip": "10.240.1.2"}]}}
+        held["status"] = {"loadBalancer": {"ingress": [{"ip": "10.240.1.2", "ipMode": "Proxy"}]}}
         held["metadata"]["finalizers"] = [plan.FINALIZER]
         world.api.put(SERVICES, held)
         for address in ("10.240.1.2", "10.240.1.5"):
@@ -138,6 +138,7 @@ def test_a_new_manager_keeps_addresses_and_withdraws_those_of_nobody() -> None:
             "b": "10.240.1.3",
         }
         assert sorted(world.cloud.balancers) == ["10.240.1.1", "10.240.1.2", "10.240.1.3"]
+        assert ingress(world, "held")[0]["ipMode"] == "VIP", "older versions wrote another mode"
 
     run(scenario())
 

@@ -65,6 +65,15 @@ def test_cni_configuration_takes_the_nodes_range() -> None:
     assert [plugin["type"] for plugin in document["plugins"]] == ["bridge", "portmap"]
 
 
+def test_pods_send_to_balancers_on_the_loopback_through_their_node() -> None:
+    bridge, _, tuning = json.loads(configs.lab_conflist(LAB, "10.200.7.0/24", MACHINE))["plugins"]
+    assert bridge["ipam"]["routes"][-1] == {"dst": "127.240.1.0/27"}
+    assert tuning["sysctl"] == {"net.ipv4.conf.eth0.route_localnet": "1"}
+    assert "tuning" not in configs.lab_conflist(LAB, "10.200.7.0/24", replace(MACHINE, tuning=False))
+    inside = replace(LAB, network=replace(LAB.network, load_balancers=LAB.network.pods))
+    assert configs.lab_conflist(inside, "10.200.7.0/24", MACHINE) == configs.cni_conflist("10.200.7.0/24")
+
+
 def test_a_fixed_range_is_configured_at_once() -> None:
     worker = replace(LAB.host("worker-0"), pod_cidr="10.200.9.0/24")
     assert configs.CNI_CONF in files_for(LAB, worker, MACHINE)
