@@ -72,6 +72,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
         name: lambda name=name: bool(shutil.which(name))
         for name in (
             "buildah",
+            "helm",
             "logrotate",
             "mmdebstrap",
             "umoci",

@@ -17,6 +17,7 @@ PAGES = [
     *sorted((ROOT / "docs").glob("*.md")),
     *sorted((ROOT / "bench").glob("*.md")),
     *sorted(ROOT.glob("*/DESIGN.md")),
+    *sorted(ROOT.glob("controllers/*/DESIGN.md")),
     *sorted(ROOT.glob("deploy/*/DESIGN.md")),
 ]
 LINK = re.compile(r"\]\((?!https?:)([^)#]+)(?:#[^)]*)?\)")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from functools import partial
 from pathlib import Path
 
 from apimachinery import errors
@@ -111,14 +112,13 @@ class IngressController:
             for each in self._watch.objects("Service")
             if entrances.is_ours(each) and o.name(each) not in wanted
         ]
+        writes = [partial(self._keep, each) for each in wanted.values()]
+        writes += [partial(self._write_status, *each) for each in plan.statuses.items()]
+        writes += [partial(self._delete, each) for each in unwanted]
         refusals = []
-        for write, arguments in (
-            *((self._keep, (each,)) for each in wanted.values()),
-            *((self._write_status, each) for each in plan.statuses.items()),
-            *((self._delete, (each,)) for each in unwanted),
-        ):
+        for write in writes:
             try:
-                await ignore_not_found(write(*arguments))
+                await ignore_not_found(write())
             except errors.StatusError as error:
                 if not errors.is_conflict(error):  # the newer version is on its way, and wakes this loop
                     refusals.append(error)

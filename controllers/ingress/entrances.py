@@ -92,7 +92,8 @@ def address_of(service: Object | None) -> str:
     """The address of an entrance's Service, or "" if it has none."""
     if service is None or not is_ours(service) or o.is_terminating(service):
         return ""
-    return str(next(iter(o.dig(service, "status", "loadBalancer", "ingress") or ()), {}).get("ip", ""))
+    addresses = o.dig(service, "status", "loadBalancer", "ingress")
+    return str(addresses[0].get("ip", "")) if addresses else ""
 
 
 def answering(world: World, name: str) -> str:

@@ -122,7 +122,7 @@ def _redirect(settings: Object) -> Redirect:
     if scheme not in ("", "http", "https"):
         raise Unsupported(f"a redirect to the scheme {scheme!r} is not supported")
     port = int(settings.get("port") or {"http": 80, "https": 443}.get(scheme, 0))
-    return Redirect(status, scheme, model.host_name(settings.get("hostname", "")), port)
+    return Redirect(int(status), scheme, model.host_name(settings.get("hostname", "")), port)
 
 
 def timeout_of(rule: Object) -> int | None:

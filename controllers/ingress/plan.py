@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -64,10 +65,24 @@ def _add_ingresses(plan: Plan, world: World, ports: Ports) -> None:
     plan.entrances.append(Entrance(NAME, "Ingresses", tuple(fronts)))
 
 
+@contextlib.contextmanager
+def _well_formed(plan: Plan, obj: Object) -> Iterator[None]:
+    """The user's CRDs may check less than the standard ones. A malformed object harms only itself."""
+    try:
+        yield
+    except (AttributeError, LookupError, TypeError, ValueError) as error:
+        message = f"it does not fit the schema of the Gateway API, and is not served: {error!r}"
+        plan.notices.append(Notice(Ref.of(obj), "Malformed", message))
+
+
 def _add_gateways(plan: Plan, world: World, ports: Ports) -> None:
-    ours = {o.key(each): Gateway(world, each) for each in classes.our_gateways(world)}
+    ours: dict[str, Gateway] = {}
+    for each in classes.our_gateways(world):
+        with _well_formed(plan, each):
+            ours[o.key(each)] = Gateway(world, each)
     for route in world.all("HTTPRoute"):
-        plan.statuses[Ref.of(route)] = gateways.attach(world, route, ours)
+        with _well_formed(plan, route):
+            plan.statuses[Ref.of(route)] = gateways.attach(world, route, ours)
     for gateway in ours.values():
         ref, name = Ref.of(gateway.obj), entrances.service_name(gateway.obj)
         if fronts := tuple(gateway.fronts(partial(ports.target, name))):

@@ -73,7 +73,7 @@ class Route:
             except Broken as error:
                 self.unresolved.append(Broken(error.reason, f"{place}: {error}"))
                 backend = Backend(Refusal(500, str(error)))
-            if (weight := reference.get("weight", 1)) > 0:
+            if (weight := int(reference.get("weight", 1))) > 0:
                 choices.append(Choice(backend, weight))
         return tuple(choices) or (Choice(Backend(Refusal(500, "the rule has no backend with a weight"))),)
 

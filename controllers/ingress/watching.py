@@ -133,18 +133,18 @@ async def on_change(name: str, changed: asyncio.Event, step: Callable[[], Awaita
 
 
 class Announcer:
-    """Records each notice as an event, once for as long as it holds."""
+    """Records each notice as an event, once for each generation of its object."""
 
     def __init__(self, watch: Watch, recorder: Recorder) -> None:
         self._watch, self._recorder = watch, recorder
-        self._said: set[tuple[str, Notice]] = set()
+        self._said: set[tuple[str, int, Notice]] = set()
 
     def announce(self, notices: Iterable[Notice]) -> None:
         """`notices` are all that hold now."""
         said = set()
         for notice in notices:
             if (obj := self._watch.get(notice.about)) is not None:
-                said.add((o.uid(obj), notice))
-                if (o.uid(obj), notice) not in self._said:
+                said.add(entry := (o.uid(obj), o.generation(obj), notice))
+                if entry not in self._said:
                     self._recorder.event(obj, "Warning", notice.reason, notice.message)
         self._said = said

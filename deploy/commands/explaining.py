@@ -1,4 +1,4 @@
-"""The command that explains the path of a packet: trace."""
+"""The command that explains the path of a packet or a request: trace."""
 
 from __future__ import annotations
 
@@ -10,11 +10,17 @@ from deploy.commands.context import Context
 from deploy.machines import roster
 from deploy.machines.ssh import HostTrouble, Remote
 from deploy.machines.up import each
+from deploy.outside import reach
 from deploy.topology import Host
 
 
 def trace_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("ends", nargs=2, metavar="end", help="[pod/|svc/|host/][namespace/]name[:port]")
+    ends = "from and to, each [pod/|svc/|host/][namespace/]name[:port]; or a URL, alone or as the second"
+    parser.add_argument("ends", nargs="+", metavar="end", help=ends)
+    parser.add_argument("-X", "--method", default="GET", help="the method for a URL (%(default)s)")
+    parser.add_argument(
+        "-H", "--header", action="append", default=[], help="'NAME: VALUE' for a URL; repeatable"
+    )
 
 
 def trace(context: Context) -> int:
@@ -37,9 +43,17 @@ def trace_on_machines(context: Context) -> int:
 
 
 def _traced(context: Context, modes: Mapping[str, str]) -> int:
+    from deploy.operate import httptrace
     from deploy.operate import trace as tracing
 
+    arguments, admin = context.arguments, context.admin_kubeconfig
+    *sources, target = arguments.ends
     try:
-        return tracing.trace(context.admin_kubeconfig, context.topology, modes, *context.arguments.ends)
+        if "://" in target and len(sources) <= 1:
+            asked = httptrace.Asked.parse(target, arguments.method, arguments.header, *sources)
+            return httptrace.trace(admin, context.topology, modes, reach.reachable(context.state), asked)
+        if len(sources) != 1 or arguments.header or arguments.method != "GET":
+            raise tracing.TraceError("give two ends, or a URL; --method and --header are only for a URL")
+        return tracing.trace(admin, context.topology, modes, sources[0], target)
     except (tracing.TraceError, Unreachable, APIError) as error:
         raise ValueError(f"trace: {error}") from None

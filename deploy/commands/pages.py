@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from pathlib import Path
 
 from deploy.access.api import Api, APIError, Unreachable
@@ -13,7 +14,8 @@ from deploy.outside import reach
 
 
 def open_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("service", nargs="?", help="[svc/][namespace/]name (default: the cluster's objects)")
+    what = "[svc/|ingress/|httproute/][namespace/]name (default: the cluster's objects)"
+    parser.add_argument("service", nargs="?", help=what)
     parser.add_argument("--kubeconfig", type=Path, help="act as this user, not as the administrator")
     parser.add_argument(
         "--port", type=int, default=0, help="port of 127.0.0.1 for the objects (default: any)"
@@ -28,11 +30,23 @@ def open_page(context: Context) -> int:
 
         shown = None if arguments.url else reach.show
         return page(arguments.kubeconfig or context.admin_kubeconfig, arguments.port, shown)
-    url = _url(context, reach.parse_service(arguments.service))
+    url = _by_ingress(context, arguments.service) or _url(context, reach.parse_service(arguments.service))
     print(url)
     if not arguments.url and url.startswith("http"):
         reach.show(url)
     return 0
+
+
+def _by_ingress(context: Context, name: str) -> str:
+    """The URL of an Ingress or a route with this name or for this Service. Empty if there is none."""
+    from deploy.operate import entrances
+
+    if context.topology.on_machines:
+        return ""
+    way = entrances.find(Api.from_kubeconfig(context.admin_kubeconfig), context.state, name)
+    if way is not None and way.advice:
+        print(way.advice, file=sys.stderr)
+    return way.url if way else ""
 
 
 def _url(context: Context, service: str) -> str:

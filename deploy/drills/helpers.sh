@@ -90,6 +90,31 @@ listens() { grep -Eq ":$(printf %04X "$1") [0-9A-F:]+ 0A " /proc/net/tcp*; }
 # restart UNIT: apply the edits of its files.
 restart() { systemctl daemon-reload && systemctl restart "$1"; }
 
+# -- Ingress and the Gateway API -----------------------------------------------------------------------------
+
+# through ingress|GATEWAY HOST[:PORT]: the client's pod asks the proxy of Ingresses, or a Gateway, for this host.
+through() {
+    if [ "$1" = ingress ]; then _serves=Ingresses; else _serves="Gateway $NS/$1"; fi
+    _address=$(kubectl -n kube-system get services -l k8s-app=ingress \
+        -o "jsonpath={.items[?(@.metadata.annotations.hardway\.dev/serves=='$_serves')].spec.clusterIP}")
+    kubectl exec deployment/client -- timeout 4 wget -q -O - --header "Host: $2" "http://$_address${2#"${2%:*}"}/"
+}
+
+# gateway_api: apply stand-ins for the CRDs of the Gateway API, unless the cluster has CRDs of it.
+gateway_api() {
+    if prints gateway.networking.k8s.io kubectl get crd -o name; then return; fi
+    python -c 'from deploy import addons; print(addons.render("optional/gateway-api", {}))' |
+        kubectl label --local -f - hardway.dev/made-by=drill -o json | kubectl create -f -
+    kubectl wait crd -l hardway.dev/made-by=drill --for=condition=Established --timeout=120s
+}
+
+# no_gateway_api: remove the stand-ins that a drill applied, unless someone else uses them.
+no_gateway_api() {
+    if prints '^[a-z]*\.gateway' kubectl get gateways,httproutes,referencegrants -A \
+        --field-selector "metadata.namespace!=$NS" -o name; then return; fi
+    kubectl delete crd -l hardway.dev/made-by=drill,hardway.dev/stand-in
+}
+
 # -- the store -----------------------------------------------------------------------------------------------
 
 _UNIT=/etc/systemd/system/etcdlite.service

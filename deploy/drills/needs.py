@@ -47,6 +47,10 @@ NEEDS: Mapping[str, Need] = {
         "NetworkPolicies, which `proxyMode: userspace` does not enforce",
         lambda topology: topology.network.proxy_mode != "userspace",
     ),
+    "ingress": Need(
+        "addresses for load balancers (`network.loadBalancers`), and the add-on 50-ingress",
+        lambda topology: topology.network.load_balancers is not None,
+    ),
     "2-workers": _hosts(2, "worker"),
     "3-controllers": _hosts(3, "controller"),
     "kubectl": _program("kubectl", "kubectl"),

@@ -63,6 +63,12 @@ SIGNING = Decider(MANAGER, "controllers/certificates/controllers.py")
 BALANCERS = Decider(CLOUD, "cloudcontroller/services/controller.py")
 ROUTES = Decider(CLOUD, "cloudcontroller/routes/controller.py")
 LOCAL_PATH = Decider("local-path-provisioner", "controllers/localpath/controller.py")
+INGRESS_CLASSES = Decider("ingress-controller", "controllers/ingress/classes.py")
+INGRESS_RULES = Decider("ingress-controller", "controllers/ingress/ingresses.py")
+INGRESS_STATUS = Decider("ingress-controller", "controllers/ingress/controller.py")
+GATEWAYS = Decider("ingress-controller", "controllers/ingress/gateways.py")
+HTTP_ROUTES = Decider("ingress-controller", "controllers/ingress/routes.py")
+INGRESS_START = Decider("addon-manager", "controllers/ingress/starter.py")
 PROXY = Decider("kube-proxy", "kubeproxy/compiler.py")
 NETWORK_POLICY = Decider("kube-proxy", "kubeproxy/policy.py")
 
@@ -96,6 +102,8 @@ COMPONENTS = {
     "taint-eviction-controller": TAINT_EVICTION,
     "service-controller": BALANCERS,
     "hardway.dev/local-path": LOCAL_PATH,
+    "ingress-controller": INGRESS_RULES,
+    "ingress-starter": INGRESS_START,
     KUBELET: STARTING,
 }
 # By the reason of an event of the kubelet.

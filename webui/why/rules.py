@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from webui.why import access, deletion, general, kinds, nodes, pods, services, volumes, workloads
+from webui.why import access, deletion, general, ingresses, kinds, nodes, pods, services, volumes, workloads
 from webui.why.chain import Answer, Chain
 from webui.why.world import Rule, World, seen_at
 
@@ -25,6 +25,9 @@ RULES: Mapping[tuple[str, str], Rule] = {
     ("apps", "DaemonSet"): workloads.daemon_set,
     ("batch", "Job"): workloads.job,
     ("batch", "CronJob"): workloads.cron_job,
+    ("networking.k8s.io", "Ingress"): ingresses.ingress,
+    (ingresses.GROUP, "Gateway"): ingresses.gateway,
+    (ingresses.GROUP, "HTTPRoute"): ingresses.route,
     ("rbac.authorization.k8s.io", "RoleBinding"): access.binding,
     ("rbac.authorization.k8s.io", "ClusterRoleBinding"): access.binding,
     ("apiregistration.k8s.io", "APIService"): access.api_service,

@@ -1,0 +1,30 @@
+title: An Ingress answers 503, although its Service works
+level: 1
+area: ingress
+symptom: >
+  The Service `web` in the namespace $NS answers. But through its Ingress, `http://drill.localhost` gives only the error 503.
+needs: [ingress]
+break: |
+  web
+  client
+  kubectl create ingress web --class=hardway --rule='drill.localhost/*=web:8080'
+shows: eventually ready web; eventually ready client; eventually prints ' 503' through ingress drill.localhost
+check:
+  The Ingress gives the page of web for the host drill.localhost: prints hello through ingress drill.localhost
+hints:
+  - The controller of an Ingress tells what it cannot serve. Look at `kubectl -n $NS describe ingress web`.
+  - Compare the port of its backend with `kubectl -n $NS get service web`.
+  - Type `kubectl -n $NS edit ingress web`, and change the port to 80.
+solve: |
+  kubectl -n $NS patch ingress web --type=json \
+      -p '[{"op": "replace", "path": "/spec/rules/0/http/paths/0/backend/service/port/number", "value": 80}]'
+cause: >
+  The Ingress named the port of the pod. A backend names a port of the Service. The proxy does send to the pods, but it
+  finds their port through the Service's.
+code: controllers/ingress/world.py
+object: ingress/web
+why: [no port 8080]
+proof:
+  half: kubectl patch service web -p '{"spec":{"ports":[{"port":80,"targetPort":80}]}}'
+  wrong: kubectl delete ingress web
+  other: kubectl patch service web --type=merge -p '{"spec":{"ports":[{"port":8080}]}}'

@@ -1,0 +1,164 @@
+"""Text from objects never becomes syntax of HAProxy, and a change is work in proportion to the rules."""
+
+from __future__ import annotations
+
+import random
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from apimachinery.objects import Object
+from controllers.ingress import config
+from controllers.ingress.model import Upstream
+from tests.ingress import make
+from tests.ingress.make import filter_of, gateway, ingress, route, rule
+from tests.ingress.running import Served
+
+# Each has a meaning somewhere in HAProxy's files.
+PIECES = [
+    *" \t#'\"\\${}()[],;%!|&=*?-.:/@~é😀",
+    "\n",
+    "\r",
+    "\0",
+    "${HOME}",
+    "%[src]",
+    "\\x41",
+    "%%",
+    "\u2028",
+]
+PIECES += ["if", "unless", "or", "||", "--", "-f", "-m", "}", "TRUE", "code", ".if", "a", "x-y", "a" * 900]
+MARK = "INJECTED"
+PIECES += [f"\n    {MARK}\n", f" }} {MARK} {{ "]
+
+
+def hostile(rng: random.Random) -> str:
+    return "".join(rng.choices(PIECES, k=rng.choice((1, 1, 2, 4))))
+
+
+def hostile_objects(rng: random.Random, number: int) -> list[Object]:
+    """An Ingress, and routes that each have hostile text in one place."""
+    text, path = hostile(rng), f"/{hostile(rng)}"
+    places = [{"name": "x", "value": text}], [{"name": text, "value": "x"}]
+    changes = (
+        {"type": "ReplaceFullPath", "replaceFullPath": path},
+        {"type": "ReplacePrefixMatch", "replacePrefixMatch": path},
+    )
+    filters = [
+        filter_of(f"{side}HeaderModifier", set=each, add=each)
+        for side in ("Request", "Response")
+        for each in places
+    ]
+    filters += [filter_of("RequestHeaderModifier", remove=[text]), filter_of("RequestRedirect", scheme=text)]
+    for kind in ("URLRewrite", "RequestRedirect"):
+        filters += [filter_of(kind, hostname=text), *(filter_of(kind, path=each) for each in changes)]
+    matches = [make.exact(path), make.prefix(path), {"method": text}]
+    matches += [{field: each} for field in ("headers", "queryParams") for each in places]
+    rules = [rule("a", *matches), *(rule("a", filters=[each]) for each in filters), rule(text)]
+    paths = [
+        (host, kind, path, "a")
+        for host in ("x", text)
+        for kind in ("Exact", "Prefix", "ImplementationSpecific")
+    ]
+    return [
+        ingress(f"i{number}", *paths, tls=[{"secretName": "tls", "hosts": [text]}]),
+        route(f"r{number}", *rules, rule("a", timeouts={"request": text})),
+        route(f"h{number}", rule("a"), hostnames=[text, f"*.{text}"]),
+        gateway(make.https("l", "tls", hostname=text), key=f"g{number}"),
+    ]
+
+
+@pytest.mark.slow
+@pytest.mark.needs("haproxy")
+@pytest.mark.parametrize("seed", range(3))
+def test_haproxy_accepts_what_hostile_objects_compile_to(
+    seed: int, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    rng, folder = random.Random(seed), tmp_path_factory.mktemp("c")
+    objects = [each for number in range(150) for each in hostile_objects(rng, number)]
+    many = {
+        field: [{"name": f"n{i}", "value": "}" * 1024} for i in range(16)]
+        for field in ("headers", "queryParams")
+    }
+    plan = make.planned(
+        [gateway(), make.secret("tls"), route("many", rule("a", make.prefix("/p", **many))), *objects]
+    )
+    written = config.render(plan.fronts, plan.endpoints, config.Settings(str(folder)))
+    for name, content in {**written.files, config.FILE: written.text.encode()}.items():
+        Path(folder, name).write_bytes(content)
+    done = subprocess.run(
+        ["haproxy", "-c", "-f", folder / config.FILE], capture_output=True, text=True, timeout=100
+    )
+    assert done.returncode == 0, done.stderr[-2000:]
+    assert "Malformed" not in {each.reason for each in plan.notices}
+    assert written.text.count("use_backend") > 1500, "most hostile text is served, not refused"
+    assert not re.search(rf"\s{MARK}|[^\n -~]|[$']", written.text.partition("\n")[2])
+
+
+@pytest.mark.slow
+def test_hostile_values_match_as_the_text_that_they_are(served: Served) -> None:
+    rng = random.Random(0)
+    values = sorted({text for _ in range(300) if re.fullmatch(r"[!-~]([ -~]*[!-~])?", text := hostile(rng))})
+    rules = [rule(make.APPS[n % 4], {"headers": make.pairs(v=value)}) for n, value in enumerate(values)]
+    served.serve(gateway(), route("one", *rules))
+    got = [served.ask("http://x/", v=value).outcome for value in [*values, "none of them"]]
+    assert got == [*(make.APPS[n % 4] for n in range(len(values))), 404]
+
+
+def test_pods_with_http2_get_their_option_in_both_ways() -> None:
+    def rendered(*addresses: str) -> config.Config:
+        service = make.service("a", appProtocol="kubernetes.io/h2c")
+        plan = make.planned(
+            [ingress("one", ("", "Prefix", "/", "a")), service, make.slice_of("a", 80, *addresses)]
+        )
+        assert list(plan.endpoints) == [Upstream("default/a", 80, "http", h2c=True)]
+        return config.render(plan.fronts, plan.endpoints, config.Settings("/run"))
+
+    new = rendered("10.0.0.2")
+    assert "server 10.0.0.2:80 10.0.0.2:80 proto h2\n" in new.text
+    commands = [re.sub(r"default\w+/", "", each) for each in new.commands_after(rendered("10.0.0.1")) or ()]
+    assert commands == [
+        "add server 10.0.0.2:80 10.0.0.2:80 proto h2",
+        "enable server 10.0.0.2:80",
+        "disable server 10.0.0.1:80",
+    ]
+
+
+def sites(count: int) -> list[Object]:
+    """Ingresses that each have a host, a Service and a pod."""
+    return [
+        each
+        for name in (f"site{number}" for number in range(count))
+        for each in (
+            ingress(name, (name, "Prefix", "/shop", name)),
+            make.service(name),
+            make.slice_of(name, 80, "127.0.0.1"),
+        )
+    ]
+
+
+@pytest.mark.slow
+def test_ten_times_the_ingresses_are_at_most_ten_times_the_work() -> None:
+    """Each change compiles everything. The work is counted in calls and in bytes for HAProxy."""
+
+    def work(objects: list[Object]) -> tuple[int, int]:
+        calls = 0
+
+        def count(*_: Any) -> None:
+            nonlocal calls
+            calls += 1
+
+        sys.setprofile(count)
+        try:
+            plan = make.planned(objects)
+            text = config.render(plan.fronts, plan.endpoints, config.Settings("/run")).text
+        finally:
+            sys.setprofile(None)
+        return calls, len(text)
+
+    small, large = work(sites(100)), work(sites(1000))
+    assert large[0] <= 10 * small[0]
+    assert large[1] <= 10 * small[1]

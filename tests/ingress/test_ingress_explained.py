@@ -1,0 +1,188 @@
+"""`hardway trace`, `open` and `why` for Ingresses and routes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.ingress import conditions
+from controllers.ingress.model import Ref
+from controllers.ingress.plan import compute_plan
+from controllers.ingress.world import World
+from deploy.operate import entrances, httptrace
+from deploy.operate.trace import Snapshot, Trace, TraceError
+from deploy.outside.services import doors
+from tests.ingress import make
+from tests.ingress.make import filter_of, gateway, ingress, pairs, prefix, route, rule
+from tests.ingress.test_ingress_status import opened
+from tests.webui import cluster
+from tests.webui.test_why import explained
+from webui.why import ingresses as why
+
+SHOP = ingress("shop", ("shop.localhost", "Prefix", "/cart", "a"), ("shop.localhost", "Exact", "/b", "b"))
+WEIGHED = {"backendRefs": [{"name": "b", "port": 80}, {"name": "a", "port": 80, "weight": 3}]}
+REWRITE = filter_of("URLRewrite", path={"type": "ReplacePrefixMatch", "replacePrefixMatch": "/v2"})
+API = route(
+    "api",
+    WEIGHED,
+    rule("a", prefix("/new", headers=pairs(beta="1")), filters=[REWRITE]),
+    {"matches": [prefix("/old")], "filters": [filter_of("RequestRedirect", scheme="https")]},
+    rule("gone", prefix("/gone")),
+    hostnames=["api.example"],
+)
+PROXY = {**make.obj("Pod", "kube-system/proxy"), "status": {"podIP": "10.200.0.9"}}
+
+
+def running(*objects: Object, shift: int = 0) -> tuple[World, list[Object]]:
+    """The objects with the proxy's Services, and the doors that the lab's gateway opens for these."""
+    own = opened(make.planned(objects))
+    services, slices = (
+        [each for each in own if each["kind"] == kind] for kind in ("Service", "EndpointSlice")
+    )
+    rows = [
+        {
+            "service": door.service,
+            "kind": door.kind,
+            "port": front.port,
+            "problem": "",
+            "pods": len(door.targets),
+        }
+        | {"socket": [front.protocol, front.address, front.port + shift]}
+        for front, door in doors(services, slices, "127.0.0.1").items()
+    ]
+    standard = [make.ingress_class(), make.gateway_class(), *map(make.service, make.APPS)]
+    return World([*standard, make.slice_of("a", 8080, "10.200.0.5"), *objects, *own]), rows
+
+
+def traced(url: str, *headers: str, source: str = "") -> Trace:
+    def connection(sender: str, target: str) -> Trace:
+        trace = Trace(arrived=True)
+        trace.add(sender, "send", target)
+        return trace
+
+    world, rows = running(SHOP, gateway(), API)
+    asked = httptrace.Asked.parse(url, "get", headers, source)
+    return httptrace.follow(world, Snapshot(pods=[PROXY]), connection, rows, asked)
+
+
+def test_a_request_from_the_machine_to_a_pod() -> None:
+    trace = traced("http://shop.localhost/cart/1")
+    assert trace.arrived
+    assert [hop.detail for hop in trace.hops] == [
+        "shop.localhost is 127.0.0.1",
+        "127.0.0.1:80 is Service kube-system/ingress; the gateway connects to 10.200.0.9:10000",
+        "Ingress default/shop, spec.rules[0].http.paths[0]: host shop.localhost, prefix /cart",
+        "Service default/a:80 has 10.200.0.5:8080",
+        "10.200.0.5:8080",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("url", "header", "arrived", "words"),
+    [
+        (
+            "http://shop.localhost/carts",
+            "",
+            False,
+            "404: no rule for shop.localhost/carts (there are rules for /b, /cart)",
+        ),
+        ("http://127.240.1.1/", "", False, "(there are rules for shop.localhost)"),
+        ("http://127.240.1.1/b", "Host: shop.localhost", False, "503: Service default/b:80 has no ready pod"),
+        ("http://127.240.1.2/b", "Host: shop.localhost", False, "404: no route of this listener matches"),
+        ("http://api.example/new", "", True, "25% Service default/b:80, 75% Service default/a:80"),
+        ("http://api.example/new/1", "Beta: 1", True, "the path becomes /v2/1"),
+        ("http://api.example/old?q", "", True, "302: go to https://api.example/old?q"),
+        ("http://api.example/gone", "", False, "500: Service default/gone does not exist"),
+    ],
+)
+def test_the_trace_names_the_decision(url: str, header: str, arrived: bool, words: str) -> None:
+    trace = traced(url, *filter(None, [header]))
+    assert (trace.arrived, words in str(trace)) == (arrived, True), trace
+
+
+def test_a_request_from_a_pod_begins_with_its_connection() -> None:
+    assert traced("http://shop.localhost/cart", source="web").hops[0] == (
+        "web",
+        "send",
+        "svc/kube-system/ingress:80",
+    )
+
+
+@pytest.mark.parametrize(
+    "arguments", [("ftp://x/",), ("http://x:y/",), ("http://x:81/",), ("http://x/", "colon")]
+)
+def test_what_cannot_be_traced_is_refused(arguments: tuple[str, ...]) -> None:
+    with pytest.raises(TraceError, match=r"is not|serves http on port 81"):
+        traced(*arguments)
+
+
+@pytest.mark.parametrize(
+    ("wanted", "shift", "url", "advice"),
+    [
+        (Ref("Ingress", "default/shop"), 0, "http://shop.localhost/b", ""),
+        (Ref("Ingress", "default/shop"), 8000, "http://shop.localhost:8080/b", ""),
+        (Ref("", "default/shop"), 0, "http://shop.localhost/b", ""),
+        (Ref("", "default/c"), 0, "http://127.240.1.1/", ""),
+        (Ref("HTTPRoute", "default/api"), 0, "http://api.example/", "--resolve api.example:80:127.240.1.2"),
+    ],
+)
+def test_the_url_that_open_prints(wanted: Ref, shift: int, url: str, advice: str) -> None:
+    world, rows = running(SHOP, ingress("any", ("", "Prefix", "/", "c")), gateway(), API, shift=shift)
+    way = entrances.way_to(entrances.best_place(compute_plan(world), wanted), rows)
+    assert (way.url, advice in way.advice, bool(way.advice)) == (url, True, bool(advice))
+
+
+# -- why -----------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def _gateway_kinds(monkeypatch: pytest.MonkeyPatch) -> None:
+    routes = why.GATEWAYS._replace(resource="httproutes", kind="HTTPRoute")
+    monkeypatch.setattr(cluster, "KINDS", [*cluster.KINDS, why.GATEWAY_CLASSES, why.GATEWAYS, routes])
+
+
+def reported(*objects: Object) -> list[Object]:
+    """The objects with the statuses and events that the controller gives them, and all around them."""
+    world, _ = running(*objects)
+    plan, now = compute_plan(world), cluster.ago(5)
+    found = [{**each, "metadata": {**o.meta(each), "uid": o.name(each)}} for each in objects]
+    events = [cluster.event(found[0], each.reason, each.message) for each in plan.notices]
+    for each in found:
+        if Ref.of(each) in plan.statuses:
+            each["status"] = conditions.merged(each, plan.statuses[Ref.of(each)], now)
+    standard = [make.ingress_class(), make.gateway_class(), make.service("a"), make.service("b")]
+    return [*found, *events, *standard, make.slice_of("a", 8080, "10.200.0.5")]
+
+
+def one(to: Any = "a", path: str = "/", **spec: Any) -> Object:
+    return ingress("one", ("x", "ImplementationSpecific", path, to), **spec)
+
+
+@pytest.mark.usefixtures("_gateway_kinds")
+@pytest.mark.parametrize(
+    ("objects", "words"),
+    [
+        ([one()], ""),
+        ([one(ingressClassName="nginx")], "Its class nginx does not exist"),
+        ([one("gone")], "Service gone, does not exist"),
+        ([one(make.backend("a", 8080))], "Service a has no port 8080"),
+        ([one("b")], "no ready endpoints"),
+        ([one(path="/(.*)")], "regular expression"),
+        ([one(tls=[{"secretName": "tls"}])], "Its Secret tls does not exist"),
+        ([one(tls=[{"secretName": "tls"}]), make.secret("tls", chain=b"")], "no certificate in tls.crt"),
+        ([route("r", rule("a")), gateway()], ""),
+        ([route("r", rule("a"))], "Its Gateway default/gate does not exist"),
+        ([route("r", rule("a")), gateway(gatewayClassName="other")], "Its class other does not exist"),
+        ([route("r", rule("a")), gateway(make.https("l", "tls"))], "Secret default/tls does not exist"),
+        ([route("r", rule("a"), parent={"sectionName": "web"}), gateway()], "has no listener web"),
+        ([route("r", rule("gone")), gateway()], "Service default/gone does not exist"),
+        ([route("r", rule("b")), gateway()], "no ready endpoints"),
+    ],
+)
+def test_why_ends_at_the_cause(objects: list[Object], words: str) -> None:
+    answer = explained(reported(*objects))
+    assert answer.state == ("unhealthy" if words else "healthy")
+    assert words in "".join(f"{step.title} {step.words}" for step in answer.chain[-1:])

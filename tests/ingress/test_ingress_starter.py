@@ -1,0 +1,94 @@
+"""The starter runs the proxy only while it is needed."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from apimachinery import objects as o
+from controllers.ingress import classes, starter
+from controllers.ingress.entrances import FALLBACK_SECRET, NAME, NAMESPACE
+from deploy import addons
+from kubeclient import resources as r
+from kubeclient.rest import RestClient
+from tests.controllers.conftest import run
+from tests.controllers.world import World
+from tests.deploy.test_addons import VALUES
+from tests.ingress import make
+
+WEB = make.ingress("web", ("x", "Prefix", "/", "a"))
+
+
+@pytest.fixture
+def world(monkeypatch: pytest.MonkeyPatch) -> World:
+    """The API in memory cannot apply, so an apply replaces the object. Nothing waits for a thread."""
+    made, patch = World(), RestClient.patch
+
+    async def applying(client: RestClient, gvr: r.GVR, name: str, body: Any, *rest: Any, **more: Any) -> Any:
+        return made.api.put(gvr, body) if more else await patch(client, gvr, name, body, *rest)
+
+    async def at_once(function: Any, *arguments: Any) -> Any:
+        return function(*arguments)
+
+    monkeypatch.setattr(RestClient, "patch", applying)
+    monkeypatch.setattr(asyncio, "to_thread", at_once)
+    return made
+
+
+def install(world: World, image: str = "one") -> None:
+    for obj in addons.load("50-ingress", {**VALUES, "DNS_IMAGE": image}):
+        if gvr := {"PodTemplate": r.PODTEMPLATES, "IngressClass": r.INGRESSCLASSES}.get(obj["kind"]):
+            world.api.put(gvr, obj)
+
+
+def started(ctx: Any) -> Any:
+    return SimpleNamespace(run=starter.Starter(ctx.client, ctx.recorder(""), ctx.clock).run)
+
+
+def test_the_proxy_comes_with_the_first_ingress_and_goes_a_while_after_the_last(world: World) -> None:
+    def images() -> list[str]:
+        return [
+            each["spec"]["template"]["spec"]["containers"][1]["image"]
+            for each in world.api.all(r.DEPLOYMENTS)
+        ]
+
+    async def scenario() -> None:
+        install(world)
+        world.api.put(r.INGRESSES, make.ingress("lost", ingressClassName="nginx"))
+        async with world.running(started):
+            await world.until(lambda: classes.is_default(world.api.all(r.INGRESSCLASSES)[0]))
+            assert (images(), world.events.reasons) == ([], ["ClassNotFound"])
+            world.api.put(r.INGRESSES, WEB)
+            await world.until(lambda: world.api.all(r.SECRETS))
+            assert (images(), list(map(o.key, world.api.all(r.SECRETS)))) == (
+                ["one"],
+                [f"{NAMESPACE}/{FALLBACK_SECRET}"],
+            )
+            install(world, "two")
+            await world.until(lambda: images() == ["two"])
+            world.api.drop(r.INGRESSES, "web", "default")
+            await world.pass_time(starter.LINGER - 10, step=10)
+            assert images() == ["two"]
+            await world.until(lambda: not images())
+            assert world.events.reasons == ["ClassNotFound"]
+
+    run(scenario())
+
+
+@pytest.mark.parametrize("installed", [False, True], ids=["add-on removed", "a Deployment of the user"])
+def test_nothing_of_others_is_touched(world: World, installed: bool) -> None:
+    async def scenario() -> None:
+        if installed:
+            install(world)
+            world.api.put(r.DEPLOYMENTS, {"metadata": {"name": NAME, "namespace": NAMESPACE}, "spec": {}})
+        world.api.put(r.INGRESSCLASSES, make.ingress_class())
+        world.api.put(r.INGRESSES, WEB)
+        before = world.api.revision
+        async with world.running(started):
+            await world.pass_time(2 * starter.LINGER, step=30)
+        assert world.api.revision == before
+
+    run(scenario())

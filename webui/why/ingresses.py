@@ -1,0 +1,200 @@
+"""Why requests do not get through an Ingress, a Gateway or an HTTPRoute."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from kubeclient.resources import DEPLOYMENTS, GVR, INGRESSCLASSES, PODTEMPLATES, SECRETS, SERVICES
+from webui.why import deciders as by
+from webui.why.chain import Chain, Step
+from webui.why.deciders import Decider
+from webui.why.world import World, seen_at
+
+GROUP = "gateway.networking.k8s.io"
+GATEWAY_CLASSES = GVR(GROUP, "v1", "gatewayclasses", False, "GatewayClass")
+GATEWAYS = GVR(GROUP, "v1", "gateways", True, "Gateway")
+OURS = "hardway.dev/ingress"
+SYSTEM, PROXY = "kube-system", "ingress"
+MAX_BACKENDS = 20
+# The conditions that are well if they are False. All others should be True.
+NEGATIVE = ("Conflicted", "PartiallyInvalid", "OverlappingTLSConfig")
+ADVICE = {
+    "RefNotPermitted": "Create a ReferenceGrant in the namespace of the object that it refers to.",
+    "NotAllowedByListeners": "Change `allowedRoutes` of the Gateway's listener, or move the route.",
+    "NoMatchingListenerHostname": "One of the route's `hostnames` must fit the `hostname` of a listener.",
+    "NoMatchingParent": "Correct `sectionName` or `port` in the route's `parentRefs`.",
+    "BackendNotFound": "Name a Service that exists, and one of its ports (not a targetPort).",
+}
+
+
+def ingress(world: World, obj: Object) -> Chain:
+    spec = o.spec(obj)
+    paths = (path for rule in spec.get("rules") or () for path in o.dig(rule, "http", "paths") or ())
+    backends = [spec.get("defaultBackend") or {}, *(path["backend"] for path in paths)]
+    services = [each["service"] for each in backends if "service" in each][:MAX_BACKENDS]
+    ours, chain = _ingress_class(world, obj)
+    chain = chain or next(filter(None, (_backend(world, obj, each) for each in services)), [])
+    chain = chain or _certificates(world, obj) or _refused(world, obj, "UnsupportedValue", "InvalidKind")
+    if chain or o.dig(obj, "status", "loadBalancer", "ingress"):
+        return chain or _behind(world, obj, ((o.namespace(obj), each["name"]) for each in services), ours)
+    title = "It has no address"
+    if not ours:
+        return [Step(obj, title, by.INGRESS_CLASSES, advice="Check that the controller of its class runs.")]
+    return [Step(obj, title, by.INGRESS_STATUS, passing=True), *_proxy(world, obj, "Ingresses")]
+
+
+def _ingress_class(world: World, obj: Object) -> tuple[bool, Chain]:
+    """Whether the class of an Ingress is ours, and the cause if it has none."""
+    wanted = o.spec(obj).get("ingressClassName") or o.annotations_of(obj).get("kubernetes.io/ingress.class")
+    classes = world.find(INGRESSCLASSES)
+    for each in classes or ():
+        default = o.annotations_of(each).get("ingressclass.kubernetes.io/is-default-class") == "true"
+        if o.name(each) == wanted or (default and not wanted):
+            return o.spec(each).get("controller") == OURS, []
+    if classes is None or (not o.spec(obj).get("ingressClassName") and o.dig(obj, "status", "loadBalancer")):
+        return False, []  # a controller may serve Ingresses without an IngressClass
+    title = f"Its class {wanted} does not exist" if wanted else "It names no class, and none is the default"
+    advice = "Set `spec.ingressClassName` to a class that exists."
+    if not classes:
+        advice = "No controller is installed. In a lab, `hardway addons add 50-ingress` brings ours back."
+    there = f"The classes are: {', '.join(map(o.name, classes)) or 'none'}."
+    return False, [Step(obj, title, by.INGRESS_CLASSES, there, advice)]
+
+
+def _backend(world: World, obj: Object, backend: Object) -> Chain:
+    name, port = backend["name"], backend["port"].get("name") or backend["port"].get("number")
+    if world.lacks(SERVICES, o.namespace(obj), name):
+        advice = "Create it, or correct the name. An Ingress uses only Services of its own namespace."
+        return [Step(obj, f"Its backend, Service {name}, does not exist", by.INGRESS_RULES, advice=advice)]
+    found = world.get(SERVICES, o.namespace(obj), name)
+    ports = o.spec(found or {}).get("ports") or ()
+    if not ports or any(port in (each["port"], each.get("name")) for each in ports):
+        return []
+    has = ", ".join(f"{each['port']} {each.get('name', '')}".strip() for each in ports)
+    advice = "Name a `port` of the Service, not its `targetPort`."
+    return [Step(obj, f"Service {name} has no port {port}", by.INGRESS_RULES, f"It has {has}.", advice)]
+
+
+def _certificates(world: World, obj: Object) -> Chain:
+    for entry in o.spec(obj).get("tls") or ():
+        if not (name := entry.get("secretName")):
+            continue
+        if world.lacks(SECRETS, o.namespace(obj), name):
+            advice = "Create it with `kubectl create secret tls`. Until then clients get a stand-in."
+            return [Step(obj, f"Its Secret {name} does not exist", by.INGRESS_RULES, advice=advice)]
+        if secret := world.get(SECRETS, o.namespace(obj), name):
+            flawed = _refused(world, obj, "InvalidCertificateRef", since=_changed_at(secret))
+            words = flawed[0].words if flawed else ""
+            if f"{o.key(secret)} " in words and not words.endswith("does not exist"):
+                return flawed
+    return []
+
+
+def _changed_at(obj: Object) -> float:
+    """The time of the last write that was not one of the status."""
+    writes = (each for each in o.meta(obj).get("managedFields") or () if not each.get("subresource"))
+    return max([o.created_at(obj), *(o.parse_time(each.get("time")) for each in writes)])
+
+
+def _refused(world: World, obj: Object, *reasons: str, since: float = 0.0) -> Chain:
+    """The controller repeats its warnings after each change of an Ingress. So older ones are over."""
+    fresh = [each for each in world.events(obj, *reasons) if seen_at(each) >= max(since, _changed_at(obj))]
+    return (
+        [Step(obj, "A part of it is not served", by.INGRESS_RULES, fresh[0].get("message", ""))]
+        if fresh
+        else []
+    )
+
+
+def _behind(world: World, obj: Object, names: Iterable[tuple[str, str]], ours: bool) -> Chain:
+    """The cause in the Services of an object that has been accepted, or in our proxy."""
+    found = (world.get(SERVICES, *each) for each in dict.fromkeys(names))
+    if cause := world.worst(filter(None, found)):
+        return [Step(obj, "A Service behind it does not answer", by.INGRESS_RULES), *cause]
+    deployment = world.get(DEPLOYMENTS, SYSTEM, PROXY) if ours else None
+    cause = world.why(deployment) if deployment else []
+    return [Step(obj, "Its proxy does not work", by.INGRESS_START), *cause] if cause else []
+
+
+def _proxy(world: World, obj: Object, serves: str) -> Chain:
+    """The cause why our proxy has no address for the object yet."""
+    if world.lacks(PODTEMPLATES, SYSTEM, PROXY):
+        advice = "`hardway addons add 50-ingress` and `hardway up` bring it back."
+        return [Step(obj, "The add-on with the proxy is absent", by.INGRESS_START, advice=advice)]
+    if world.lacks(DEPLOYMENTS, SYSTEM, PROXY):
+        young = world.now - _changed_at(obj) < 30
+        advice = "" if young else "See `journalctl -u addonmanager` on the controllers."
+        return [Step(obj, "The proxy has not been started", by.INGRESS_START, advice=advice, passing=young)]
+    services = world.all(SERVICES, SYSTEM, labels=f"k8s-app={PROXY}")
+    own = [each for each in services if o.annotations_of(each).get("hardway.dev/serves") == serves]
+    return world.worst(filter(None, [world.get(DEPLOYMENTS, SYSTEM, PROXY), *own]))
+
+
+# -- the Gateway API -----------------------------------------------------------------------------------------
+
+
+def _unwell(obj: Object, status: Object, subject: str, decider: Decider, *, skip: str = "") -> Chain:
+    """The first condition of a status that is not well."""
+    for each in status.get("conditions") or ():
+        if each["type"] != skip and (each["status"] == "True") == (each["type"] in NEGATIVE):
+            reason, stale = each.get("reason", ""), each.get("observedGeneration", 0) < o.generation(obj)
+            title = f"{subject} {each['type']}={each['status']}: {reason}"
+            return [Step(obj, title, decider, each.get("message", ""), ADVICE.get(reason, ""), passing=stale)]
+    return []
+
+
+def gateway(world: World, obj: Object) -> Chain:
+    wanted = o.spec(obj).get("gatewayClassName", "")
+    if world.lacks(GATEWAY_CLASSES, "", wanted):
+        there = f"The classes are: {', '.join(map(o.name, world.all(GATEWAY_CLASSES))) or 'none'}."
+        advice = "Set `spec.gatewayClassName` to a class that exists."
+        return [Step(obj, f"Its class {wanted} does not exist", by.INGRESS_CLASSES, there, advice)]
+    found = world.get(GATEWAY_CLASSES, "", wanted)
+    if found and (cause := world.why(found)):
+        return [Step(obj, "Its class is not accepted", by.INGRESS_CLASSES), *cause]
+    ours = o.spec(found or {}).get("controllerName") == OURS
+    for listener in o.status(obj).get("listeners") or ():
+        if chain := _unwell(
+            obj, listener, f"Its listener {listener['name']} has", by.GATEWAYS, skip="Programmed"
+        ):
+            return chain
+    if o.condition_status(obj, "Programmed") == "True":
+        return _behind(world, obj, (), ours)
+    if ours and o.condition_status(obj, "Accepted") != "False":
+        return [
+            Step(obj, "It has no address", by.INGRESS_STATUS, passing=True),
+            *_proxy(world, obj, f"Gateway {o.key(obj)}"),
+        ]
+    advice = "Check that the controller of its class runs."
+    return _unwell(obj, o.status(obj), "It has", by.GATEWAYS) or [
+        Step(obj, "It has no status", by.GATEWAYS, advice=advice)
+    ]
+
+
+def route(world: World, obj: Object) -> Chain:
+    parents = o.spec(obj).get("parentRefs") or ()
+    if not parents:
+        return [Step(obj, "It names no parent", by.GATEWAYS, advice="Name a Gateway in `spec.parentRefs`.")]
+    for parent in (each for each in parents if each.get("kind", "Gateway") == "Gateway"):
+        if chain := _parent(world, obj, parent):
+            return chain
+    references = (each for rule in o.spec(obj).get("rules") or () for each in rule.get("backendRefs") or ())
+    used = [each for each in references if each.get("kind", "Service") == "Service" and each.get("weight", 1)]
+    names = [(each.get("namespace") or o.namespace(obj), each["name"]) for each in used[:MAX_BACKENDS]]
+    return _behind(world, obj, names, False)
+
+
+def _parent(world: World, obj: Object, parent: Object) -> Chain:
+    namespace, name = parent.get("namespace") or o.namespace(obj), parent["name"]
+    if world.lacks(GATEWAYS, namespace, name):
+        advice = "Correct `spec.parentRefs`. A Gateway of another namespace needs `namespace` there."
+        return [Step(obj, f"Its Gateway {namespace}/{name} does not exist", by.GATEWAYS, advice=advice)]
+    status = next((each for each in o.status(obj).get("parents") or () if each["parentRef"] == parent), None)
+    if status and (chain := _unwell(obj, status, f"For Gateway {name}, it has", by.HTTP_ROUTES)):
+        return chain
+    found = world.get(GATEWAYS, namespace, name)
+    if found and (cause := world.why(found)):
+        return [Step(obj, f"Its Gateway {name} is not well", by.GATEWAYS), *cause]
+    return [] if status else [Step(obj, f"Gateway {name} has not accepted it yet", by.GATEWAYS, passing=True)]
