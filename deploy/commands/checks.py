@@ -39,7 +39,7 @@ def report(context: Context) -> Report:
     looker = Looker(context.topology, context.state)
     if not context.topology.on_machines:
         return looker.report()
-    rows = [row for part in each(context.topology.hosts, _units_of) for row in part]
+    rows = units(context)
     found = Report(context.topology.name, any(row[3] == "running" for row in rows))
     found.sections.append(Section("units", ("HOST", "ADDRESS", "UNIT", "STATE", "RESTARTS", "TROUBLE"), rows))
     for host, _, unit, state, _, lacking in rows:
@@ -52,14 +52,21 @@ def report(context: Context) -> Report:
     return found
 
 
+def units(context: Context) -> list[tuple[str, ...]]:
+    """One row for each unit of each host. It begins with host, address, unit and state."""
+    if not context.topology.on_machines:
+        return Looker(context.topology, context.state).units()
+    return [row for part in each(context.topology.hosts, _units_of) for row in part]
+
+
 def _units_of(host: Host) -> list[tuple[str, ...]]:
     try:
-        units = json.loads(ask(host, "status"))
+        found = json.loads(ask(host, "status"))
     except HostTrouble as error:
         return [(host.name, host.address, "-", "unknown", "", str(error))]
     return [
         (host.name, host.address, unit["name"], unit["SubState"], unit["NRestarts"], unit["lacking"])
-        for unit in units
+        for unit in found
     ] or [(host.name, host.address, "-", "not installed", "", "")]
 
 

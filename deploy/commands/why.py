@@ -5,22 +5,25 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Iterator
+from dataclasses import replace
 
 from apimachinery import objects as o
 from deploy import systemd
 from deploy.access.api import Api, Unreachable
 from deploy.access.place import Place
-from deploy.commands import hosts, output
+from deploy.commands import checks, hosts, output
 from deploy.commands.context import Context
 from deploy.machines.place import Machine
 from deploy.machines.ssh import HostTrouble
 from deploy.operate import decision
+from deploy.operate.status import WORKS
 from deploy.operate.why import LOG_LINES, Reader, render, render_story
 from webui.why import deciders, rules
 from webui.why import story as stories
 from webui.why.chain import Step
 
 UNITS = {real: ours for ours, real in systemd.REAL_NAMES.items()}
+ON_HOSTS = ("Node", "Service")  # a daemon may fail them without a trace in the API
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -49,6 +52,8 @@ def why(context: Context) -> int:
             logs = _logs(context, reader, answer.chain[-1]) if answer.chain else {}
     except Unreachable as error:
         return _without_api(context, error)
+    if answer.state != "unhealthy" and obj["kind"] in ON_HOSTS:
+        answer = replace(answer, notes=[*answer.notes, *_stopped_units(context)])
     refused = [step.obj for step in answer.chain if step.by.daemon == deciders.SCHEDULER and step.words]
     pods = [obj] if is_short else [each for each in refused if each["kind"] == "Pod"]
     table = ""
@@ -90,6 +95,13 @@ def _logs(context: Context, reader: Reader, cause: Step) -> dict[str, list[str]]
                 unit = UNITS.get(cause.silent, cause.silent)
                 logs[f"{cause.silent} on {host.name}"] = hosts.last_lines(context, host, unit, LOG_LINES)
     return {title: lines for title, lines in logs.items() if lines}
+
+
+def _stopped_units(context: Context) -> Iterator[str]:
+    for host, _, unit, state, *_ in checks.units(context):
+        if not WORKS["units"]((host, "", unit, state)):
+            what = f"Host {host}" if unit == "-" else f"{systemd.REAL_NAMES.get(unit, unit)} on {host}"
+            yield f"{what} does not run (its state is {state}); see `hardway status`."
 
 
 def story(context: Context) -> int:

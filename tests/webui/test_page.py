@@ -255,6 +255,8 @@ def test_a_deployment_that_a_quota_blocks_needs_attention(page: Browser, namespa
 def test_the_page_follows_a_service_to_the_first_cause_as_the_terminal_does(
     page: Browser, cluster: Cluster, namespace: Namespace
 ) -> None:
+    namespace.apply(made("Service", "odd", spec={"selector": {"data": "x"}, "ports": [{"port": 80}]}))
+    shows(page, f"#/object/services/{namespace.name}/odd", "no pod matches its selector data=x")
     namespace.apply(made("Service", "shop", spec={"selector": {"app": "shop"}, "ports": [{"port": 80}]}))
     namespace.apply(made("ResourceQuota", "none", spec={"hard": {"pods": "0"}}))
     eventually(lambda: namespace.get("v1", "ResourceQuota", "none").get("status", {}).get("used"), PATIENCE)

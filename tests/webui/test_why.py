@@ -5,15 +5,15 @@ from __future__ import annotations
 import json
 import re
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from apimachinery.objects import Object
-from deploy.access.api import APIError
-from deploy.operate.why import render, render_story
+from deploy.access.api import Api, APIError
+from deploy.operate.why import Reader, render, render_story
 from kubeclient import resources as r
 from tests.webui.cluster import (
     APP,
@@ -306,6 +306,15 @@ NAMED = [service(), DEPLOYMENT, BOARD, NODE, pod(READY), JOBS_POD, made(r.NAMESP
 )
 def test_the_spellings_of_an_object(line: str, namespace: str | None, found: Object) -> None:
     assert reader(NAMED).find(line.split(), namespace)[0] == found
+
+
+def test_a_usual_kind_is_found_without_asking_extensions_of_the_api() -> None:
+    class Hanging(FakeApi):
+        def get(self, target: str) -> Object:
+            assert "example.com" not in target
+            return super().get(target)
+
+    assert Reader(cast(Api, Hanging(NAMED))).find(["deploy/web"], None)[0] == DEPLOYMENT
 
 
 @pytest.mark.parametrize(

@@ -73,7 +73,8 @@ def anything(world: World, obj: Object) -> Chain:
 def _status(obj: Object) -> Chain:
     for each in conditions(obj):
         kind, status = str(each.get("type")), str(each.get("status"))
-        if status == "True" if BAD.search(kind) else GOOD.search(kind) and status != "True":
+        is_true = status == "True"
+        if (BAD.search(kind) and is_true) or (GOOD.search(kind) and not is_true):
             words = ": ".join(str(each[key]) for key in ("reason", "message") if each.get(key))
             return [Step(obj, f"Its condition {kind} is {status}", writer(obj), words)]
     for key in ("phase", "state"):

@@ -11,6 +11,7 @@ from kubeclient.resources import GVR
 from webui.why.world import World
 
 BUILT_IN = [kind for kind in vars(resources).values() if isinstance(kind, GVR)]
+USUAL = ("v1", "apps/v1", "batch/v1", "networking.k8s.io/v1")  # asked first, one after the other
 MAX_OWNERS = 5
 
 
@@ -21,11 +22,13 @@ def named(world: World, word: str) -> GVR | None:
         if name in (kind.resource, kind.kind.lower()) and group in ("", kind.group):
             return kind
     for version in _versions(world):
-        number, of = version.rpartition("/")[2], version.rpartition("/")[0]
-        if group in ("", of, f"{number}.{of}"):
+        owner, _, number = version.rpartition("/")
+        if group in ("", owner, f"{number}.{owner}"):
             for kind, names in _served(world, version):
                 if name in names:
                     return kind
+        if world.needs and version in USUAL:
+            break  # it may be in this group, and a later one may be served by a pod that hangs
     return None
 
 
@@ -57,8 +60,8 @@ def owners(world: World, obj: Object) -> list[Object]:
 
 
 def _versions(world: World) -> Iterator[str]:
-    """The core group first, and the preferred version first in each group."""
-    yield "v1"
+    """The preferred version comes first in each group."""
+    yield from USUAL
     for group in (world.read("/apis") or {}).get("groups") or ():
         versions = [group["preferredVersion"], *group["versions"]]
         yield from dict.fromkeys(each["groupVersion"] for each in versions)

@@ -31,6 +31,12 @@ export function table(names, rows, attributes = {}) {
     element("table", {}, element("thead", {}, head), element("tbody", {}, rows.map(cells))));
 }
 
+// Shows the children in a box. If they look as before, the old ones stay, and with them the focus and the selection.
+export function refill(box, ...children) {
+  const made = element("div", {}, children);
+  if (!made.isEqualNode(box.firstChild)) box.replaceChildren(made);
+}
+
 // Says something to screen readers and shows it for a while.
 export function say(text, tone = "") {
   at("said").replaceChildren(element("p", { class: tone }, text));

@@ -10,7 +10,10 @@ const AGAIN = 5000;
 const APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 // The rules need neither the content of Secrets and ConfigMaps nor the lists of fields, so these stay in the browser.
-const lean = (key, value) => (["data", "binaryData", "fieldsV1", APPLIED].includes(key) ? undefined : value);
+function lean(key, value) {
+  const isContent = ["data", "binaryData"].includes(key) && this.metadata?.uid;  // a label may have such a name too
+  return isContent || key === "fieldsV1" || key === APPLIED ? undefined : value;
+}
 
 async function reply(path, signal, clock) {
   try {

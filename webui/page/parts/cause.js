@@ -1,7 +1,7 @@
 // The answer to "why?" as `hardway why` prints it: the first cause, and then the chain that leads to it.
 
 import { read } from "../core/api.js";
-import { element } from "../core/dom.js";
+import { element, refill } from "../core/dom.js";
 import { byId, byKind, pathOf } from "../core/kinds.js";
 import { toObject } from "../core/route.js";
 import { inquire, typed } from "../core/why.js";
@@ -62,9 +62,8 @@ async function parts({ object, cause, chain, notes }, signal) {
 export function cause(kind, signal) {
   const box = element("section", { class: "cause", "aria-live": "polite" }, element("p", { class: "legend" }, "Looking for causes…"));
   const draw = async ([answer]) => {
-    const made = element("div", {}, await parts(answer, signal));
+    refill(box, await parts(answer, signal));
     box.classList.toggle("well", answer.state === "healthy");
-    if (!made.isEqualNode(box.firstChild)) box.replaceChildren(made);
   };
   const ask = inquire(signal, draw, (error) => box.replaceChildren(element("p", { class: "legend" }, `The causes are unknown: ${error.message}`)));
   return { element: box, update: (object) => ask([typed(kind, object)]) };

@@ -1,7 +1,7 @@
 // One object: its state and what belongs to it, its YAML, its logs, a terminal.
 
 import { observe, Refused } from "../core/api.js";
-import { age, chip, element, pause, section, table } from "../core/dom.js";
+import { age, chip, element, pause, refill, section, table } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
 import { isWell, state } from "../core/pods.js";
 import { toList, toObject } from "../core/route.js";
@@ -74,7 +74,7 @@ function podList(pods, selector, causes) {
 function podsPart(kind, first, signal) {
   const box = element("div");
   let [pods, causes] = [undefined, new Map()];
-  const draw = () => box.replaceChildren(section("Pods", podList(pods, selectorOf(first), causes)));
+  const draw = () => refill(box, section("Pods", podList(pods, selectorOf(first), causes)));
   const ask = inquire(signal, (answers) => {
     causes = new Map(answers.map((answer) => [answer.object.name, inShort(answer)]));
     if (answers.length) draw();

@@ -1,7 +1,7 @@
 // The first page: the pods, workloads, claims and nodes that need attention with the cause of each, and the last warnings.
 
 import { observe } from "../core/api.js";
-import { chip, element, section, table } from "../core/dom.js";
+import { chip, element, refill, section, table } from "../core/dom.js";
 import { isSuspect } from "../core/facts.js";
 import { byId, byKind, pathOf } from "../core/kinds.js";
 import { isWell, state } from "../core/pods.js";
@@ -19,13 +19,13 @@ const linkTo = (object, text) => element("a", { href: toObject(byKind(object.api
 function watchPods(box, namespace, signal) {
   const [sum, rows] = [element("p"), element("div")];
   const row = (pod, answer) => [linkTo(pod, pod.metadata.name), inShort(answer), chip(state(pod).word, state(pod).tone), pod.metadata.namespace];
-  const ask = inquire(signal, (answers, pods) => rows.replaceChildren(pods.length
+  const ask = inquire(signal, (answers, pods) => refill(rows, pods.length
     ? table(["Pod", "Cause", "State", "Namespace"], pods.map((pod, at) => row(pod, answers[at])), { label: "Pods that need attention" }) : ""), failure(rows));
   observe(pathOf(byId("pods"), namespace), signal, (pods) => {
     const waiting = pods.filter((pod) => !isWell(pod));
     sum.textContent = waiting.length ? `${waiting.length} of ${pods.length} pods do not run or are not ready.` : `All ${pods.length} pods are well.`;
     sum.className = waiting.length ? "" : "good";
-    box.replaceChildren(sum, rows);
+    if (!sum.isConnected) box.replaceChildren(sum, rows);
     ask(waiting.slice(0, MOST).map((pod) => typed(byId("pods"), pod)));
   }, failure(box));
 }
@@ -34,7 +34,7 @@ function watchOthers(box, namespace, signal) {
   const ask = inquire(signal, (answers, objects) => {
     const rows = objects.flatMap((object, at) => (answers[at].cause
       ? [[linkTo(object, `${object.kind} ${object.metadata.name}`), inShort(answers[at]), object.metadata.namespace]] : []));
-    box.replaceChildren(rows.length ? table(["Object", "Cause", "Namespace"], rows, { label: "Others that need attention" }) : "");
+    refill(box, rows.length ? table(["Object", "Cause", "Namespace"], rows, { label: "Others that need attention" }) : "");
   }, failure(box));
   const suspects = new Map(OTHERS.map(byId).filter(Boolean).map((kind) => [kind, []]));
   for (const kind of suspects.keys()) {
