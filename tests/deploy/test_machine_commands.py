@@ -22,6 +22,7 @@ import uvloop
 
 from apimachinery.objects import Object
 from deploy import topology
+from deploy.access.api import Api
 from deploy.addons.folders import REMOVED
 from deploy.console import view
 from deploy.console.faults import Refused
@@ -31,10 +32,12 @@ from deploy.machines.console import MachineFaults, MachineHosts
 from deploy.machines.up import Up
 from deploy.operate.trace import PATHS
 from deploy.plan.state import State
+from kubeclient.resources import NODES
 from pki import layout
 from tests.deploy import archives
 from tests.deploy.machines import DOCUMENT, HOSTS, Machines
 from tests.ports import free_port
+from tests.webui import cluster
 
 
 @pytest.fixture
@@ -288,6 +291,19 @@ def test_open_finds_the_node_port_of_a_service(
     said = capsys.readouterr().err
     assert "default/empty: no pod behind it is ready" in said
     assert "default/inner is only for pods. This opens it: kubectl -n default patch service inner" in said
+
+
+def test_why_adds_the_log_of_a_silent_kubelet(
+    machines: Machines, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = cluster.made(NODES, "worker-1", status=cluster.conditions(Ready="Unknown"))
+    monkeypatch.setattr(Api, "from_kubeconfig", lambda path: cluster.FakeApi([node]))
+    machines.program(machines.folder("worker-1") / "tail", '#!/bin/sh\necho "the end of $3"\n')
+    assert machines.hardway("why", "node/worker-1") == 0
+    assert "kubelet on worker-1:\n    the end of /var/log/kubelet.log" in capsys.readouterr().out
+    shutil.rmtree(machines.folder("worker-1"))
+    assert machines.hardway("why", "node/worker-1") == machines.hardway("story", "no", "worker-1") == 0
+    assert "Its kubelet is not running" in capsys.readouterr().out
 
 
 def test_why_names_a_host_without_a_scheduler(machines: Machines, capsys: pytest.CaptureFixture[str]) -> None:

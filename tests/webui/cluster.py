@@ -55,6 +55,9 @@ class FakeApi:
             return {"items": items}
         raise APIError(404, "not found")
 
+    def close(self) -> None:
+        """It has no connection."""
+
 
 def _described(kind: GVR) -> Object:
     names = {"name": kind.resource, "kind": kind.kind, "shortNames": SHORT.get(kind.resource)}

@@ -73,7 +73,8 @@ def _request(obj: Object) -> Moment:
             o.created_at(obj), obj, maker, f"created for {owner['kind']} {owner['name']}", "Created"
         )
     writers = [each for each in o.meta(obj).get("managedFields") or () if not each.get("subresource")]
-    client = min(writers, key=lambda each: each.get("time", ""), default={}).get("manager", "a client")
+    writers.sort(key=lambda each: each.get("time", ""))
+    client = writers[0].get("manager", "") if writers else "a client"
     return Moment(
         o.created_at(obj), obj, by.STORING, f"admitted and stored the request of {client}", "Created"
     )
