@@ -7,10 +7,9 @@ import os
 import shlex
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from componentbase import linux
 from deploy import systemd
 from deploy.access.goals import tail
 from deploy.commands.context import Context
@@ -74,24 +73,38 @@ def _fresh(parser: argparse.ArgumentParser) -> None:
 
 def _enter(context: Context, command: Sequence[str]) -> int:
     """Run a command inside a host (`router`: the outer network namespace); return its exit code."""
-    if context.arguments.host == ROUTER:
-        descriptor = os.open(context.state.router_netns, os.O_RDONLY | os.O_CLOEXEC)
-        linux.setns(descriptor, linux.CLONE_NEWNET)
-        os.close(descriptor)
-    else:
-        context.control().refresh()
-        namespaces.enter(context.control().pid())
+
+    def execute() -> int:
+        os.environ["PATH"] = namespaces.search_path()
+        os.execvp(command[0], list(command))
+
+    def on_the_host(pid: int) -> int:
+        namespaces.enter(pid)
         os.chdir("/")
         if Path(ADMIN).exists() and not os.environ.get("KUBECONFIG", "").startswith(ETC):
             os.environ["KUBECONFIG"] = ADMIN  # the caller's has the address of the API on the machine
-    os.environ["PATH"] = namespaces.search_path()
+        return _in_a_child(command[0], execute)
+
+    if context.arguments.host == ROUTER:
+        namespaces.enter_network(context.state.router_netns)
+        return _in_a_child(command[0], execute)
+    context.control().refresh()
+    pid = context.control().pid()
+    # This process keeps the machine's files: after sudo, it has some to give back to the user.
+    return _in_a_child(context.arguments.host, lambda: on_the_host(pid))
+
+
+def _in_a_child(name: str, work: Callable[[], int]) -> int:
+    """The exit code of a child that does `work`. The terminal's signals are for the child."""
     pid = os.fork()
     if pid == 0:
+        code = 127
         try:
-            os.execvp(command[0], list(command))
+            code = work()
         except OSError as error:
-            print(f"{command[0]}: {error.strerror}", file=sys.stderr)
-            os._exit(127)
+            print(f"{name}: {error.strerror}", file=sys.stderr)
+        finally:
+            os._exit(code)
     for number in (signal.SIGINT, signal.SIGQUIT):
         signal.signal(number, signal.SIG_IGN)
     return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) & 0xFF
