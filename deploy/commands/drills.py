@@ -104,6 +104,7 @@ def _entries(context: Context, drills: list[Drill]) -> Iterator[dict[str, Any]]:
             "level": each.level,
             "area": each.area,
             "title": each.title,
+            "asks": bool(each.asks),
             "progress": best["result"],
             "hints": best["hints"] if best["result"] == REPAIRED else None,
             "running": current is not None and not current.is_secret and current.name == each.name,

@@ -82,7 +82,7 @@ node_works() { node_is True && kubectl get --raw "/api/v1/nodes/$WORKER/proxy/he
 api_works() { kubectl get --raw /readyz --request-timeout=5s ${1:+"--server=https://$1:6443"} > /dev/null; }
 
 # writes: the API stores a change.
-writes() { kubectl annotate namespace "$NS" --overwrite --request-timeout=10s "checked=$(date +%s%N)"; }
+writes() { kubectl annotate namespace "$NS" --overwrite --request-timeout=20s "checked=$(date +%s%N)"; }
 
 # listens PORT: a daemon of this host listens on the TCP port.
 listens() { grep -Eq ":$(printf %04X "$1") [0-9A-F:]+ 0A " /proc/net/tcp*; }

@@ -28,7 +28,7 @@ Row = tuple[str, ...]
 # Whether a row of a section shows a part that works. A cluster works without the units of the router.
 WORKS: Mapping[str, Callable[[Row], bool]] = {
     "units": lambda row: row[3] == "running" or row[0] == ROUTER,
-    "members": lambda row: row[2] != "-",
+    "members": lambda row: row[2] != "-" and "alarm:" not in row[-1],
     "apiservers": lambda row: row[2] == "ready",
     "nodes": lambda row: row[1] == "Ready",
 }

@@ -157,6 +157,7 @@ def test_without_a_cluster_scripts_are_told_so(run: Run, tmp_path: Path) -> None
         ("units", ("worker-0", "", "kubelet", "waiting"), None, "degraded"),
         ("units", ("router", "", "gateway", "waiting"), None, "healthy"),
         ("members", ("controller-0", "-", "-"), None, "degraded"),
+        ("members", ("controller-0", "1", "leader", "9 KiB; memberID:1 alarm:NOSPACE"), None, "degraded"),
         ("apiservers", ("controller-0", "", "500 etcd"), None, "degraded"),
         ("nodes", ("worker-0", "NotReady"), None, "degraded"),
         ("pods", ("default", "Failed", "1"), Finding("disk", False, "little", fatal=False), "healthy"),
