@@ -46,8 +46,16 @@ def log_out(base: Path) -> None:
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):
             iface = (session / "ifacename").read_text().strip()
             if iface.startswith("kubelet-") and (base / RECORDS / iface).is_dir():
-                argv = ["iscsiadm", "-m", "session", "-r", session.name.removeprefix("session"), "--logout"]
-                subprocess.run(argv, capture_output=True, timeout=LOGOUT_SECONDS, check=False)
+                # iscsiadm wants a record of the session's interface, and only the host has one.
+                _iscsiadm("iface", "-I", iface, "-o", "new")
+                try:
+                    _iscsiadm("session", "-r", session.name.removeprefix("session"), "--logout")
+                finally:
+                    _iscsiadm("iface", "-I", iface, "-o", "delete")
+
+
+def _iscsiadm(*words: str) -> None:
+    subprocess.run(["iscsiadm", "-m", *words], capture_output=True, timeout=LOGOUT_SECONDS, check=False)
 
 
 def leave_nfs() -> None:
