@@ -152,7 +152,8 @@ def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> No
     if not mine or not any(member_id(member.peer_urls, token) == member.id for member in members.values()):
         raise ConfigurationError(
             f"the data directory belongs to member {identity.member_id:x} of cluster {identity.cluster_id:x},"
-            f" not to member {given.identity.member_id:x} of cluster {given.identity.cluster_id:x}"
+            f" not to member {given.identity.member_id:x} of cluster {given.identity.cluster_id:x};"
+            " if it was restored with other flags, start it with --initial-cluster-state=existing"
         )
 
 

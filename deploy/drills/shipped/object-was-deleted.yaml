@@ -21,7 +21,7 @@ check:
 hints:
   - A restore makes a new store with the old content. Stop kube-apiserver and then etcd on all controllers, and move /var/lib/etcd away.
   - On a host, `hardway etcd snapshot restore --help` shows the tool. Clients remember newer revisions, so you need --bump-revision and --mark-compacted.
-  - Restore on $CONTROLLER, with only itself in --initial-cluster, and start it. Add the others one by one with `etcdctl member add`, and start each with --initial-cluster-state=existing. Start the API servers last.
+  - Restore on $CONTROLLER, with only itself in --initial-cluster and with the --initial-cluster-token of its unit, and start it. Add the others one by one with `etcdctl member add`, and start each with --initial-cluster-state=existing. Start the API servers last.
 solve:
   - controllers: systemctl stop kube-apiserver
   - controllers: |
@@ -29,7 +29,8 @@ solve:
       mv /var/lib/etcd /var/lib/$NS-etcd-old
   - controller: |
       python -m deploy.etcdtools etcd snapshot restore /var/lib/$NS-backup.db --data-dir /var/lib/etcd --name $HOST \
-        --initial-cluster $HOST=https://$ADDRESS:2380 --bump-revision 1000000 --mark-compacted
+        --initial-cluster $HOST=https://$ADDRESS:2380 --bump-revision 1000000 --mark-compacted \
+        $(grep -o -- '--initial-cluster-token=[^ ]*' /etc/systemd/system/etcdlite.service)
       systemctl start etcd
   - other-controllers: |
       until etcdctl --endpoints=https://$CONTROLLER_ADDRESS:2379 member add $HOST --peer-urls=https://$ADDRESS:2380 2> /dev/null; do sleep 2; done
@@ -48,7 +49,8 @@ reset:
         systemctl stop etcd
         [ ! -e /var/lib/etcd ] || mv /var/lib/etcd /var/lib/etcd-before-$(date +%s)
         python -m deploy.etcdtools etcd snapshot restore /var/lib/$NS-backup.db --data-dir /var/lib/etcd --name $HOST \
-          --initial-cluster $HOST=https://$ADDRESS:2380 --bump-revision 2000000 --mark-compacted
+          --initial-cluster $HOST=https://$ADDRESS:2380 --bump-revision 2000000 --mark-compacted \
+          $(grep -o -- '--initial-cluster-token=[^ ]*' /etc/systemd/system/etcdlite.service)
         systemctl start etcd
       fi
       lead_store
