@@ -111,7 +111,9 @@ async def _listed(informer: Informer) -> None:
 
 def served_version(definition: Object | None) -> str:
     """The version in which to read the objects of a CRD, or "". Pure."""
-    if definition is None or o.condition_status(definition, "Established") != "True":
+    if definition is None or o.is_terminating(definition):
+        return ""
+    if o.condition_status(definition, "Established") != "True":
         return ""
     served = {each["name"] for each in o.spec(definition)["versions"] if each.get("served")}
     return next((version for version in VERSIONS if version in served), "")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import tempfile
+import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -81,6 +82,20 @@ def run_a_pod(lab: Lab) -> None:
     lab.kubectl("delete", "pod", "web", "--now", "--timeout=60s")
 
 
+def serve_an_ingress(lab: Lab) -> None:
+    """The machine and a pod reach it."""
+    serving = "echo hello > /var/www/index.html; exec httpd -f -p 8080 -h /var/www"
+    lab.kubectl("run", "site", "--image=busybox:1.35", "--port=8080", "--expose", "--", "sh", "-c", serving)
+    lab.kubectl("create", "ingress", "site", "--rule=/*=site:8080")
+    eventually("an address", lambda: lab.get("ingress", "site")["status"]["loadBalancer"]["ingress"], 180)
+    url = lab.hardway("open", "ingress/site", "--url").strip()
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=30) as answer:
+        assert answer.read() == b"hello\n"
+    address = lab.get("ingress", "site")["status"]["loadBalancer"]["ingress"][0]["ip"]
+    fetch = ("wget", "-q", "-T", "5", "-O", "-", f"http://{address}/")
+    eventually("a pod reaches it", lambda: lab.kubectl("exec", "site", "--", *fetch) == "hello\n")
+
+
 @pytest.mark.embedded
 def test_without_containerd() -> None:
     """containerd and the CNI plugins are missing, so `auto` selects the embedded runtime."""
@@ -90,6 +105,7 @@ def test_without_containerd() -> None:
         assert "limits are not enforced" not in said
         assert ", 0 failed" in lab.hardway("smoke", timeout=400)
         run_a_pod(lab)
+        serve_an_ingress(lab)
 
 
 @pytest.mark.rootless
@@ -103,4 +119,5 @@ def test_without_root() -> None:
         assert "users are not told apart" in annotations["hardway.dev/not-isolated"]
         assert ", 0 failed" in lab.hardway("smoke", timeout=400)
         run_a_pod(lab)
+        serve_an_ingress(lab)
         assert "worker-1" in lab.hardway("status")

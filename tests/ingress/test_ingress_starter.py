@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from apimachinery import objects as o
-from controllers.ingress import classes, starter
+from controllers.ingress import classes, starter, watching
 from controllers.ingress.entrances import FALLBACK_SECRET, NAME, NAMESPACE
 from deploy import addons
 from kubeclient import resources as r
@@ -92,3 +92,21 @@ def test_nothing_of_others_is_touched(world: World, installed: bool) -> None:
         assert world.api.revision == before
 
     run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("served", "established", "metadata", "version"),
+    [
+        ({"v1beta1": True, "v1": True}, "True", {}, "v1"),
+        ({"v1beta1": True, "v1": False}, "True", {}, "v1beta1"),
+        ({"v1alpha2": True}, "True", {}, ""),
+        ({"v1": True}, "False", {}, ""),
+        ({"v1": True}, "True", {"deletionTimestamp": "2026-01-01T00:00:00Z"}, ""),
+    ],
+)
+def test_a_kind_is_followed_while_its_crd_serves_it(
+    served: dict[str, bool], established: str, metadata: dict[str, str], version: str
+) -> None:
+    spec = {"versions": [{"name": name, "served": value} for name, value in served.items()]}
+    status = {"conditions": [{"type": "Established", "status": established}]}
+    assert watching.served_version({"metadata": metadata, "spec": spec, "status": status}) == version
