@@ -32,6 +32,8 @@ DAEMONS_PACKAGES = (
 DAEMONS_MODULES = (
     *("apiserver.app", "cloudcontroller.app", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
+    # The apiserver imports these at their first use. grpcio has 19 MB, and only an external signer needs it.
+    *("componentbase.streams.websocket", "nacl.secret"),
 )
 # The programs that the manifests of static pods name, with their packages.
 DAEMONS_PROGRAMS = {

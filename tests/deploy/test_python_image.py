@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.util
+import re
 import subprocess
 from pathlib import Path
 
@@ -10,8 +11,10 @@ import pytest
 
 from deploy.images import python
 from deploy.images.oci import write_layer
+from deploy.images.standard import DAEMONS_MODULES, DAEMONS_PACKAGES
 
 ROOT = Path(python.__file__).resolve().parents[2]
+IMPORT = re.compile(r"^ *(?:from|import) (\w+)", re.MULTILINE)
 LDD = """\
 	linux-vdso.so.1 (0x00007ffd)
 	libpython3.11.so.1.0 => /opt/py/lib/libpython3.11.so.1.0 (0x00007f01)
@@ -53,6 +56,17 @@ def test_what_is_imported_late_is_packed_too() -> None:
     names = {path.name for path in python.with_requirements([site / "httpx"])}
     assert {"httpx", "httpcore", "h11", "anyio", "certifi", "idna"} <= names
     assert not any(name.endswith(".dist-info") for name in names)
+
+
+@pytest.mark.slow
+def test_the_image_of_static_pods_has_each_library_that_a_function_imports() -> None:
+    sources = (file for package in DAEMONS_PACKAGES for file in (ROOT / package).rglob("*.py"))
+    imported = {name for file in sources for name in IMPORT.findall(file.read_text())}
+    sites = python.site_directories()
+    libraries = {name for name in imported if any((site / name).is_dir() for site in sites)}
+    loaded = python.loaded_files(["clusterdns.app", *DAEMONS_MODULES], ROOT)
+    packed = {path.name for path in python.with_requirements(python.top_level(loaded, sites))}
+    assert libraries - packed == {"grpc"}
 
 
 def test_a_module_that_cannot_be_imported_is_named() -> None:
