@@ -343,7 +343,11 @@ def fingerprint(packages: Sequence[str], root: Path) -> str:
         for path in sorted(path for path in (root / package).rglob("*") if path.suffix in SOURCES):
             digest.update(str(path.relative_to(root)).encode())
             digest.update(path.read_bytes())
-    for path in (Path(__file__), Path(titles.__file__), *map(Path(__file__).with_name, ("elf.py", "oci.py"))):
+    for path in (
+        Path(__file__),
+        Path(titles.__file__),
+        *map(Path(__file__).with_name, ("elf.py", "oci.py", "standard.py")),
+    ):
         digest.update(path.read_bytes())
     return digest.hexdigest()[:12]
 
