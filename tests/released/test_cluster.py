@@ -105,6 +105,7 @@ def test_its_state_and_its_backup_open(release: Version, lab: Lab) -> None:
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(lab))
     assert served - routes(lab) <= {UNLISTED}
     lab.kubectl("get", "--raw", f"/apis/{UNLISTED}/mutatingadmissionpolicies")
+    assert lab.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
     run_its_blocks(release, lab)
 
     if has_backups:
