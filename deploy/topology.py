@@ -18,6 +18,7 @@ from typing import Any
 from apimachinery import yamldoc
 from apimachinery.userfiles.nodes import Invalid, Node, content_of, reading
 from deploy.topologyfields import MACHINE, SHORT_NAME, TOPOLOGY, UNITS, USUAL_PODS
+from kubeproxy.config import USUAL_SCHEDULER
 from pki.layout import ClusterNames
 
 OUTSIDE_VARIABLE = "HARDWAY_OUTSIDE"
@@ -63,7 +64,7 @@ class Network:
     cluster_dns: str
     cluster_domain: str
     proxy_mode: str = "nftables"  # KubeProxyConfiguration.mode
-    ipvs_scheduler: str = "rr"
+    ipvs_scheduler: str = USUAL_SCHEDULER
     pod_network: str = "routes"  # of POD_NETWORKS
     load_balancers: ipaddress.IPv4Network | None = None  # addresses for Services of type LoadBalancer
     # what pods and hosts can reach outside the lab: the same as the machine, or none

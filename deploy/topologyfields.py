@@ -24,7 +24,7 @@ from apimachinery.userfiles.shapes import (
     Whole,
     wrong,
 )
-from kubeproxy.config import SCHEDULERS
+from kubeproxy.config import SCHEDULERS, USUAL_SCHEDULER
 
 RUNTIMES = ("auto", "containerd", "embedded")
 CONTROL_PLANES = ("units", "pods")
@@ -160,7 +160,7 @@ NETWORK = Record(
           "loopback that depends on `name`: 127.240.1.0/27 for `lab`."),
     Field("proxyMode", Choice(PROXY_MODES), "nftables",
           meaning="How kube-proxy forwards the packets of Services."),
-    Field("ipvsScheduler", Choice(SCHEDULERS), "rr",
+    Field("ipvsScheduler", Choice(SCHEDULERS), USUAL_SCHEDULER,
           meaning="How [IPVS](nodes.md#ipvs) chooses an endpoint, with `proxyMode: ipvs`."),
     Field("podNetwork", Choice(POD_NETWORKS), "routes",
           meaning="The way between the pods of two nodes. `overlay` puts their packets into UDP (VXLAN)."),

@@ -19,10 +19,13 @@ class ConfigError(ValueError):
     """The configuration is unusable; the text names the field."""
 
 
+USUAL_SCHEDULER = "rr"
+
+
 class IpvsOptions(NamedTuple):
     """The settings of mode ipvs. `timeouts` are the seconds of idle TCP, closed TCP and UDP, or 0."""
 
-    scheduler: str = "rr"
+    scheduler: str = USUAL_SCHEDULER
     strict_arp: bool = False
     timeouts: tuple[int, ...] = (0, 0, 0)
 
@@ -122,7 +125,7 @@ def parse(document: Any) -> Config:
 
 
 def _ipvs(section: Mapping[str, Any]) -> IpvsOptions:
-    scheduler = section.get("scheduler") or IpvsOptions().scheduler
+    scheduler = section.get("scheduler") or USUAL_SCHEDULER
     if scheduler not in SCHEDULERS:
         raise ConfigError(f"ipvs.scheduler: {scheduler!r} is not supported, only {', '.join(SCHEDULERS)} are")
     timeouts = tuple(math.ceil(_duration(section, f"ipvs.{name}", 0)) for name in _TIMEOUTS)

@@ -190,7 +190,7 @@ def sandbox_config(
                 node.cgroup_root, metadata["uid"], resources.qos_class(spec)
             ),
             security_context=sandbox_security(spec, users, privileged=privileged),
-            sysctls={sysctl["name"]: sysctl["value"] for sysctl in sysctls},
+            sysctls={sysctl["name"]: sysctl.get("value", "") for sysctl in sysctls},
         ),
     )
 

@@ -11,9 +11,10 @@ from typing import Any
 
 from kubelet.objects.payload import CONTENT_KINDS, VolumeError
 from kubelet.pods.placement import any_term
+from kubelet.volumes.intree.plugins import PLUGINS
 
 Object = Mapping[str, Any]
-SOURCES = ("local", "hostPath", "csi", "nfs", "iscsi")
+SOURCES = ("hostPath", "csi", *PLUGINS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +77,7 @@ def backing(claim: Object, volume: Object | None, name: str, labels: Mapping[str
     if not reachable(spec, labels):
         raise VolumeError(f'PV "{name}": no matching NodeSelectorTerms: the volume is on another node')
     if kind := next((kind for kind in SOURCES if kind in spec), None):
-        if block and kind in ("hostPath", "nfs"):
+        if block and not (kind == "csi" or (kind in PLUGINS and PLUGINS[kind].device)):
             raise VolumeError(f"volumeMode Block is not supported for {kind} volumes")
         return Backing(kind, spec[kind], name, tuple(spec.get("mountOptions") or ()), block)
     kinds = sorted(key for key in spec if isinstance(spec[key], Mapping) and key not in _NOT_SOURCES)

@@ -28,8 +28,8 @@ from kubelet.volumes import claims, host, selinux
 from kubelet.volumes.csi import model
 from kubelet.volumes.csi.volumes import CsiVolumes
 from kubelet.volumes.expansion import Grow
-from kubelet.volumes.intree import iscsi
-from kubelet.volumes.intree.volumes import PLUGINS, InTreeVolumes, Wanted
+from kubelet.volumes.intree.plugins import PLUGINS
+from kubelet.volumes.intree.volumes import InTreeVolumes, Wanted
 
 log = logging.getLogger(__name__)
 
@@ -42,7 +42,8 @@ OWN_DIRECTORIES = {
     "projected": "projected",
 }
 """The volumes that live in the pod's directory, with the names that Kubernetes gives them there."""
-SUPPORTED = (*OWN_DIRECTORIES, "hostPath", "persistentVolumeClaim", "ephemeral", "csi", "nfs", "iscsi")
+IN_TREE = tuple(kind for kind, plugin in PLUGINS.items() if plugin.inline)
+SUPPORTED = (*OWN_DIRECTORIES, *IN_TREE, "hostPath", "persistentVolumeClaim", "ephemeral", "csi")
 CSI, HOST_PATH, LOCAL = "kubernetes.io/csi", "kubernetes.io/host-path", "kubernetes.io/local-volume"
 SUB_PATHS = "volume-subpaths"
 """The directory of a pod for subPath mounts. Each belongs to one container."""
@@ -181,7 +182,7 @@ class VolumeManager:
             return await asyncio.to_thread(host.check_host_path, volume["hostPath"]), HOST_PATH
         if kind in ("persistentVolumeClaim", "ephemeral"):
             return await self._claimed(pod, volume, held)
-        if kind in PLUGINS:
+        if kind in IN_TREE:
             return await self._without_driver(pod, volume, claims.Backing(kind, volume[kind]))
         if kind == "csi":
             return await self._mount(pod, model.inline(pod, volume)), CSI
@@ -245,8 +246,8 @@ class VolumeManager:
             return await self._mount(pod, model.persistent(persistent, read_only=read_only, label=label)), CSI
         if found.kind == "hostPath":
             return await asyncio.to_thread(host.check_host_path, found.source), HOST_PATH
-        if found.kind == "iscsi" and self._csi is not None:
-            unique = iscsi.unique_name(found.source)
+        if (name_of := PLUGINS[found.kind].unique_name) and self._csi is not None:
+            unique = name_of(found.source)
             await self._csi.attachments.until_attached(pod["metadata"]["uid"], found.name, unique)
         path = Path(found.source.get("path", ""))
         if found.kind != "local" or found.block or await asyncio.to_thread(path.is_block_device):
@@ -267,7 +268,7 @@ class VolumeManager:
         wanted = Wanted(
             pod["metadata"]["uid"], name, found, name in claims.read_only(pod["spec"]), security, secret
         )
-        return await self._in_tree.set_up(wanted), f"kubernetes.io/{PLUGINS[found.kind]}"
+        return await self._in_tree.set_up(wanted), f"kubernetes.io/{PLUGINS[found.kind].name}"
 
     async def growers(self) -> dict[str, Grow]:
         """The functions that expand volumes in use, by the names of their PersistentVolumes."""

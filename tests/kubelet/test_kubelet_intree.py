@@ -19,6 +19,7 @@ from kubelet.volumes.expansion import has_grown
 from kubelet.volumes.intree import disks, iscsi, nfs, tools
 from kubelet.volumes.intree.volumes import InTreeVolumes, Wanted
 from tests.kubelet.builders import container
+from tests.kubelet.test_kubelet_volumes import in_own_mounts
 from tests.kubelet.world import World
 
 TARGET = {"targetPortal": "192.0.2.1", "iqn": "iqn.2026-01.test:a", "lun": 1}
@@ -104,6 +105,32 @@ def test_other_disks_are_left_as_they_are(
     with pytest.raises(OSError, match=complaint):
         disks.mount(Path("/dev/null"), kind, options, tmp_path / "v", ())
     assert programs.lines == programs.having("blkid")
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root", "/dev/loop-control", "mkfs.ext4")
+def test_two_pods_share_a_local_disk_and_its_files_stay(tmp_path: Path) -> None:
+    (tmp_path / "disk").write_bytes(bytes(8 << 20))
+    device = tools.run("losetup", "--find", "--show", tmp_path / "disk").strip()
+    backing = Backing("local", {"path": device}, "pv")
+
+    async def scenario() -> None:
+        volumes = InTreeVolumes(tmp_path, "n")
+        writer = await volumes.set_up(Wanted("one", "v", backing, False, {"fsGroup": 77}, {}))
+        (writer / "file").write_text("kept")
+        reader = await volumes.set_up(wanted("two", backing, read_only=True))
+        assert (reader / "file").stat().st_gid == 77 and list(volumes.growers()) == ["pv"]
+        with pytest.raises(OSError, match="Read-only"):
+            (reader / "new").touch()
+        for uid in ("one", "two"):
+            await volumes.tear_down(uid)
+        assert not writer.exists() and not volumes.growers()
+        assert (await volumes.set_up(wanted("three", backing)) / "file").read_text() == "kept"
+
+    try:
+        in_own_mounts(lambda: asyncio.run(scenario()))
+    finally:
+        tools.run("losetup", "--detach", device)
 
 
 def test_a_session_lasts_until_its_last_pod_has_ended(tmp_path: Path, programs: Programs) -> None:

@@ -6,10 +6,18 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from kubelet.volumes.intree.tools import ToolError, run
+from kubelet.volumes.intree.tools import Source, ToolError, Use, run
 
 USUAL = "ext4"
 NOTHING_FOUND = 2  # blkid(8)
+
+
+def local(source: Source, use: Use) -> Path:
+    """The device of a local volume."""
+    path = Path(source["path"])
+    if not path.is_block_device():
+        raise ToolError(f'path "{path}" {"is not a block device" if path.exists() else "does not exist"}')
+    return path.resolve()
 
 
 def content(device: Path) -> str:
@@ -30,7 +38,6 @@ def mount(device: Path, wanted: str, options: Sequence[str], place: Path, others
     """
     if not re.fullmatch(r"[a-z0-9]*", wanted):
         raise ToolError(f"fsType {wanted!r} is not the name of a file system")
-    place.mkdir(mode=0o750, parents=True, exist_ok=True)
     shared = next((each for each in others if each.stat().st_dev == device.stat().st_rdev), None)
     if shared is not None and "ro" in options:  # the kernel refuses that beside a mount for writing
         run("mount", "--bind", "--read-only", shared, place)
@@ -45,6 +52,11 @@ def mount(device: Path, wanted: str, options: Sequence[str], place: Path, others
         raise ToolError(f"{device} has {kind}, not {wanted}")
     access = "--read-only" if "ro" in options else "--read-write"  # `mount` must not fall back by itself
     run("mount", access, "--types", kind, "--options", ",".join(options) or "defaults", device, place)
+
+
+def unmount(place: Path) -> None:
+    """Unmount a file system, and wait until all of it is written."""
+    run("umount", place)
 
 
 def grow(device: Path, place: Path) -> None:

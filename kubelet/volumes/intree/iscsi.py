@@ -13,11 +13,10 @@ import re
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
-from kubelet.volumes.intree.tools import ToolError, run
+from kubelet.volumes.intree.tools import Source, ToolError, Use, run
 
-Source = Mapping[str, Any]
+MACHINE_ID = Path("/etc/machine-id")
 SESSIONS = Path("/sys/class/iscsi_session")
 DEVICES = Path("/dev")
 PORT = 3260
@@ -45,8 +44,16 @@ def iface_of(source: Source, node: str) -> str:
     return f"kubelet-{hashlib.sha256(text.encode()).hexdigest()[:16]}"
 
 
+def device(source: Source, use: Use) -> Path:
+    """The block device of a volume."""
+    machine = MACHINE_ID.read_text() if MACHINE_ID.exists() else ""
+    iface = iface_of(source, f"{machine}{use.node}")
+    with use.lock(iface):
+        return connect(source, use.secret, use.folder / iface / use.uid)
+
+
 def connect(source: Source, secret: Mapping[str, str], mark: Path) -> Path:
-    """The block device of a volume. `mark` is the pod's file in the folder of the interface record."""
+    """Log in if necessary, and find the device. `mark` is the pod's file for the session."""
     if (source.get("iscsiInterface") or "default") != "default":
         raise ToolError(f"iscsiInterface {source['iscsiInterface']!r} is not supported, only default is")
     for name in (*portals(source), source["iqn"], source.get("initiatorName") or "none"):
@@ -61,8 +68,8 @@ def connect(source: Source, secret: Mapping[str, str], mark: Path) -> Path:
         run("iscsiadm", "-m", "session", "-r", _number(session), "--rescan")
     until = time.monotonic() + SCAN_SECONDS
     while time.monotonic() < until:
-        if (session := _session(iface)) and (device := _device(session, lun)):
-            return device
+        if (session := _session(iface)) and (found := _device(session, lun)):
+            return found
         time.sleep(0.2)
     raise ToolError(f"target {source['iqn']} has no disk with LUN {lun}")
 

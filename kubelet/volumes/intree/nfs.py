@@ -4,23 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
-from kubelet.volumes.intree.tools import ToolError, is_mounted, run
+from kubelet.volumes.intree.tools import Source, ToolError, is_mounted, run
 
 MOUNT_SECONDS = 30.0  # the end of a pod waits for its mounts
 UNMOUNT_SECONDS = 10.0
 
 
-def mount(source: Mapping[str, Any], options: Sequence[str], place: Path) -> None:
-    """Mount an export at `place`, unless that was done."""
-    if is_mounted(place):
-        return
+def mount(source: Source, options: Sequence[str], place: Path) -> None:
+    """Mount an export at `place`."""
     if str(source["server"]).startswith("-"):
         raise ToolError(f"nfs.server {source['server']!r} is no name of a host")
-    place.mkdir(mode=0o750, parents=True, exist_ok=True)
     # The kubelet repeats a failed mount itself. One in the background would outlive its pod.
     chosen = ",".join([*options, "fg", "retry=0"])
     try:

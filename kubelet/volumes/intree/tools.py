@@ -1,13 +1,16 @@
-"""Runs the node's programs for storage. Blocking."""
+"""The ground that all plugins share: their arguments, and the node's programs. Blocking."""
 
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Collection
+import threading
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
+from typing import Any, NamedTuple
 
 from componentbase.mounted import mounted_below
 
+Source = Mapping[str, Any]
 LONGEST = 120.0  # seconds for a program, as in Kubernetes
 PACKAGES = {
     "mount.nfs": "nfs-common",
@@ -18,6 +21,16 @@ PACKAGES = {
     "mkfs.xfs": "xfsprogs",
     "xfs_growfs": "xfsprogs",
 }
+
+
+class Use(NamedTuple):
+    """The pod `uid` uses a volume on `node`. `folder` is the plugin's own. `lock` gives a lock by name."""
+
+    uid: str
+    node: str
+    folder: Path
+    secret: Mapping[str, str]
+    lock: Callable[[str], threading.Lock]
 
 
 class ToolError(OSError):

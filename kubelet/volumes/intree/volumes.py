@@ -1,4 +1,4 @@
-"""Sets up and removes the NFS, iSCSI and block volumes of pods.
+"""Sets up and removes the volumes of `plugins`.
 
 Each pod has a mount of its own, `<root>/pods/<uid>/volumes/kubernetes.io~<plugin>/<volume>`. A server or a
 disk may stop answering at any time, so all work runs apart from the kubelet's other threads.
@@ -22,12 +22,10 @@ from kubelet.objects.payload import VolumeError
 from kubelet.volumes import host
 from kubelet.volumes.claims import Backing
 from kubelet.volumes.expansion import Grow
-from kubelet.volumes.intree import disks, iscsi, nfs, tools
+from kubelet.volumes.intree import disks, tools
+from kubelet.volumes.intree.plugins import PLUGINS, Plugin
 
 Object = Mapping[str, Any]
-PLUGINS = {"nfs": "nfs", "iscsi": "iscsi", "local": "local-volume"}
-"""The sources of these volumes, with the names of their plugins in Kubernetes."""
-MACHINE_ID = Path("/etc/machine-id")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +51,6 @@ class InTreeVolumes:
 
     def __init__(self, root: Path, node: str) -> None:
         self._root, self._node = root, node
-        self._sessions = root / "plugins/kubernetes.io/iscsi"
         self._apart = Apart(tools.LONGEST)
         self._locks: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
         self._guard = threading.Lock()
@@ -61,58 +58,58 @@ class InTreeVolumes:
 
     async def set_up(self, wanted: Wanted) -> Path:
         """The directory of a volume; for a raw one, its device. Raises `VolumeError`, OSError."""
-        backing = wanted.backing
+        backing, plugin = wanted.backing, PLUGINS[wanted.backing.kind]
         if backing.block and backing.source.get("readOnly") and not wanted.read_only:
             raise VolumeError("a read-only raw block volume needs `readOnly: true` in the pod too")
-        place = await self._apart.call(wanted.uid, f"mount of {wanted.name}", partial(self._set_up, wanted))
-        if backing.kind == "local":
+        work = partial(self._set_up, wanted, plugin)
+        place = await self._apart.call(wanted.uid, f"mount of {wanted.name}", work)
+        if plugin.grows:
             self._local[wanted.uid, backing.name] = partial(self._grow, wanted, place)
         return place
 
-    def _set_up(self, wanted: Wanted) -> Path:
-        backing = wanted.backing
-        place = self._folder(wanted.uid, backing.kind) / wanted.name
-        if backing.kind == "nfs":
-            nfs.mount(backing.source, wanted.options, place)
-            return place
-        device = self._connect(wanted) if backing.kind == "iscsi" else _local_device(backing)
-        if backing.block:
+    def _set_up(self, wanted: Wanted, plugin: Plugin) -> Path:
+        source, place = wanted.backing.source, self._folder(wanted.uid, plugin) / wanted.name
+        use = tools.Use(wanted.uid, self._node, self._own(plugin), wanted.secret, self._lock)
+        device = plugin.device(source, use) if plugin.device else None
+        if device is not None and wanted.backing.block:
             return device
-        fresh = not tools.is_mounted(place)
+        if fresh := not tools.is_mounted(place):
+            place.mkdir(mode=0o750, parents=True, exist_ok=True)
+        if fresh and plugin.mount is not None:
+            plugin.mount(source, wanted.options, place)
+        if device is None:  # as in Kubernetes, the files of a server keep their group
+            return place
         if fresh:
             with self._lock(str(device)):
-                kind = backing.source.get("fsType") or ""
-                disks.mount(device, kind, wanted.options, place, self._mounts("*", backing.kind))
+                kind = source.get("fsType") or ""
+                disks.mount(device, kind, wanted.options, place, self._mounts("*", plugin))
         group, policy = wanted.security.get("fsGroup"), wanted.security.get("fsGroupChangePolicy")
         if group is not None and "ro" not in wanted.options:
             host.give_to_group(place, group, always=fresh and policy != "OnRootMismatch")
         return place
 
-    def _connect(self, wanted: Wanted) -> Path:
-        machine = MACHINE_ID.read_text() if MACHINE_ID.exists() else ""
-        iface = iscsi.iface_of(wanted.backing.source, f"{machine}{self._node}")
-        with self._lock(iface):
-            return iscsi.connect(wanted.backing.source, wanted.secret, self._sessions / iface / wanted.uid)
+    def _own(self, plugin: Plugin) -> Path:
+        return self._root / "plugins" / "kubernetes.io" / plugin.name
 
     def _lock(self, name: str) -> threading.Lock:
         """The lock for a device or a session, which pods share."""
         with self._guard:
             return self._locks.setdefault(name, threading.Lock())
 
-    def _folder(self, uid: str, kind: str) -> Path:
-        return self._root / "pods" / uid / "volumes" / f"kubernetes.io~{PLUGINS[kind]}"
+    def _folder(self, uid: str, plugin: Plugin) -> Path:
+        return self._root / "pods" / uid / "volumes" / f"kubernetes.io~{plugin.name}"
 
-    def _places(self, uid: str, kind: str) -> list[Path]:
+    def _places(self, uid: str, plugin: Plugin) -> list[Path]:
         """The mount points of a pod, or with "*" of all. Listing their folder does not touch them."""
-        folders = self._root.glob(str(self._folder(uid, kind).relative_to(self._root)))
+        folders = self._root.glob(str(self._folder(uid, plugin).relative_to(self._root)))
         found = []
         for folder in folders:
             with contextlib.suppress(FileNotFoundError):
                 found += [folder / name for name in os.listdir(folder)]  # noqa: PTH208
         return found
 
-    def _mounts(self, uid: str, kind: str) -> list[Path]:
-        return [place for place in self._places(uid, kind) if tools.is_mounted(place)]
+    def _mounts(self, uid: str, plugin: Plugin) -> list[Path]:
+        return [place for place in self._places(uid, plugin) if tools.is_mounted(place)]
 
     def growers(self) -> dict[str, Grow]:
         """The functions that expand local volumes, by the names of their PersistentVolumes."""
@@ -131,22 +128,19 @@ class InTreeVolumes:
         if await asyncio.to_thread(self._has_any, uid):
             await self._apart.call(uid, "unmounting", partial(self._tear_down, uid))
 
+    def _marks(self, uid: str, plugin: Plugin) -> list[Path]:
+        return list(self._own(plugin).glob(f"*/{uid}")) if plugin.release else []
+
     def _has_any(self, uid: str) -> bool:
-        return any(self._places(uid, kind) for kind in PLUGINS) or any(self._sessions.glob(f"*/{uid}"))
+        return any(self._places(uid, each) or self._marks(uid, each) for each in PLUGINS.values())
 
     def _tear_down(self, uid: str) -> None:
-        for kind in PLUGINS:
-            for place in self._mounts(uid, kind):
-                nfs.unmount(place) if kind == "nfs" else tools.run("umount", place)
-            for place in self._places(uid, kind):
+        for plugin in PLUGINS.values():
+            for place in self._mounts(uid, plugin):
+                plugin.unmount(place)
+            for place in self._places(uid, plugin):
                 place.rmdir()  # it fails where a volume is still mounted, so no data is deleted
-        for mark in list(self._sessions.glob(f"*/{uid}")):
-            with self._lock(mark.parent.name):
-                iscsi.disconnect(mark)
-
-
-def _local_device(backing: Backing) -> Path:
-    path = Path(backing.source["path"])
-    if not path.is_block_device():
-        raise VolumeError(f'path "{path}" {"is not a block device" if path.exists() else "does not exist"}')
-    return path.resolve()
+            for mark in self._marks(uid, plugin):
+                assert plugin.release is not None
+                with self._lock(mark.parent.name):
+                    plugin.release(mark)
