@@ -55,7 +55,9 @@ def claim(world: World, obj: Object) -> Chain:
         if world.lacks(PERSISTENTVOLUMES, "", name):
             return [Step(obj, f"Its volume {name} does not exist", by.BINDER)]
         words = said(world.warnings(obj))
-        return [Step(obj, f"It is not bound to its volume {name}", by.BINDER, words, passing=not words)]
+        named = world.get(PERSISTENTVOLUMES, "", name)
+        step = Step(obj, f"It is not bound to its volume {name}", by.BINDER, words, passing=not words)
+        return [step, *(world.why(named) if named else ())]
     name = spec.get("storageClassName") or ""
     storage_class = world.get(STORAGECLASSES, "", name)
     if storage_class is None or storage_class["provisioner"] == "kubernetes.io/no-provisioner":
@@ -132,7 +134,8 @@ def volume(world: World, obj: Object) -> Chain:
     status = o.status(obj)
     if status.get("phase") == "Released":
         advice = "Delete the volume, or remove its `spec.claimRef` to offer it again with its data."
-        return [Step(obj, "Its claim is gone, and it is kept", by.BINDER, said(world.warnings(obj)), advice)]
+        title = "It is Released: its claim is gone, and it is kept"
+        return [Step(obj, title, by.BINDER, said(world.warnings(obj)), advice)]
     if status.get("phase") == "Failed":
         return [Step(obj, "It could not be reclaimed", by.BINDER, status.get("message", ""))]
     return []
