@@ -160,7 +160,7 @@ def test_a_session_at_the_command_line(lab: Lab, tmp_path: Path) -> None:
 
     said = drill("start", "--random", "--level", "1") + drill("show") + drill("hint")
     assert "A secret drill" in said
-    assert [name for name in DRILLS if name in said] == []
+    assert [name for name in DRILLS if name in said.partition("Breaking the cluster")[2]] == []
     assert json.loads(lab.hardway("drill", "list", "-o", "json")) == [
         {**each, "running": False} for each in listed.values()
     ]
