@@ -86,7 +86,7 @@ def test_a_wrong_line_gets_a_hint(run: Run, line: str, said: str) -> None:
 @pytest.mark.parametrize(
     ("line", "wanted"),
     [
-        ("st", "start status stop"),
+        ("st", "start status stop story"),
         ("help worker ''", "add remove"),
         ("--name lab worker re", "remove"),
         ("up --wo", "--workers"),
