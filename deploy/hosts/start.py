@@ -20,11 +20,12 @@ from componentbase import linux
 from deploy import systemd
 from deploy.access.control import Control, HostDown
 from deploy.hosts import files, network, programs, shares, storage
+from deploy.hosts.staticpods import MANIFESTS
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
 from deploy.plan import mounts
 from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
-from deploy.plan.units import ROUTER_NETNS, Unit
+from deploy.plan.units import ETC, ROUTER_NETNS, Unit
 from deploy.system import cgroups, namespaces, rootless, titles
 from deploy.topology import Host, Topology
 
@@ -87,6 +88,7 @@ def prepare(state: State, plan: HostPlan) -> None:
     if store.is_dir():
         store.chmod(0o700)  # restored from a backup, or of the first release, it is open to other users
     files.prepare(base, plan.files, plan.units if plan.has_services else ())
+    (base / (MANIFESTS if plan.runs_pods else ETC).lstrip("/")).mkdir(parents=True, exist_ok=True)
 
 
 def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
@@ -96,6 +98,7 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
         "/var/lib": base / "var-lib",
         "/var/log": base / "var-log",
         "/etc/cni": base / "etc/cni",
+        ETC: base / ETC.lstrip("/"),
         IMAGES: state.images,
         # The machine's own services must not be visible: a host has only those that were put there.
         systemd.DIRECTORY: base / "systemd",

@@ -2,7 +2,8 @@
 
     /           overlays: the machine's file systems below, `<state>/hosts/<host>/root` above
     /etc        the same, with `<state>/hosts/<host>/etc` above
-                (but /etc/cni is only the host's: packages close the machine's to all but root)
+                (but /etc/cni is only the host's: packages close the machine's to all but root;
+                so is /etc/kubernetes: a kubelet must not run the static pods of the machine)
     /var/lib    `<state>/hosts/<host>/var-lib`
     /var/log    `<state>/hosts/<host>/var-log`
     /run, /tmp  empty at every start, as after a reboot; so is /dev/shm

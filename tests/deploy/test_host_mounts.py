@@ -42,3 +42,26 @@ def test_all_mounts_of_a_host_are_shared_and_none_of_the_router(
         assert lines and [line for line in lines if (" shared:" in line) != shared] == []
 
     assert trials.in_child(look) == ""
+
+
+@pytest.mark.needs("root")
+def test_a_host_does_not_see_the_static_pods_of_the_machine(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(state_module, "RUN", tmp_path / "run")
+    state = State("lab", tmp_path / "state")
+    plan = start.HostPlan(host=LAB.host("worker-0"), units=(), files={})
+    state.make()
+    state.run.mkdir(parents=True)
+    state.socket("worker-0").touch()
+    start.prepare(state, plan)
+    own = (state.host("worker-0") / "etc/kubernetes/manifests").stat()
+
+    def look() -> None:
+        table = os.open(mounts.OWN, os.O_RDONLY)
+        linux.unshare(linux.CLONE_NEWNS)
+        start._mount_tree(state, plan, table)
+        assert os.path.ismount("/etc/kubernetes")
+        assert os.path.samestat(Path("/etc/kubernetes/manifests").stat(), own)
+
+    assert trials.in_child(look) == ""
