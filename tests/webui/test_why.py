@@ -46,6 +46,7 @@ CRASH = container(
 RUNS = {"running": {"startedAt": ago(2)}}
 SHORT_RUN = {"terminated": {"exitCode": 1, "startedAt": ago(30), "finishedAt": ago(25)}}
 CREATING = {"phase": "Pending", **container(state={"waiting": {"reason": "ContainerCreating"}})}
+EARLIER_KILL = event(pod({}), "Killing", "Container c failed liveness probe", part=C)
 DELETED = {"deletionTimestamp": ago(60)}
 MOUNTS = [{"name": "v", "persistentVolumeClaim": {"claimName": "web"}}]
 PORTS = [{"name": "c", "ports": [{"containerPort": 8080, "name": "http"}]}]
@@ -127,6 +128,8 @@ BROKEN: list[tuple[list[Object], Decider, str]] = [
     ([pod(READY | container(state=RUNS, lastState=SHORT_RUN, ready=True))], by.RESTARTS, "exit code 1"),
     ([pod(CRASH), event(pod({}), "Killing", "Container c failed liveness probe", part=C)],
      by.PROBES, "liveness"),
+    ([ended(exitCode=137, startedAt=ago(0)), EARLIER_KILL], by.PROBES, "liveness"),
+    ([ended(exitCode=1, startedAt=ago(0)), EARLIER_KILL], by.RESTARTS, "exit code 1"),
     ([pod(container(state=RUNS)), event(pod({}), "Unhealthy", "Readiness probe failed: 404", part=C)],
      by.PROBES, "404"),
     ([pod(CREATING), event(pod({}), "FailedMount", 'secret "tls" not found')], by.MOUNTING, "tls"),

@@ -13,6 +13,7 @@ from webui.why.world import World, said, seen_at
 
 IMAGE = {"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError"}
 BEGINNING = {"ContainerCreating", "PodInitializing"}
+STOPPED = (0, 137, 143)  # the usual exit codes of a container that the kubelet stops
 SIGNALS = {
     134: "aborted (SIGABRT)",
     137: "was killed (SIGKILL)",
@@ -112,7 +113,9 @@ def _ended(world: World, it: Container, run: Object, *, previous: bool) -> Step:
     if run.get("reason") in ("StartError", "ContainerCannotRun"):
         title = f"The command of container {it.name} cannot be started"
         return Step(it.pod, title, by.STARTING, words, "Check it against the image.", f"{it.field}.command")
-    kills = [e for e in it.events(world, "Killing") if seen_at(e) >= o.parse_time(run.get("startedAt"))]
+    # A kubelet limits the events of a pod, so the last kill of a long loop may have none.
+    since = 0.0 if code in STOPPED else o.parse_time(run.get("startedAt"))
+    kills = [each for each in it.events(world, "Killing") if seen_at(each) >= since]
     for probe in ("liveness", "startup"):
         if any(f"failed {probe} probe" in said([each]) for each in kills):
             title = f"Container {it.name} is restarted because its {probe} probe fails"
