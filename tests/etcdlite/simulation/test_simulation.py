@@ -21,11 +21,13 @@ from tests.etcdlite.simulation.leases import LeaseScenario
 from tests.etcdlite.simulation.rules import Violation
 from tests.etcdlite.simulation.scenario import Scenario
 
-BLOCKS = 12
+BLOCKS, QUICK_BLOCKS = 12, 4
 BLOCK = 25
 
 
-@pytest.mark.parametrize("block", range(BLOCKS))
+@pytest.mark.parametrize(
+    "block", [pytest.param(n, marks=() if n < QUICK_BLOCKS else pytest.mark.slow) for n in range(BLOCKS)]
+)
 def test_no_rule_breaks_under_faults(block: int) -> None:
     """Runs 300 seeds, and `make simulate` 10,000.
 
