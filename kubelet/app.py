@@ -20,9 +20,10 @@ from componentbase.tasks import Background, run
 from kubeclient.rest import RestClient
 from kubelet.agent import Kubelet, Settings
 from kubelet.base.restarting import kept
+from kubelet.config import flags
 from kubelet.config.certificates import CertificateStore
 from kubelet.config.credentials import Credentials
-from kubelet.config.file import ConfigurationError, KubeletConfig, load
+from kubelet.config.file import ConfigurationError
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.port import Runtime
 from kubelet.embedded.endpoint import NAME as EMBEDDED
@@ -61,8 +62,6 @@ def declare_flags() -> Flags:
         "external: a cloud-controller-manager initializes the node",
         choices=("", "external"),
     )
-    made.string("container-runtime-endpoint", "", "CRI endpoint, unix:///path")
-    made.string("cgroup-root", "", "parent cgroup of all pods")
     made.string("root-dir", "/var/lib/kubelet", "directory for volumes and other data of pods")
     made.string(
         "pod-log-dir", "", "directory for container logs, with their links beside it; overrides podLogsDir"
@@ -76,6 +75,7 @@ def declare_flags() -> Flags:
         "with --hollow: pods do what annotations say (simulate.hardway.dev/...), and logs and exec work",
     )
     made.integer("v", 0, "log verbosity")
+    flags.declare(made)
     return made
 
 
@@ -84,11 +84,7 @@ def settings_from(values: Any) -> Settings:
 
     Raises `ConfigurationError`.
     """
-    config = load(Path(values.config)) if values.config else KubeletConfig()
-    if values.container_runtime_endpoint:
-        config = replace(config, runtime_endpoint=values.container_runtime_endpoint)
-    if values.cgroup_root:
-        config = replace(config, cgroup_root=values.cgroup_root)
+    config = flags.configuration(values)
     if not values.kubeconfig:
         raise ConfigurationError("--kubeconfig is required: standalone mode is not supported")
     if config.rotate_certificates and not values.bootstrap_kubeconfig:
@@ -105,7 +101,11 @@ def settings_from(values: Any) -> Settings:
         external,
         values.provider_id or config.provider_id,
         Path(values.cert_dir),
-        flags=values.texts(),
+        flags={
+            flag: text
+            for flag, text in values.texts().items()
+            if flag not in flags.FIELDS or values.changed(flag)  # else the file decides
+        },
         labels=_node_labels(values.node_labels),
         log_links=str(Path(values.pod_log_dir or "/var/log/pods").with_name("containers")),
     )
@@ -131,7 +131,7 @@ def _own_address() -> str:
 
 def herd_from(values: Any) -> Herd:
     """The hollow nodes that the flags describe. Raises `ConfigurationError`."""
-    config = load(Path(values.config)) if values.config else KubeletConfig()
+    config = flags.configuration(values)
     if not values.kubeconfig:
         raise ConfigurationError("--kubeconfig is required")
     if values.hollow_nodes < 1:

@@ -114,15 +114,15 @@ class KubeletConfig:
     """One sentence for each field of the file that has no effect here."""
 
 
-def load(path: Path) -> KubeletConfig:
-    """Read a configuration file. Raises `ConfigurationError`."""
+def read(path: Path) -> dict[str, Any]:
+    """Decode a configuration file. Raises `ConfigurationError`."""
     try:
         document = yamldoc.load(path.read_bytes())
     except (OSError, ValueError) as error:
         raise ConfigurationError(f"{path}: {error}") from error
     if not isinstance(document, dict):
         raise ConfigurationError(f"{path}: not a KubeletConfiguration")
-    return parse(document)
+    return document
 
 
 def parse(document: Mapping[str, Any]) -> KubeletConfig:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 import pytest
 
 from kubelet import app
+from kubelet.config import flags
 from kubelet.config.fields import FIXED, MOOT, USED
 from kubelet.config.file import GROUP_VERSION, STRUCTURES, TOGETHER, ConfigurationError, KubeletConfig, parse
 from kubelet.node import prepare
@@ -209,3 +211,47 @@ def test_node_labels_come_from_their_flag() -> None:
     assert labels("disk=ssd, example.org/empty=") == {"disk": "ssd", "example.org/empty": ""}
     with pytest.raises(ConfigurationError, match="--node-labels"):
         labels("disk=two words")
+
+
+def configured(*argv: str) -> KubeletConfig:
+    return flags.configuration(app.declare_flags().parse(argv))
+
+
+@pytest.mark.parametrize(
+    ("flag", "changes"),
+    [
+        ("--max-pods=200", {"max_pods": 200}),
+        ("--cluster-dns=10.0.0.1,10.0.0.2", {"cluster_dns": ("10.0.0.1", "10.0.0.2")}),
+        ("--pod-manifest-path=/m", {"static_pod_path": "/m"}),
+        ("--anonymous-auth", {"anonymous": True}),
+        ("--register-node=false", {"register_node": False}),
+        ("--sync-frequency=2m", {"sync_frequency": 120.0}),
+        ("--kube-reserved=cpu=1,memory=1Gi", {"kube_reserved": {"cpu": "1", "memory": "1Gi"}}),
+        ("--eviction-hard=memory.available<5%", {"eviction_hard": {"memory.available": "5%"}}),
+        ("--register-with-taints=a:NoExecute", {"taints": ({"key": "a", "effect": "NoExecute"},)}),
+        ("--feature-gates=KubeletInUserNamespace=true", {}),
+    ],
+)
+def test_a_flag_overrides_only_its_field(tmp_path: Path, flag: str, changes: dict[str, Any]) -> None:
+    document = {**HEAD, "maxPods": 9, "authentication": {"x509": {"clientCAFile": "/ca"}}}
+    (tmp_path / "config").write_text(json.dumps(document))
+    assert configured(f"--config={tmp_path}/config", flag) == replace(parse(document), **changes)
+
+
+def test_each_flag_of_the_table_has_a_field() -> None:
+    fields = {field.partition(".")[0] for field, _ in flags.FIELDS.values()}
+    assert fields <= {*USED, *FIXED, *MOOT, *STRUCTURES, *TOGETHER}
+    assert configured() == KubeletConfig()
+
+
+@pytest.mark.parametrize(
+    ("flag", "words"),
+    [
+        ("--cgroup-driver=systemd", "cgroupDriver: 'systemd' is not supported"),
+        ("--kube-reserved=cpu", "--kube-reserved: 'cpu' is not KEY=VALUE"),
+        ("--register-with-taints=a=b", "is not KEY=VALUE:EFFECT"),
+    ],
+)
+def test_a_bad_value_of_a_flag_is_named(flag: str, words: str) -> None:
+    with pytest.raises(ConfigurationError, match=words):
+        configured(flag)

@@ -1,0 +1,146 @@
+"""The flags that are another way to set a field of KubeletConfiguration. Kubernetes calls them deprecated."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from componentbase.flags import Flags, Values
+from kubelet.config.file import GROUP_VERSION, ConfigurationError, KubeletConfig, parse, read
+
+
+class Form(NamedTuple):
+    """How a flag is declared, and how its value becomes that of the field. `convert` raises ValueError."""
+
+    declare: Callable[..., None]
+    convert: Callable[[Any], Any] = lambda value: value
+
+
+def _pairs(items: list[str], separator: str = "=") -> dict[str, str]:
+    parts = [item.partition(separator) for item in items if item]
+    for key, found, _ in parts:
+        if not found:
+            raise ValueError(f"{key!r} is not KEY{separator}VALUE")
+    return {key.strip(): value.strip() for key, _, value in parts}
+
+
+def _gates(items: list[str]) -> dict[str, object]:
+    switches = {"true": True, "false": False}
+    return {name: switches.get(value.lower(), value) for name, value in _pairs(items).items()}
+
+
+def _taint(item: str) -> dict[str, str]:
+    pair, _, effect = item.rpartition(":")
+    key, _, value = pair.partition("=")
+    if not key or effect not in ("NoSchedule", "PreferNoSchedule", "NoExecute"):
+        raise ValueError(f"{item!r} is not KEY=VALUE:EFFECT")
+    return {"key": key, **({"value": value} if value else {}), "effect": effect}
+
+
+TEXT, NUMBER, SWITCH, LIST = Form(Flags.string), Form(Flags.integer), Form(Flags.boolean), Form(Flags.strings)
+PAIRS, GATES = Form(Flags.strings, _pairs), Form(Flags.strings, _gates)
+THRESHOLDS = Form(Flags.strings, lambda items: _pairs(items, "<"))
+TAINTS = Form(Flags.strings, lambda items: [_taint(item) for item in items])
+
+FIELDS: Mapping[str, tuple[str, Form]] = {
+    "address": ("address", TEXT),
+    "allowed-unsafe-sysctls": ("allowedUnsafeSysctls", LIST),
+    "anonymous-auth": ("authentication.anonymous.enabled", SWITCH),
+    "authentication-token-webhook": ("authentication.webhook.enabled", SWITCH),
+    "authentication-token-webhook-cache-ttl": ("authentication.webhook.cacheTTL", TEXT),
+    "authorization-mode": ("authorization.mode", TEXT),
+    "authorization-webhook-cache-authorized-ttl": ("authorization.webhook.cacheAuthorizedTTL", TEXT),
+    "authorization-webhook-cache-unauthorized-ttl": ("authorization.webhook.cacheUnauthorizedTTL", TEXT),
+    "cgroup-driver": ("cgroupDriver", TEXT),
+    "cgroup-root": ("cgroupRoot", TEXT),
+    "cgroups-per-qos": ("cgroupsPerQOS", SWITCH),
+    "client-ca-file": ("authentication.x509.clientCAFile", TEXT),
+    "cluster-dns": ("clusterDNS", LIST),
+    "cluster-domain": ("clusterDomain", TEXT),
+    "container-log-max-files": ("containerLogMaxFiles", NUMBER),
+    "container-log-max-size": ("containerLogMaxSize", TEXT),
+    "container-runtime-endpoint": ("containerRuntimeEndpoint", TEXT),
+    "cpu-cfs-quota": ("cpuCFSQuota", SWITCH),
+    "cpu-cfs-quota-period": ("cpuCFSQuotaPeriod", TEXT),
+    "enable-controller-attach-detach": ("enableControllerAttachDetach", SWITCH),
+    "enable-debugging-handlers": ("enableDebuggingHandlers", SWITCH),
+    "enable-server": ("enableServer", SWITCH),
+    "enforce-node-allocatable": ("enforceNodeAllocatable", LIST),
+    "event-burst": ("eventBurst", NUMBER),
+    "event-qps": ("eventRecordQPS", NUMBER),
+    "eviction-hard": ("evictionHard", THRESHOLDS),
+    "eviction-pressure-transition-period": ("evictionPressureTransitionPeriod", TEXT),
+    "fail-swap-on": ("failSwapOn", SWITCH),
+    "feature-gates": ("featureGates", GATES),
+    "file-check-frequency": ("fileCheckFrequency", TEXT),
+    "hairpin-mode": ("hairpinMode", TEXT),
+    "healthz-bind-address": ("healthzBindAddress", TEXT),
+    "healthz-port": ("healthzPort", NUMBER),
+    "image-gc-high-threshold": ("imageGCHighThresholdPercent", NUMBER),
+    "image-gc-low-threshold": ("imageGCLowThresholdPercent", NUMBER),
+    "image-service-endpoint": ("imageServiceEndpoint", TEXT),
+    "kube-api-burst": ("kubeAPIBurst", NUMBER),
+    "kube-api-qps": ("kubeAPIQPS", NUMBER),
+    "kube-reserved": ("kubeReserved", PAIRS),
+    "kubelet-cgroups": ("kubeletCgroups", TEXT),
+    "max-open-files": ("maxOpenFiles", NUMBER),
+    "max-pods": ("maxPods", NUMBER),
+    "minimum-image-ttl-duration": ("imageMinimumGCAge", TEXT),
+    "node-status-max-images": ("nodeStatusMaxImages", NUMBER),
+    "node-status-update-frequency": ("nodeStatusUpdateFrequency", TEXT),
+    "oom-score-adj": ("oomScoreAdj", NUMBER),
+    "pod-cidr": ("podCIDR", TEXT),
+    "pod-manifest-path": ("staticPodPath", TEXT),
+    "pod-max-pids": ("podPidsLimit", NUMBER),
+    "pods-per-core": ("podsPerCore", NUMBER),
+    "port": ("port", NUMBER),
+    "protect-kernel-defaults": ("protectKernelDefaults", SWITCH),
+    "read-only-port": ("readOnlyPort", NUMBER),
+    "register-node": ("registerNode", SWITCH),
+    "register-with-taints": ("registerWithTaints", TAINTS),
+    "registry-burst": ("registryBurst", NUMBER),
+    "registry-qps": ("registryPullQPS", NUMBER),
+    "resolv-conf": ("resolvConf", TEXT),
+    "rotate-certificates": ("rotateCertificates", SWITCH),
+    "rotate-server-certificates": ("serverTLSBootstrap", SWITCH),
+    "runtime-request-timeout": ("runtimeRequestTimeout", TEXT),
+    "serialize-image-pulls": ("serializeImagePulls", SWITCH),
+    "sync-frequency": ("syncFrequency", TEXT),
+    "system-reserved": ("systemReserved", PAIRS),
+    "tls-cert-file": ("tlsCertFile", TEXT),
+    "tls-cipher-suites": ("tlsCipherSuites", LIST),
+    "tls-min-version": ("tlsMinVersion", TEXT),
+    "tls-private-key-file": ("tlsPrivateKeyFile", TEXT),
+}
+
+
+def declare(flags: Flags) -> None:
+    """Add all flags of FIELDS."""
+    for name, (field, form) in FIELDS.items():
+        form.declare(flags, name, help=f"overrides {field} of the file of --config")
+
+
+def configuration(values: Values) -> KubeletConfig:
+    """The file of `--config`, with the fields that flags override. Raises `ConfigurationError`."""
+    empty = {"kind": "KubeletConfiguration", "apiVersion": GROUP_VERSION}
+    document = read(Path(values.config)) if values.config else empty
+    for name, (field, form) in FIELDS.items():
+        if values.changed(name):
+            try:
+                value = form.convert(getattr(values, name.replace("-", "_")))
+                document = _with(document, field.split("."), value, merges=form is GATES)
+            except (TypeError, ValueError) as error:
+                raise ConfigurationError(f"--{name}: {error}") from error
+    return parse(document)
+
+
+def _with(tree: Mapping[str, Any], path: list[str], value: Any, *, merges: bool) -> dict[str, Any]:
+    """A copy of the tree with a value at a path. If it `merges`, it is added to the mapping there."""
+    key, *rest = path
+    if rest or merges:
+        below = tree.get(key) or {}
+        if not isinstance(below, Mapping):
+            raise TypeError(f"{key} of the file: expected dict, got {below!r}")
+        value = _with(below, rest, value, merges=merges) if rest else {**below, **value}
+    return {**tree, key: value}
