@@ -167,6 +167,7 @@ class Supervisor:
         self.given = dict(self.units)
         self.has_files = has_files
         self.stamps: dict[str, str] = {}  # of the files from which units were loaded
+        self.texts: dict[str, list[str]] = {}  # of those files
         self.descriptors = descriptors or {}
         self.lives: dict[str, Life] = {unit.name: Life() for unit in units}
         self.fresh: set[str] = set()
@@ -186,14 +187,33 @@ class Supervisor:
 
         Raises UnitFileError, OSError.
         """
-        variables = {variable: str(number) for variable, number in self.descriptors.items()}
-        planned, self.stamps[name] = self.given.get(name), services.stamp(name)
-        unit = services.load(name, variables, planned)
-        unit = unit if planned else replace(unit, inherits=tuple(self.descriptors.values()))
-        if unit != self.units.get(name):
-            self.changed.pop(name, None)
-        self.units[name] = unit
+        self.stamps[name] = services.stamp(name)
+        if name in self.given:  # it fails with bad files, while another unit keeps what was loaded
+            self.texts.pop(name, None)
+            texts = self.texts[name] = services.read(name)
+        else:
+            texts = services.read(name)
+        self._set(self._described(name, texts))
+        self.texts[name] = texts
         self.lives.setdefault(name, Life())
+
+    def _described(self, name: str, texts: list[str]) -> Unit:
+        variables = {variable: str(number) for variable, number in self.descriptors.items()}
+        unit = services.load(name, texts, variables, self.given.get(name))
+        return unit if name in self.given else replace(unit, inherits=tuple(self.descriptors.values()))
+
+    def _set(self, unit: Unit) -> None:
+        if unit != self.units.get(unit.name):
+            self.changed.pop(unit.name, None)
+        self.units[unit.name] = unit
+
+    def _read_environment(self, name: str) -> None:
+        """Read a unit's environment files again, as systemd does before each start."""
+        if name in self.texts:
+            try:
+                self._set(self._described(name, self.texts[name]))
+            except (UnitFileError, OSError) as error:
+                self._set(services.failing(self.units[name], error))
 
     def boot(self) -> None:
         """Start the units given at creation, then those that `systemctl enable` has added."""
@@ -223,22 +243,23 @@ class Supervisor:
         if self.has_files:
             programs.link_paths()
         try:
-            pid = self._fork(self.changed.get(name, self.units[name]))
+            pid, offset = self._fork(self.changed.get(name, self.units[name]))
         except OSError as error:
             wait = self.lives[name].become_unstartable(f"not started: {error.strerror}", self.clock())
             say(f"{name}: not started ({error}), tried again in {wait:.1f} s")
             return
         self.lives[name].become_running(pid, self.clock())
-        say(f"{name}: started as {pid}")
+        say(f"{name}: started as {pid}, logs from byte {offset}")  # journalctl reads this
 
-    def _fork(self, unit: Unit) -> int:
-        """Fork the unit's process, with its log as output. Raises OSError."""
+    def _fork(self, unit: Unit) -> tuple[int, int]:
+        """Fork the unit's process, with its log as output. Returns pid and log size. Raises OSError."""
         log = os.open(unit.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
         try:
+            offset = os.fstat(log).st_size
             pid = os.fork()
             if pid == 0:
                 forks.run_and_exit(lambda: self._become(unit, log))
-            return pid
+            return pid, offset
         finally:
             os.close(log)
 
@@ -306,6 +327,7 @@ class Supervisor:
             if due is None or due > now:
                 continue
             if life.phase is Phase.WAITING and not self.ending:
+                self._read_environment(name)
                 self.start(name)
             elif life.phase is Phase.STOPPING:
                 say(f"{name}: did not end in {self.units[name].grace:.0f} s, killed")
@@ -398,7 +420,7 @@ class Supervisor:
                 if not isinstance(error, FileNotFoundError):
                     errors.append(str(error))
                 elif name not in self.given and self.lives[name].phase is Phase.STOPPED:
-                    del self.units[name], self.lives[name]
+                    del self.units[name], self.lives[name], self.texts[name]
         return {"error": "; ".join(errors)} if errors else {}
 
     def _command_start(self, name: str, request: Mapping[str, Any]) -> dict[str, Any]:
@@ -407,6 +429,7 @@ class Supervisor:
         if life.phase is Phase.STOPPING:
             return {"error": f"unit {name} is still stopping"}
         if life.phase is not Phase.RUNNING:
+            self._read_environment(name)
             changed = changed_unit(self.units[name], request)
             self.changed[name] = changed
             # LD_PRELOAD and similar variables, and `wrap`, need a new program instead of a fork.

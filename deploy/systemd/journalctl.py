@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatch
 from pathlib import Path
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 from deploy import systemd
 from deploy.systemd import services
@@ -29,6 +29,7 @@ INFO = 6
 # The start of a line: ours and containerd's, then that of Go's klog, which has no year.
 ISO_TIME = re.compile(r'(?:time="|\{.*?"ts":")?(\d{4}-\d\d-\d\d[T ][\d:]{8}(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?)')
 KLOG_TIME = re.compile(r"[IWEF](\d\d)(\d\d) ([\d:]{8}\.\d+)")
+STARTED = re.compile(rf"\S+ INFO {SUPERVISOR} (\S+): started as \d+, logs from byte (\d+)")
 PRIORITIES = ("emerg", "alert", "crit", "err", "warning", "notice", "info", "debug")
 LEVELS = (
     (2, re.compile(r"\S+ CRITICAL |\S+ level=fatal|F\d{4} ")),
@@ -90,6 +91,19 @@ def priority(text: str) -> int:
     return int(text) if text in list("01234567") else PRIORITIES.index(text)
 
 
+class Start(NamedTuple):
+    """The place in a unit's log where a process began to write, and the time of its start."""
+
+    offset: int
+    time: float
+
+
+def _starts(unit: str) -> list[Start]:
+    entries = Log(SUPERVISOR).old() if unit != SUPERVISOR else iter(())
+    matches = ((STARTED.match(entry.text), entry.time) for entry in entries)
+    return [Start(int(found[2]), when) for found, when in matches if found and found[1] == unit]
+
+
 @dataclass
 class Log:
     """Reads a unit's log, and later what was added."""
@@ -101,24 +115,36 @@ class Log:
 
     def old(self) -> Iterator[Entry]:
         """The entries of the part that was rotated away, and those of the log."""
-        yield from self._entries(LOGS / f"{self.unit}.log.1")
+        starts, rotated = _starts(self.unit), LOGS / f"{self.unit}.log.1"
+        rotation = rotated.stat().st_mtime if rotated.is_file() else 0.0
+        yield from self._entries(rotated, [start for start in starts if start.time < rotation])
         self.offset = 0
-        yield from self.new()
+        yield from self._entries(
+            LOGS / f"{self.unit}.log", [start for start in starts if start.time >= rotation]
+        )
 
     def new(self) -> Iterator[Entry]:
         """The entries since the last call."""
         return self._entries(LOGS / f"{self.unit}.log")
 
-    def _entries(self, path: Path) -> Iterator[Entry]:
-        """A line without a time has that of the line before. At the end of the file it has the file's: the
-        last words of a program that cannot start often have none."""
+    def _entries(self, path: Path, starts: Sequence[Start] = ()) -> Iterator[Entry]:
+        """A line without a time has that of the line before, or of its process's start if that is later. The
+        last lines of the last process have the file's time."""
         if not path.is_file():
             return
         timeless: collections.deque[str] = collections.deque()
+        ahead = collections.deque(sorted(starts))
         with path.open("rb") as file:
             about = os.fstat(file.fileno())
             self.offset = file.seek(self.offset if self.offset <= about.st_size else 0)
-            while (raw := file.readline()).endswith(b"\n"):
+            while True:
+                while ahead and ahead[0].offset <= self.offset:
+                    started = ahead.popleft().time
+                    while timeless:
+                        yield self._entry(timeless.popleft(), self.time or started)
+                    self.time = max(self.time, started)
+                if not (raw := file.readline()).endswith(b"\n"):
+                    break
                 self.offset += len(raw)
                 text = raw.decode(errors="replace").rstrip()
                 when = time_of(text)
@@ -128,7 +154,7 @@ class Log:
                     yield self._entry(text, when)
                 else:
                     timeless.append(text)
-        yield from (self._entry(text, about.st_mtime) for text in timeless)
+        yield from (self._entry(text, max(self.time, about.st_mtime)) for text in timeless)
 
     def _entry(self, text: str, when: float) -> Entry:
         self.time = when

@@ -64,12 +64,16 @@ def _read(path: str | Path) -> str:
     return Path(path).read_text(encoding="utf-8-sig", errors="replace")
 
 
-def load(name: str, variables: dict[str, str], planned: Unit | None = None) -> Unit:
-    """The unit as its files describe it. `variables` are given to every unit.
+def read(name: str) -> list[str]:
+    """The texts of a unit's file and of its drop-ins. Raises OSError."""
+    return [_read(path) for path in files(name)]
+
+
+def load(name: str, texts: list[str], variables: dict[str, str], planned: Unit | None = None) -> Unit:
+    """The unit as these texts and its environment files describe it. `variables` are given to every unit.
 
     Raises UnitFileError, OSError.
     """
-    texts = [_read(path) for path in files(name)]
     has_defaults = name == "kubelet" and Path(KUBELET_DEFAULTS).exists()
     if planned is not None and texts in ([text(planned)], [of_the_labs(name)]) and not has_defaults:
         return planned

@@ -74,7 +74,7 @@ def test_a_written_service_means_its_unit(base: Path, name: str) -> None:
     for planned in units_for(LAB, LAB.host(name), cgroup_root="/"):
         unit = replace(planned, flags={**planned.flags, "odd": 'a "b" 100% $HOME ${X} \\ ;'})
         (base / f"systemd/{unit.name}.service").write_text(f"# edited\n{services.text(unit)}")
-        found = services.load(unit.name, {}, unit)
+        found = services.load(unit.name, services.read(unit.name), {}, unit)
         assert (found.package, found.program, found.argv) == (unit.package, unit.program, unit.argv)
 
 
@@ -107,6 +107,20 @@ def test_a_drop_in_counts_after_a_reload(
     run(host, "restart", name)
     assert (host.started[-1].package, host.started[-1].argv) == (package, argv)
     assert capsys.readouterr().err == ""
+
+
+def test_an_environment_file_is_read_at_each_start(host: Quiet, base: Path) -> None:
+    file = base / "tuning"
+    file.write_text("KUBELET_EXTRA_ARGS=--a=1\n")
+    drop_in(base, "kubelet", f"EnvironmentFile={file}")
+    run(host, "daemon-reload")
+    file.unlink()
+    run(host, "restart", "kubelet")
+    assert "tuning is absent" in host.started[-1].argv[-1]
+    file.write_text("KUBELET_EXTRA_ARGS=--b=2\n")
+    host.lives["kubelet"].become_dead(256, 0.0)
+    host.tick()
+    assert (host.started[-1].package, host.started[-1].argv) == ("kubelet", ("--v=1", "--b=2"))
 
 
 def test_a_unit_with_a_bad_file_fails_with_the_reason(host: Quiet, base: Path) -> None:
@@ -171,7 +185,7 @@ def test_the_file_of_a_lab_stays_and_overrides_nothing(base: Path) -> None:
     file.write_text(str(text))
     files.prepare(base, {}, [PROXY])
     assert file.read_text() == text and Edits(base).edited() == []
-    assert services.load("kubeproxy", {}, PROXY) is PROXY
+    assert services.load("kubeproxy", services.read("kubeproxy"), {}, PROXY) is PROXY
 
 
 def test_no_link_of_a_host_leads_a_write_to_the_machine(tmp_path: Path) -> None:
@@ -210,6 +224,20 @@ def test_journalctl_chooses_lines(
 ) -> None:
     assert journalctl.run(argv) == 0
     assert [line.split()[-1] for line in capsys.readouterr().out.splitlines()] == ends
+
+
+def test_a_line_without_a_time_is_under_its_own_start(base: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (base / "kubelet.log").write_text("one\ntwo\nsix\n")
+    (base / "supervisor.log").write_text(
+        "".join(
+            f"2026-03-01T10:00:0{n}.000Z INFO supervisor kubelet: started as 7, logs from byte {4 * n}\n"
+            f"2026-03-01T10:00:0{n}.500Z INFO supervisor kubelet: died\n"
+            for n in range(4)
+        )
+    )
+    journalctl.run(["-u", "kubelet"])
+    ends = [line.split()[-1] for line in capsys.readouterr().out.splitlines()]
+    assert " ".join(ends) == "0 one died 4 two died 8 six died 12 died"
 
 
 def test_a_log_is_followed_over_its_rotation(base: Path) -> None:

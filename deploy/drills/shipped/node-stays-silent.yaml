@@ -16,7 +16,7 @@ check:
 hints:
   - Open `hardway shell $WORKER`. Does the kubelet run, and what are its last words in `journalctl -u kubelet -n 5`?
   - The flag is not in the unit's own file. `systemctl cat kubelet` shows all files of the unit.
-  - Remove /etc/systemd/system/kubelet.service.d/20-tuning.conf, or correct the file that it names. Then run `systemctl daemon-reload` and `systemctl restart kubelet`.
+  - The flag is called --max-pods. Correct it in /etc/systemd/system/kubelet.service.d/tuning.env, and run `systemctl restart kubelet`.
 solve:
   worker: |
     rm -f /etc/systemd/system/kubelet.service.d/20-tuning.conf
@@ -24,7 +24,8 @@ solve:
     systemctl restart kubelet
 cause: >
   A drop-in gave the kubelet a flag that does not exist, so it ended at each start. Drop-ins add to a unit's file, and
-  are easy to overlook. systemd reads changed files only at a daemon-reload.
+  are easy to overlook. systemd reads an EnvironmentFile at each start, but a changed or removed drop-in only at a
+  daemon-reload.
 code: deploy/systemd/services.py
 object: node/$WORKER
 why: [kubelet is not running, --max-pod]
