@@ -225,6 +225,10 @@ oom_score = 0
 """
 
 
+# A connection that a server has answered is not logged. So the log has only those that failed.
+BALANCE = "    balance leastconn\n    tcp-response content set-log-level silent"
+
+
 def haproxy_config(topology: Topology, host: Host) -> str:
     """haproxy forwards TCP to the apiservers that are ready. TLS ends at the apiserver.
 
@@ -246,11 +250,12 @@ def haproxy_config(topology: Topology, host: Host) -> str:
     servers = "\n".join(
         f"    server {controller.name} {controller.address}:{API_PORT}{check}" for controller in controllers
     )
-    # In a lab, `up` opens a socket on the machine and hands it down.
-    handed = "" if host.machine else f"    bind fd@${{{OUTSIDE_FD_VARIABLE}}}\n"
+    # In a lab, `up` opens a socket on the machine and hands it down. `haproxy -c` in a shell has none.
+    bind = f".if defined({OUTSIDE_FD_VARIABLE})\n    bind fd@${{{OUTSIDE_FD_VARIABLE}}}\n.endif\n"
+    handed = "" if host.machine else bind
     late = host.machine and check
     choose = "    use_backend late if { nbsrv(apiservers) eq 0 }\n" if late else ""
-    rest = f"\nbackend late\n    balance leastconn\n{servers.replace(check, '')}\n" if late else ""
+    rest = f"\nbackend late\n{BALANCE}\n{servers.replace(check, '')}\n" if late else ""
     resumed = "" if _needs_tls_13(topology) else " ssl-max-ver TLSv1.2"
     return f"""\
 global
@@ -271,10 +276,12 @@ defaults
 
 frontend kubernetes
     bind {host.address}:{API_PORT}
-{handed}{choose}    default_backend apiservers
+{handed}    log stderr format iso daemon
+    log-format "no answer for %ci from %b/%s at %si:%sp, termination state %ts"
+{choose}    default_backend apiservers
 
 backend apiservers
-    balance leastconn
+{BALANCE}
     option httpchk
     http-check send meth GET uri /readyz ver HTTP/1.1 hdr Host kubernetes
     http-check expect ! status 500 error-status L7OKC

@@ -66,6 +66,7 @@ class Lab:
     port: int
     trust: ssl.SSLContext
     servers: list[ApiServer]
+    listening: list[asyncio.Server] = field(default_factory=list)
 
     async def connect(self) -> Client:
         name = "kubernetes"
@@ -97,7 +98,6 @@ async def balanced(directory: Path, machine: str = "") -> AsyncIterator[Lab]:
     lab = Lab(free_port(), trust, [ApiServer("a"), ApiServer("b")])
     text = configs.haproxy_config(LAB, replace(LAB.host("balancer"), machine=machine))
     text = text.replace("/etc/kubernetes/pki/ca.pem", str(inventory.path("ca.pem")))
-    text = text.replace("    bind fd@${HARDWAY_OUTSIDE_FD}\n", "")
     text = text.replace(f"bind {LAB.host('balancer').address}:6443", f"bind 127.0.0.1:{lab.port}")
     *used, unused = LAB.by_role("controller")
     for server, controller in zip(lab.servers, used, strict=True):
@@ -106,14 +106,14 @@ async def balanced(directory: Path, machine: str = "") -> AsyncIterator[Lab]:
         text = text.replace(f"    server {unused.name} {unused.address}:6443{check}\n", "")
     path = directory / "haproxy.cfg"
     path.write_text(text)
-    listening = [await server.serve(context) for server in lab.servers]
+    lab.listening = [await server.serve(context) for server in lab.servers]
     haproxy = await asyncio.create_subprocess_exec("haproxy", "-db", "-f", path)
     try:
         yield lab
     finally:
         haproxy.terminate()
         await haproxy.wait()
-        for each in listening:
+        for each in lab.listening:
             each.close()
 
 
@@ -160,5 +160,29 @@ def test_connections_to_machines_go_on_if_no_server_passes_its_checks(tmp_path: 
             await until(lambda: are_reached("b"))
             lab.servers[1].status = 500
             await until(lambda: are_reached("a", "b"))
+
+    assert run(check) == 0
+
+
+@pytest.mark.slow
+def test_only_failures_are_logged(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    async def check() -> None:
+        async with balanced(tmp_path) as lab:
+
+            async def are_reached(*names: str) -> bool:
+                return await lab.reached() == set(names)
+
+            await until(lambda: are_reached("a", "b"))
+            assert "no answer" not in capfd.readouterr().err
+            for each in lab.listening:
+                each.close()
+            said = ""
+            async with asyncio.timeout(PATIENCE):
+                while "no server available" not in said or "no answer for 127.0.0.1" not in said:
+                    if "no server available" in said:  # before that, each connection is retried for seconds
+                        await lab.reached()
+                    await asyncio.sleep(0.1)
+                    said += capfd.readouterr().err
+            assert "apiservers/controller-0 is DOWN" in said
 
     assert run(check) == 0

@@ -91,8 +91,6 @@ def test_haproxy_accepts_its_configuration(tmp_path: Path) -> None:
     inventory = layout.generate(tmp_path, LAB.cluster_names())
     text = configs.haproxy_config(LAB, LAB.host("balancer"))
     text = text.replace("/etc/kubernetes/pki/ca.pem", str(inventory.path("ca.pem")))
-    # `-c` binds nothing, but the descriptor must be a socket's; the address need not exist.
-    text = text.replace("bind fd@${HARDWAY_OUTSIDE_FD}", "bind 127.0.0.1:1")
     path = tmp_path / "haproxy.cfg"
     path.write_text(text)
     command = ["haproxy", "-c", "-f", str(path)]
