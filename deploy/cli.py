@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
+from componentbase import pipes
 from deploy import UMASK
 from deploy.access import runtimes
 from deploy.access.api import APIError, Unreachable
@@ -112,7 +113,11 @@ def _explained(error: Exception) -> str:
 
 
 def main(argv: Sequence[str] | None = None, others: Mapping[str, str] = NONE) -> int:
-    """Run one command, and return its exit code."""
+    """Run one command, and return its exit code. It ends quietly if nobody reads its output any more."""
+    return pipes.quietly(lambda: _main(argv, others))
+
+
+def _main(argv: Sequence[str] | None, others: Mapping[str, str]) -> int:
     words = list(sys.argv[1:] if argv is None else argv)
     if words[:1] == [completion.ASK]:
         sys.stdout.writelines(f"{word}\n" for word in completion.candidates(parser(others), words[1:]))
@@ -124,6 +129,8 @@ def main(argv: Sequence[str] | None = None, others: Mapping[str, str] = NONE) ->
     try:
         return _run(commands[arguments.verb], arguments, lambda: main(argv, others))
     except EXPECTED as error:
+        if pipes.is_closed_output(error):
+            raise
         print(f"hardway: {_explained(error)}", *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr)
         return 1
     except KeyboardInterrupt:

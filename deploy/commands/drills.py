@@ -29,7 +29,7 @@ WIDTH = 100
 PATIENCE = 15  # seconds
 ADVICE = """
 To look:  export KUBECONFIG=$(hardway kubeconfig), then kubectl
-          hardway why KIND/NAME -n {namespace}
+          hardway why KIND/NAME{scope}
           hardway status
           hardway shell HOST
 To go on: hardway drill check   (or hint, solve, reset)
@@ -176,8 +176,8 @@ def _start(context: Context) -> int:
         if risk:
             _ask(context, risk)
         current = Current(drill.name, run.stage.namespace, run.stage.worker, is_secret)
-        records.begin(current, drill, run.remember())
         print("Breaking the cluster. This can take a minute.\n", flush=True)
+        records.begin(current, drill, run.remember())
         try:
             run.plant()
             run.await_symptom()
@@ -196,7 +196,8 @@ def _show(context: Context) -> int:
     name = "A secret drill" if current.is_secret else drill.name
     print(f"{name}, level {drill.level} ({LEVELS[drill.level]})\n")
     _say(context, run.stage.fill(drill.symptom), "  ")
-    print(_for_this_cluster(context, ADVICE.format(namespace=current.namespace)))
+    scope = f" -n {current.namespace}" if re.search(r"\$\{?NS\b", drill.symptom) else ""
+    print(_for_this_cluster(context, ADVICE.format(namespace=current.namespace, scope=scope)))
     return 0
 
 

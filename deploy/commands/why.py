@@ -16,7 +16,7 @@ from deploy.commands.context import Context
 from deploy.machines.place import Machine
 from deploy.machines.ssh import HostTrouble
 from deploy.operate import decision
-from deploy.operate.status import WORKS
+from deploy.operate.status import WORKS, Looker
 from deploy.operate.why import LOG_LINES, Reader, render, render_story
 from webui.why import deciders, rules
 from webui.why import story as stories
@@ -38,9 +38,25 @@ def _reader(context: Context) -> Iterator[Reader]:
         try:
             yield Reader(api)
         except Unreachable as error:
-            raise Unreachable(
-                f"the API does not answer ({error}); `hardway status` shows what is down"
-            ) from None
+            cause = str(error).rstrip(": ")
+            raise Unreachable(f"the API does not answer ({cause}).\n{_way_to_the_api(context)}") from None
+
+
+def _way_to_the_api(context: Context) -> str:
+    """Tell a broken balancer from API servers that are down. Those of a lab can be asked directly."""
+    topology, general = context.topology, "`hardway status` shows what is down."
+    if not (balancers := topology.by_role("balancer")):
+        return general
+    name = balancers[0].name
+    if topology.on_machines:
+        return f"Requests go through the balancer (haproxy on {name}). {general}"
+    ready = [row[0] for row in Looker(topology, context.state).apiservers() if WORKS["apiservers"](row)]
+    if not ready:
+        return f"No API server is ready. {general}"
+    return (
+        f"The API server is ready on {', '.join(ready)}, so look at the balancer in front of it: "
+        f"`hardway logs {name} haproxy`, and /etc/haproxy/haproxy.cfg on {name}."
+    )
 
 
 def why(context: Context) -> int:
@@ -72,8 +88,8 @@ def _without_api(context: Context, error: Unreachable) -> int:
         raise error
     try:
         print(_decision(context, arguments.object[0]))
-    except decision.Unknown as unknown:
-        raise Unreachable(f"{error}\nThe schedulers say:\n{unknown}") from None
+    except decision.Unknown:
+        raise error from None
     return 0
 
 

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from types import FrameType
 
+from componentbase import pipes
 from hardway.testing import envtest, waiting
 from hardway.testing.http import ApiError
 from hardway.testing.plane.access import NotAvailable, start
@@ -147,6 +148,10 @@ def _explore(arguments: argparse.Namespace) -> int:
 
 def main(argv: Sequence[str]) -> int:
     """Run one of the commands. Errors that a user can fix are printed without a traceback."""
+    return pipes.quietly(lambda: _main(argv))
+
+
+def _main(argv: Sequence[str]) -> int:
     parser, split = _parser(), [*argv, "--"].index("--")
     if argv[0] == "explore" and not argv[split + 1 :] and not {"-h", "--help"} & set(argv):
         parser.error("explore needs the operator after --: hardway explore scenario.yaml -- ./operator")
@@ -158,5 +163,7 @@ def main(argv: Sequence[str]) -> int:
     except KeyboardInterrupt:
         return 130
     except (NotAvailable, ApiError, waiting.Died, OSError, ValueError) as error:
+        if pipes.is_closed_output(error):
+            raise
         print(f"hardway: {error}", file=sys.stderr)
         return 1

@@ -5,19 +5,24 @@ from __future__ import annotations
 import json
 import os
 import signal
+import subprocess
+import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from deploy import ROOT
 from deploy.access.api import APIError, Unreachable
 from deploy.cli import main
+from deploy.commands import why
 from deploy.commands.hosts import signal_number
 from deploy.commands.locating import state_for
 from deploy.operate.trace import TraceError
 from deploy.plan.state import State
 from deploy.system import packages
 from deploy.system.packages import Package
+from deploy.topology import TOPOLOGIES, load
 
 
 @pytest.mark.parametrize(
@@ -155,3 +160,32 @@ def test_what_cannot_be_traced_is_said_in_one_line(
     monkeypatch.setattr("deploy.operate.trace.trace", refuse)
     assert run(tmp_path, "trace", "a/b", "svc/c") == 1
     assert capsys.readouterr().err == f"hardway: trace: {refusal}\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+def test_a_closed_pipe_ends_a_command_quietly(unbuffered: str) -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
+    with os.fdopen(writer, "wb") as pipe:
+        command = [sys.executable, "-m", "deploy", "completion", "bash"]
+        environment = {**os.environ, "PYTHONUNBUFFERED": unbuffered}
+        done = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, env=environment, check=False)
+    assert (done.returncode, done.stderr) == (141, b"")
+
+
+@pytest.mark.parametrize(("said", "words"), [("ready", "look at the balancer"), ("refused", "No API server")])
+def test_why_tells_a_broken_balancer_from_broken_api_servers(
+    monkeypatch: pytest.MonkeyPatch, said: str, words: str
+) -> None:
+    def fail(error: Exception) -> Mock:
+        return Mock(side_effect=error)
+
+    monkeypatch.setattr(why.Api, "from_kubeconfig", Mock())
+    monkeypatch.setattr(why.Reader, "find", fail(Unreachable("ConnectionResetError: ")))
+    monkeypatch.setattr(why, "_decision", fail(why.decision.Unknown("no such pod")))
+    monkeypatch.setattr(why.Looker, "apiservers", lambda self: [("controller-0", "", said)])
+    context = Mock(topology=load(TOPOLOGIES / "lab.yaml"))
+    context.arguments = Mock(object=["node/worker-0"], namespace=None, output="text")
+    with pytest.raises(Unreachable, match=rf"\(ConnectionResetError\).\n.*{words}.*\.$"):
+        why.why(context)

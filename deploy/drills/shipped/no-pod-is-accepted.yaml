@@ -1,5 +1,5 @@
 title: The API refuses every pod of a namespace
-level: 3
+level: 2
 area: policies
 symptom: >
   A colleague has tried a tool and removed it again. Since then, nobody can create pods in the namespace $NS, and its

@@ -14,7 +14,8 @@ hints:
 solve: kubectl -n $NS set image deployment/web web=busybox:1.35
 cause: >
   The image had a tag that no registry has. The API takes any name, since only the node pulls images. The kubelet
-  tries again with growing pauses, and shows ImagePullBackOff between the attempts.
+  tries again with growing pauses, and shows ImagePullBackOff between the attempts. Online, the error says that the tag
+  was not found. Offline it is an error of DNS, since the node cannot even look up the registry.
 code: kubelet/sync/images.py
 object: deployment/web
 why: [busybox:1.355]
