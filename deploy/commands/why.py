@@ -18,12 +18,20 @@ from deploy.machines.ssh import HostTrouble
 from deploy.operate import decision
 from deploy.operate.status import WORKS, Looker
 from deploy.operate.why import LOG_LINES, Reader, render, render_story
+from kubeclient import resources
 from webui.why import deciders, rules
 from webui.why import story as stories
 from webui.why.chain import Step
 
 UNITS = {real: ours for ours, real in systemd.REAL_NAMES.items()}
 ON_HOSTS = ("Node", "Service")  # a daemon may fail them without a trace in the API
+# The usual words for kinds, for when the API cannot list them.
+KINDS = {"no", "po", "ns", "svc", "deploy", "rs", "ds", "sts", "pv", "pvc", "ing"} | {
+    word
+    for each in vars(resources).values()
+    if isinstance(each, resources.GVR)
+    for word in (each.kind.lower(), each.resource)
+}
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -88,8 +96,11 @@ def _without_api(context: Context, error: Unreachable) -> int:
         raise error
     try:
         print(_decision(context, arguments.object[0]))
-    except decision.Unknown:
-        raise error from None
+    except decision.Unknown as unknown:
+        kind, slash, _ = arguments.object[0].lower().partition("/")
+        if slash and kind in KINDS:
+            raise error from None
+        raise Unreachable(f"{error}\nIf this is a pod, the schedulers say:\n{unknown}") from None
     return 0
 
 

@@ -49,4 +49,4 @@ def ask(controllers: Iterable[Place], admin: Path, pod: str) -> str:
         if status == 200:
             return text
         said.append(f"{place.host}: {status} {text}")
-    raise Unknown("\n".join(said))
+    raise Unknown("\n".join(line.rstrip(": ") for line in said))
