@@ -27,6 +27,7 @@ LABEL = "hardway.dev/drill"
 MERGE = "application/merge-patch+json"
 CHECK_TIMEOUT = 30.0  # for one script
 HEALTH_TIMEOUT = 15.0  # before a start
+AILING = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 SETTLE_TIMEOUT = 180.0
 FIRST_PAUSE, LONGEST_PAUSE = 0.25, 2.0
 
@@ -59,6 +60,10 @@ def illness(topology: Topology, state: State) -> str:
         return "`hardway status` names the cause"
     with _api(state) as api:
         lack = readiness.deployment_lacking(api, "kube-system", "clusterdns")
+        nodes = api.get("/api/v1/nodes")["items"]
+    for node in nodes:  # these taints go some seconds after the node is Ready
+        if any(taint["key"] in AILING for taint in node["spec"].get("taints") or ()):
+            return f"the node {node['metadata']['name']} takes no pods yet"
     return f"cluster DNS: {lack}" if lack else ""
 
 
