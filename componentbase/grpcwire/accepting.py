@@ -35,7 +35,6 @@ class ServerConnection(ServerEnd[Stream]):
     ) -> None:
         super().__init__(limits, now)
         self._accept = accept
-        self.spoke = False  # headers or data were sent since the client's last PING
 
     def _begin(self, id: int, fields: Fields, ended: bool) -> None:
         request = rpc.parse_request(fields)
@@ -59,12 +58,10 @@ class ServerConnection(ServerEnd[Stream]):
 
     def respond_headers(self, stream: Stream) -> None:
         """Begin a response."""
-        self.spoke = True
         self.send_fields(stream, rpc.ANSWER, end=False)
 
     def respond_status(self, stream: Stream, code: Code, text: str) -> None:
         """End a call with a status. If nothing was sent before, this takes only trailers."""
-        self.spoke = True
         status = _status_fields(code, text)
         self.send_fields(stream, status if stream.headers_sent else rpc.ANSWER + status, end=True)
 

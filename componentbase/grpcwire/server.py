@@ -229,7 +229,6 @@ class StreamCall(Call):
     def send(self, message: bytes) -> None:
         """Implements `Conversation`."""
         core, stream = self.connection.core, self.stream
-        core.spoke = True
         if not stream.headers_sent:
             core.respond_headers(stream)
         stream.send_message(message)

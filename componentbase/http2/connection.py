@@ -110,6 +110,7 @@ class Connection(ABC, Generic[S]):
         self.goaway: tuple[int, int, bytes] | None = None  # the other side's GOAWAY
         self.last_stream = 0  # the highest id that the other side has opened
         self.peer_streams = frames.MAX_WINDOW
+        self.spoke = False  # headers or data were sent since the owner has cleared this
         self.on_pong: Callable[[bytes], None] = lambda data: None  # called when a PING is answered
         self.on_pinged: Callable[[], None] = lambda: None  # called when the other side sends a PING
         self._now, self._tokens, self._counted = now, _BURST, now()
@@ -441,6 +442,7 @@ class Connection(ABC, Generic[S]):
 
     def _put(self, stream: S, data: bytes | memoryview, end: bool) -> None:
         size = len(data)
+        self.spoke = True
         stream.send_window -= size
         self._send_window -= size
         self.out += (frames.head(size, frames.DATA, frames.END_STREAM if end else 0, stream.id), data)
@@ -457,7 +459,7 @@ class Connection(ABC, Generic[S]):
             self._put_fields(stream, fields, end)
 
     def _put_fields(self, stream: S, fields: Fields, end: bool) -> None:
-        stream.headers_sent = True
+        self.spoke = stream.headers_sent = True
         block = self._encoder.encode(fields)
         self.out.append(frames.headers(stream.id, block, end=end, limit=self._peer_frame))
         if end:

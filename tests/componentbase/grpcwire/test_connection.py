@@ -135,6 +135,17 @@ def test_large_streams_both_ways_within_small_windows(wanted: list[bytes], piece
     assert not pair.server.streams
 
 
+def test_each_piece_of_a_large_message_permits_another_ping() -> None:
+    """Go measures the bandwidth with a PING after each piece, for example of a snapshot."""
+    pair = Pair(client=Limits(stream_window=65_535, connection_window=70_000))
+    heard, asked = pair.open()
+    pair.server.respond_headers(asked.stream)
+    asked.stream.send_message(b"x" * 300_000)
+    pair.server.spoke = False  # a PING has arrived
+    pair.talk()
+    assert pair.server.spoke and len(heard.messages) == 1
+
+
 def test_who_is_not_read_from_is_held_up_alone() -> None:
     pair = Pair(server=Limits(stream_window=65_535, connection_window=1 << 20))
     slow, asked = pair.open()
