@@ -6,6 +6,7 @@ break:
   balancer: |
     sed -i '/^ *server /s/:6443/:6433/' /etc/haproxy/haproxy.cfg
     restart haproxy
+    eventually prints :6443 ss -Hltn  # only then has it read the file
 check:
   kubectl works through the balancer: api_works
   The balancer knows all API servers:
