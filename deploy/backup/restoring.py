@@ -51,7 +51,7 @@ class Restoration:
 
 def has_cluster(root: Path) -> bool:
     """True if a state folder has a cluster already, so that no backup can be restored there."""
-    return (root / "pki").exists() or (root / "hosts").exists()
+    return folder.is_state(root) and ((root / "pki").exists() or (root / "hosts").exists())
 
 
 def check(about: archive.About, topology: Topology) -> None:

@@ -136,6 +136,15 @@ def test_a_new_cluster_has_all_of_the_old_one(
     assert "cluster 'lab' exists already; `hardway clean`" in capsys.readouterr().err
 
 
+def test_a_folder_of_the_user_is_not_called_a_cluster(
+    old: Old, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "new/hosts").mkdir(parents=True)
+    (tmp_path / "new/hosts/inventory.ini").touch()
+    assert restore(tmp_path, old.file) == 1
+    assert "not the state folder" in capsys.readouterr().err
+
+
 def test_the_encryption_key_is_the_one_that_the_controller_uses(old: Old, tmp_path: Path) -> None:
     def way(host: Host, script: str) -> Sequence[str]:
         is_key = script == "cat /etc/kubernetes/encryption-config.yaml"
