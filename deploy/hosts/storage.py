@@ -1,4 +1,4 @@
-"""What a host's NFS and iSCSI volumes need of the machine's kernel, at the host's start and at its end."""
+"""NFS and iSCSI volumes need the machine's kernel. These steps run at a host's start and at its end."""
 
 from __future__ import annotations
 
