@@ -17,7 +17,7 @@ from deploy.images import folder, nodes, sources, stored
 from deploy.images.errors import LoadError
 from deploy.images.nodes import Import, Silent
 from deploy.images.stored import Stored
-from deploy.plan.state import State
+from deploy.plan.state import State, running_from
 from deploy.system import rootless
 from deploy.topology import Topology
 from ociimage import layers
@@ -201,7 +201,8 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
     hosts = () if embedded else topology.nodes
     workers = [Control(host.name, state.socket(host.name)) for host in hosts]
     up = [worker for worker in workers if worker.is_up()]
-    state.make()
+    if not running_from(state.root):  # without root, this command runs outside of the lab's namespaces
+        state.make()
     code = Loader(state.images, up, embedded=embedded).run_command(arguments)
     if down := [worker.host for worker in workers if worker not in up]:
         print(f"{', '.join(down)}: not up; `hardway up` brings the images there")

@@ -16,6 +16,7 @@ import pytest
 
 from componentbase import installed
 from tests import elsewhere
+from tests.e2e import applications
 from tests.e2e.lab import CommandFailed, Lab, eventually, small_topology
 
 PROGRAMS = [Path(folder, name) for folder in os.get_exec_path() for name in ("containerd", "runc", "crun")]
@@ -82,6 +83,13 @@ def run_a_pod(lab: Lab) -> None:
     lab.kubectl("delete", "pod", "web", "--now", "--timeout=60s")
 
 
+def run_a_loaded_image(lab: Lab) -> None:
+    archive = applications.archive(lab.topology.parent)
+    assert "all workers have it" in lab.hardway("load", str(archive), "--as", "mine:1")
+    lab.kubectl("run", "mine", "--image=mine:1")
+    lab.kubectl("wait", "pod/mine", "--for=condition=Ready", "--timeout=60s")
+
+
 def serve_an_ingress(lab: Lab) -> None:
     """The machine and a pod reach it."""
     serving = "echo hello > /var/www/index.html; exec httpd -f -p 8080 -h /var/www"
@@ -119,5 +127,6 @@ def test_without_root() -> None:
         assert "users are not told apart" in annotations["hardway.dev/not-isolated"]
         assert ", 0 failed" in lab.hardway("smoke", timeout=400)
         run_a_pod(lab)
+        run_a_loaded_image(lab)
         serve_an_ingress(lab)
         assert "worker-1" in lab.hardway("status")
