@@ -225,7 +225,15 @@ class Background:
         await self._group.__aexit__(kind, error, trace)
 
     def spawn(self, name: str, work: Coroutine[Any, Any, object]) -> asyncio.Task[None]:
-        task = self._group.create_task(self._guard(name, work), name=f"{self._name}/{name}")
+        """Start `work`. Raises RuntimeError if the owner is ending. Work that never begins is closed."""
+        guarded = self._guard(name, work)
+        try:
+            task = self._group.create_task(guarded, name=f"{self._name}/{name}")
+        except RuntimeError:
+            guarded.close()
+            work.close()
+            raise
+        task.add_done_callback(lambda _: work.close())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 
 import pytest
 
@@ -30,3 +31,20 @@ def test_a_loop_joins_the_beat_after_its_first_step() -> None:
 
     asyncio.run(scenario())
     assert steps == [0.25, 1.0, 2.0]
+
+
+@pytest.mark.parametrize("late", [False, True])
+def test_work_that_never_begins_is_closed(late: bool) -> None:
+    """It is cancelled before its first step, or it comes when its owner has ended."""
+    work = asyncio.sleep(0)
+
+    async def main() -> None:
+        async with Background("owner") as background:
+            if not late:
+                background.spawn("work", work)
+        if late:
+            with pytest.raises(RuntimeError):
+                background.spawn("work", work)
+
+    asyncio.run(main())
+    assert inspect.getcoroutinestate(work) == inspect.CORO_CLOSED
