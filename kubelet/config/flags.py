@@ -11,7 +11,7 @@ from kubelet.config.file import GROUP_VERSION, ConfigurationError, KubeletConfig
 
 
 class Form(NamedTuple):
-    """How a flag is declared, and how its value becomes that of the field. `convert` raises ValueError."""
+    """The declaration of a flag, and the conversion of its value. `convert` raises ValueError."""
 
     declare: Callable[..., None]
     convert: Callable[[Any], Any] = lambda value: value

@@ -1,4 +1,4 @@
-"""What the real HAProxy does with requests: headers, TLS, filters, and changes under a steady client."""
+"""The real HAProxy serves requests: headers, TLS, filters, and changes under a steady client."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the API is told: events of Ingresses, conditions of the Gateway API, and the entrances' Services."""
+"""The API gets events of Ingresses, conditions of the Gateway API, and the entrances' Services."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ def ingress(world: World, obj: Object) -> Chain:
 
 
 def _ingress_class(world: World, obj: Object) -> tuple[bool, Chain]:
-    """Whether the class of an Ingress is ours, and the cause if it has none."""
+    """True if the class of an Ingress is ours, and the cause if it has none."""
     wanted = o.spec(obj).get("ingressClassName") or o.annotations_of(obj).get("kubernetes.io/ingress.class")
     classes = world.find(INGRESSCLASSES)
     for each in classes or ():
