@@ -109,7 +109,9 @@ class Start:
             plans.append(router.planned(state, topology, os.environ))
         names: list[str] = []
         try:
-            hosts.raise_hosts(state, topology, plans, cgroups.find(), on_up=names.append)
+            hosts.raise_hosts(
+                state, topology, plans, cgroups.find(), on_up=names.append, warn=self.report.step
+            )
         finally:
             for plan in plans:
                 for sock in plan.sockets.values():

@@ -172,9 +172,15 @@ def connect_host(router: Path, host: Host, network: Network, pid: int) -> None:
     run(f"/proc/{pid}/ns/net", host_plan(host, network))
 
 
-def guard_loopbacks(pid: int) -> None:
-    """Keep the pods of a host away from each other's loopback. Without nftables for bridges, do nothing."""
+def guard_loopbacks(pid: int) -> str:
+    """Keep the pods of a host away from each other's loopback. Returns why that failed, or "".
+
+    Some kernels have no nftables for bridges, and a cluster still works there.
+    """
     arguments = ["nsenter", f"--net=/proc/{pid}/ns/net", "nft", "-f", "-"]
-    subprocess.run(
-        arguments, input=LOOPBACK_GUARD.encode(), capture_output=True, timeout=TIMEOUT, check=False
+    done = subprocess.run(
+        arguments, input=LOOPBACK_GUARD, capture_output=True, text=True, timeout=TIMEOUT, check=False
     )
+    if done.returncode == 0:
+        return ""
+    return done.stderr.strip().partition("\n")[0] or f"nft ended with code {done.returncode}"

@@ -301,6 +301,7 @@ def raise_hosts(
     groups: cgroups.Hierarchies,
     *,
     on_up: Callable[[str], None] = lambda name: None,
+    warn: Callable[[str], None] = lambda text: None,
 ) -> None:
     """Start all hosts of `plans` at once. Raises HostError, NetworkError."""
     plans = [replace(plan, shares=shares.of(topology, plan.host)) for plan in plans]
@@ -310,8 +311,9 @@ def raise_hosts(
         pid = one.await_ready(deadline)
         if one.plan.own_network:
             network.connect_host(state.router_netns, one.plan.host, topology.network, pid)
-            if one.plan.runs_pods and balancers is not None and balancers.is_loopback:
-                network.guard_loopbacks(pid)
+            exposed = one.plan.runs_pods and balancers is not None and balancers.is_loopback
+            if exposed and (cause := network.guard_loopbacks(pid)):
+                warn(f"warning: pods on {one.plan.host.name} may reach each other's loopback: {cause}")
     for one in raising:  # not earlier: a host that asks for an absent neighbour asks again after a second
         one.go()
         on_up(one.plan.host.name)

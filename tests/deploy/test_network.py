@@ -76,5 +76,12 @@ def test_a_pod_reaches_its_neighbour_but_not_the_neighbours_loopback() -> None:
         network.run(f"/proc/{one}/ns/net", ["route add 127.0.0.1/32 via 10.200.0.2"])
         network.run(f"/proc/{two}/ns/net", ["link set lo up"])
         assert arrives(one, "127.0.0.1")
-        network.guard_loopbacks(node)
+        assert network.guard_loopbacks(node) == ""
         assert (arrives(one, "127.0.0.1"), arrives(one, "10.200.0.2")) == (False, True)
+
+
+@pytest.mark.needs("root", "nft")
+def test_a_guard_that_the_kernel_refuses_gives_the_cause(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(network, "LOOPBACK_GUARD", "delete table ip absent")
+    with namespace() as node:
+        assert "No such file or directory" in network.guard_loopbacks(node)
