@@ -110,6 +110,7 @@ PACKAGES = (
 FOR_TESTS = (
     Package("skopeo", "skopeo", "pushes images to the local registry in tests"),
     Package("tcpdump", "tcpdump", "shows packets in a lab"),
+    Package("jq", "jq", "reads the output of a command in the manual"),
     Package("etcd-server", "etcd", "is the real store beside ours in tests and benchmarks", way=Way.UNPACK),
     Package("openssh-client", "ssh", "is the way onto the machines that tests make"),
     Package("openssh-server", "sshd", "lets ssh in on those machines", way=Way.UNPACK),

@@ -1,4 +1,4 @@
-"""The command blocks of README.md and docs/clients.md work as written."""
+"""The command blocks of README.md and docs/clients.md work as written. test_manual.py has the drill."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ BLOCKS = dict(pages.RUN.findall(PAGES))
 
 
 def test_there_are_blocks() -> None:
-    assert set(BLOCKS) == {"kubectl", "curl", "etcdctl", "realetcd"}
+    assert set(BLOCKS) == {"kubectl", "drill", "curl", "etcdctl", "realetcd"}
 
 
 @pytest.mark.parametrize("name", [pytest.param("kubectl", marks=pytest.mark.core), "curl", "etcdctl"])

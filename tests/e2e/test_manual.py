@@ -1,0 +1,105 @@
+"""The short examples of the manual work as written, on the small cluster that CONTRIBUTING.md starts."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import httpx
+import pytest
+
+from deploy import ROOT
+from tests import pages
+from tests.e2e.lab import Lab, eventually, run
+
+pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "curl")]
+
+PAGES = ("README.md", "CONTRIBUTING.md", "docs/commands.md", "docs/ingress.md")
+BLOCKS = {name: block for page in PAGES for name, block in pages.RUN.findall((ROOT / page).read_text())}
+
+
+def typed(lab: Lab, lines: str) -> str:
+    """Run lines of a page. `hardway` is that of this Python, and it keeps the state in the lab's folder."""
+    start = f"""
+        cd {shlex.quote(str(lab.state.parent))}
+        unset HARDWAY_TOPOLOGY
+        export HARDWAY_STATE={shlex.quote(str(lab.state))} KUBECONFIG={shlex.quote(str(lab.kubeconfig))}
+        hardway() {{ {shlex.quote(sys.executable)} -m deploy "$@"; }}
+    """
+    script = start + re.sub(r"(sudo )?\.venv/bin/hardway", "hardway", lines)
+    return run(["bash", "-euo", "pipefail", "-c", script], timeout=600)
+
+
+@contextlib.contextmanager
+def place() -> Iterator[Lab]:
+    """A folder for a cluster, which is cleaned afterwards."""
+    with tempfile.TemporaryDirectory(prefix="hardway-manual-") as folder:
+        made = Lab(Path(folder, "state/topology.yaml"), Path(folder, "state"))
+        try:
+            yield made
+        finally:
+            if made.topology.exists():
+                made.hardway("clean")
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    *start, clean = BLOCKS["try"].splitlines()
+    with place() as made:
+        typed(made, "\n".join(start))
+        yield made
+        typed(made, clean)
+        assert not made.state.exists()
+
+
+def test_a_drill_is_repaired(lab: Lab) -> None:
+    assert "The cluster is healthy" in typed(lab, BLOCKS["drill"])
+
+
+def test_an_ingress_answers(lab: Lab) -> None:
+    lab.kubectl("create", "deployment", "web", "--image=nginx")
+    lab.kubectl("expose", "deployment", "web", "--port=80")
+    lab.kubectl("rollout", "status", "deployment/web")
+    assert "nginx" in typed(lab, BLOCKS["ingress"])
+
+
+@pytest.mark.needs("jq")
+def test_a_script_finds_the_units_that_do_not_run(lab: Lab) -> None:
+    assert typed(lab, BLOCKS["jq"]) == ""
+    lab.on_host("worker-0", "systemctl", "stop", "kube-proxy")
+    try:
+        assert typed(lab, f"set +o pipefail; {BLOCKS['jq']}") == "worker-0/kubeproxy\n"
+    finally:
+        lab.on_host("worker-0", "systemctl", "start", "kube-proxy")
+        eventually("all is well again", lambda: lab.hardway("status"))
+
+
+def test_open_serves_the_page(lab: Lab) -> None:
+    (call,) = pages.hardway_calls((ROOT / "docs/webui.md").read_text())
+    argv = [sys.executable, "-m", "deploy", "--topology", str(lab.topology), "--state", str(lab.state), *call]
+    env = {**os.environ, "DISPLAY": "", "WAYLAND_DISPLAY": ""}  # or a browser opens
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True, env=env) as process:
+        try:
+            address = re.search(r"http://\S+", process.stdout.readline())[0]
+            assert "<html" in httpx.get(address, trust_env=False, timeout=60).text
+        finally:
+            process.send_signal(signal.SIGINT)
+        assert process.wait(60) == 0
+
+
+def test_a_backup_is_restored_under_another_name(lab: Lab) -> None:
+    lines = [line for line in pages.code_lines((ROOT / "docs/store.md").read_text()) if "--name copy" in line]
+    lab.kubectl("create", "secret", "generic", "kept", "--from-literal=a=b")
+    with place() as copy:
+        lab.hardway("backup", str(copy.state.parent / "lab.tar"))
+        typed(copy, "\n".join(lines))
+        assert copy.get("secret", "kept")["data"] == {"a": "Yg=="}
+        assert copy.get("secret", "kept")["metadata"]["uid"] == lab.get("secret", "kept")["metadata"]["uid"]
