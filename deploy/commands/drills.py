@@ -80,13 +80,13 @@ def _say(context: Context, text: str, indent: str = "") -> None:
 
 
 def _running(context: Context, *, whole: bool = True) -> tuple[Current, engine.Run]:
-    """The drill that runs. Unless its start was `whole`, it can only be reset."""
+    """The drill that runs. Unless it is `whole`, from its start until a reset, it can only be reset."""
     records = Records(context.state)
     current = records.current()
     if current is None:
         raise DrillError("no drill runs: `hardway drill start NAME` begins one")
     if whole and not current.is_planted:
-        raise DrillError("the drill has not started fully: `hardway drill reset` ends it")
+        raise DrillError("the drill has not started or ended fully: `hardway drill reset` ends it")
     stage = Stage(context.topology, context.state, current.namespace, current.worker)
     return current, engine.Run(stage, records.drill(current))
 
@@ -205,9 +205,10 @@ def _heal(context: Context) -> None:
     records = Records(context.state)
     current, run = _running(context, whole=False)
     print(f"Ending the drill {current.name}.", flush=True)
-    run.heal(records.before(), records.aside)
-    if current.is_planted:
-        records.save(replace(current, is_secret=False))
+    before = records.before()
+    if current.is_planted:  # from here on, a healthy cluster is not the user's work
+        records.save(replace(current, is_secret=False, is_planted=False))
+    run.heal(before, records.aside)
     records.end()
     if run.drill.changes_hosts:
         kept = f" Copies of the replaced ones are in {records.aside}." if records.aside.exists() else ""
@@ -227,11 +228,20 @@ def _reset(context: Context) -> int:
 # -- hint, check and solve ---------------------------------------------------------------------------------
 
 
+@contextlib.contextmanager
+def _changing(context: Context) -> Iterator[tuple[Current, engine.Run]]:
+    """The drill that runs, whose record is saved afterwards. No other command changes it meanwhile."""
+    _running(context)  # without a drill, that is the better message than one about the lock
+    with context.lock():
+        current, run = _running(context)
+        yield current, run
+        Records(context.state).save(current)
+
+
 def _hint(context: Context) -> int:
-    current, run = _running(context)
-    hints = run.drill.hints
-    current.hints = min(current.hints + 1, len(hints))
-    Records(context.state).save(current)
+    with _changing(context) as (current, run):
+        hints = run.drill.hints
+        current.hints = min(current.hints + 1, len(hints))
     for number, hint in enumerate(hints[: current.hints], 1):
         _say(context, f"Hint {number} of {len(hints)}: {run.stage.fill(hint)}")
     if current.hints == len(hints):
@@ -247,7 +257,6 @@ def _tell(verdict: engine.Verdict) -> None:
 
 
 def _conclude(context: Context, current: Current, run: engine.Run) -> None:
-    Records(context.state).save(current)
     print(f"\nThe drill {current.name} is repaired. The cause:\n")
     _say(context, run.stage.fill(run.drill.cause), "  ")
     if code := run.drill.code:
@@ -264,15 +273,17 @@ def _check(context: Context) -> int:
             flush=True,
         )
         verdict = run.await_repair(context.arguments.wait)
-    # In another terminal, the user may have taken a hint, the solution or another drill meanwhile.
-    name, current = current.name, _running(context)[0]
-    if current.name != name:
-        raise DrillError("another drill has started meanwhile")
+    # In another terminal, the user may have taken a hint, the solution, a reset or another drill meanwhile.
+    name = current.name
+    with _changing(context) as (current, _):
+        if current.name != name:
+            raise DrillError("another drill has started meanwhile")
+        if not verdict.unmet and current.result == TRIED:
+            current.result = REPAIRED
     _tell(verdict)
     if verdict.unmet:
         _say(context, "\nThe cluster is not repaired. `hardway drill hint` helps.")
         return 1
-    current.result = REPAIRED if current.result == TRIED else current.result
     _conclude(context, current, run)
     return 0
 
@@ -287,9 +298,8 @@ def _repair(run: engine.Run) -> None:
 
 
 def _solve(context: Context) -> int:
-    current, run = _running(context)
     again = "Your own changes may be in its way. After `hardway drill reset` and `start`, it works"
-    with context.lock():
+    with _changing(context) as (current, run):
         if (verdict := run.judge()).unmet:
             current.result = SHOWN if current.result == TRIED else current.result
             Records(context.state).save(current)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -15,11 +16,11 @@ from deploy.access.api import Api
 from deploy.commands import drills
 from deploy.commands.context import Context
 from deploy.drills import engine, hostfiles
-from deploy.drills.records import FOLDER, REPAIRED, SHOWN, Current, Records
+from deploy.drills.records import FOLDER, REPAIRED, SHOWN, TRIED, Current, Records
 from deploy.drills.schema import DrillError
 from deploy.hosts.edits import Edits
 from deploy.hosts.files import write_unedited
-from deploy.plan.state import State
+from deploy.plan.state import Busy, State
 from deploy.topology import TOPOLOGIES
 from tests.drills.test_files import LAB, SHIPPED
 
@@ -102,11 +103,17 @@ def test_a_pod_is_at_risk_unless_an_owner_controls_it() -> None:
 
 
 @pytest.fixture
-def records(tmp_path: Path) -> Records:
+def records(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Records:
     """The records of a cluster on which a drill runs."""
+    monkeypatch.setattr("deploy.plan.state.RUN", tmp_path / "run")
     made = Records(State("lab", tmp_path))
     made.begin(CURRENT, SHIPPED[0], engine.Memory(hosts={}, node={}))
     return made
+
+
+def command(records: Records, action: str) -> int:
+    given = {"action": action, "wait": 0, "name": None, "state": None, "topology": TOPOLOGIES / "lab.yaml"}
+    return drills.drill(Context(LAB, records.state, argparse.Namespace(**given)))
 
 
 def check(records: Records, monkeypatch: pytest.MonkeyPatch, meanwhile: Callable[[], None]) -> int:
@@ -117,8 +124,7 @@ def check(records: Records, monkeypatch: pytest.MonkeyPatch, meanwhile: Callable
         return engine.Verdict(["it works"])
 
     monkeypatch.setattr(engine.Run, "judge", judge)
-    given = {"action": "check", "wait": 0, "name": None, "state": None, "topology": TOPOLOGIES / "lab.yaml"}
-    return drills.drill(Context(LAB, records.state, argparse.Namespace(**given)))
+    return command(records, "check")
 
 
 @pytest.mark.parametrize(
@@ -143,6 +149,25 @@ def test_a_check_does_not_bring_back_a_drill_that_has_ended(
     with pytest.raises(DrillError, match="no drill runs"):
         check(records, monkeypatch, records.end)
     assert records.current() is None
+
+
+def test_a_check_stores_nothing_while_another_command_changes_the_cluster(
+    records: Records, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with contextlib.ExitStack() as other, pytest.raises(Busy):
+        check(records, monkeypatch, lambda: other.enter_context(records.state.lock()))
+    assert (records.current(), records.progress()) == (CURRENT, {})
+
+
+def test_the_work_of_an_unfinished_reset_is_no_repair(
+    records: Records, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine.Run, "heal", Mock(side_effect=DrillError("not healthy yet")))
+    with pytest.raises(DrillError, match="not healthy yet"):
+        command(records, "reset")
+    with pytest.raises(DrillError, match="reset` ends it"):
+        check(records, monkeypatch, lambda: None)
+    assert records.progress()["one"]["result"] == TRIED
 
 
 def test_the_advice_for_a_damaged_memory_leads_out(records: Records) -> None:
