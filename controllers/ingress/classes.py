@@ -22,6 +22,10 @@ def class_of(ingress: Object) -> str:
     return str(o.spec(ingress).get("ingressClassName") or o.annotations_of(ingress).get(OLD_CLASS, ""))
 
 
+def class_of_gateway(gateway: Object) -> str:
+    return str(o.dig(gateway, "spec", "gatewayClassName") or "")
+
+
 def is_default(ingress_class: Object) -> bool:
     return o.annotations_of(ingress_class).get(DEFAULT) == "true"
 
@@ -40,7 +44,7 @@ def our_gateway_classes(world: World) -> list[Object]:
 def our_gateways(world: World) -> list[Object]:
     """The Gateways of our classes, oldest first. A class with parameters is not accepted."""
     names = {o.name(each) for each in our_gateway_classes(world) if not o.spec(each).get("parametersRef")}
-    return [each for each in world.all("Gateway") if o.spec(each).get("gatewayClassName") in names]
+    return [each for each in world.all("Gateway") if class_of_gateway(each) in names]
 
 
 def default_mark(world: World) -> dict[str, str | None]:
@@ -64,7 +68,7 @@ def unserved(world: World) -> Iterator[Notice]:
         if CONTROLLER in known.values():
             advice += f" Or create it with `spec.{field}: {CONTROLLER}`."
         for obj in world.all(kind):
-            wanted = class_of(obj) if kind == "Ingress" else o.spec(obj).get("gatewayClassName")
+            wanted = class_of(obj) if kind == "Ingress" else class_of_gateway(obj)
             if wanted in known or (known and not wanted) or o.dig(obj, "status", "loadBalancer", "ingress"):
                 continue
             lacking = f"{kind}Class {wanted} does not exist" if wanted else f"No {kind}Class exists"

@@ -88,19 +88,26 @@ def read(entries: Iterable[Object], match: Match) -> tuple[Filters, Redirect | N
     for entry in entries:
         kind = entry["type"]
         if kind == "RequestHeaderModifier":
-            request += _header_changes(entry["requestHeaderModifier"])
+            request += _header_changes(_settings(entry, "requestHeaderModifier"))
         elif kind == "ResponseHeaderModifier":
-            response += _header_changes(entry["responseHeaderModifier"])
+            response += _header_changes(_settings(entry, "responseHeaderModifier"))
         elif kind == "URLRewrite":
-            path = _path_change(entry["urlRewrite"], match) or path
+            path = _path_change(_settings(entry, "urlRewrite"), match) or path
             if host := model.host_name(entry["urlRewrite"].get("hostname", "")):
                 request.append(HeaderChange("set", "host", host))
         elif kind == "RequestRedirect":
-            path = _path_change(entry["requestRedirect"], match) or path
+            path = _path_change(_settings(entry, "requestRedirect"), match) or path
             redirect = _redirect(entry["requestRedirect"])
         else:
             raise Unsupported(f"the filter {kind} is not supported")
     return Filters(tuple(request), tuple(response), path), redirect
+
+
+def _settings(entry: Object, field: str) -> Object:
+    if field not in entry:
+        raise Unsupported(f"the filter {entry['type']} lacks its field {field}")
+    settings: Object = entry[field]
+    return settings
 
 
 def _header_changes(modifier: Object) -> Iterator[HeaderChange]:
@@ -134,8 +141,8 @@ def _redirect(settings: Object) -> Redirect:
         raise Unsupported(f"a redirect with the status {status} is not supported")
     if scheme not in ("", "http", "https"):
         raise Unsupported(f"a redirect to the scheme {scheme!r} is not supported")
-    port = int(settings.get("port") or {"http": 80, "https": 443}.get(scheme, 0))
-    return Redirect(int(status), scheme, model.host_name(settings.get("hostname", "")), port)
+    port = settings.get("port") or {"http": 80, "https": 443}.get(scheme, 0)
+    return Redirect(status, scheme, model.host_name(settings.get("hostname", "")), port)
 
 
 def timeout_of(rule: Object) -> int | None:

@@ -9,8 +9,9 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.ingress import conditions, grants
 from controllers.ingress.listeners import Listener
-from controllers.ingress.model import CONTROLLER, Broken, Certificate, Front
+from controllers.ingress.model import CONTROLLER, Broken, Certificate, Front, Unsupported
 from controllers.ingress.routes import Route
+from controllers.ingress.shapes import Malformed
 from controllers.ingress.world import World
 
 # Fields with which a Gateway is not served at all, and the reasons. To ignore them could be dangerous.
@@ -108,24 +109,40 @@ class Gateway:
         )
 
 
-def parent_key(route: Object, parent: Object) -> str:
-    """The key of the Gateway that a `parentRef` names. It is empty for a parent of another kind."""
-    if (parent.get("group", grants.GROUP), parent.get("kind", "Gateway")) != (grants.GROUP, "Gateway"):
+def malformed_status(gateway: Object, error: Malformed) -> Object:
+    """The status of a Gateway that cannot be read, without times."""
+    problems = [Broken("Invalid", str(error))]
+    unmet = [conditions.unless(gateway, kind, problems) for kind in ("Accepted", "Programmed")]
+    return {"conditions": unmet, "listeners": []}
+
+
+def parent_key(route: Object, parent: object) -> str:
+    """The key of the Gateway that a `parentRef` of any shape names. It is empty if it names none."""
+    group, kind, namespace, name = (o.dig(parent, each) for each in ("group", "kind", "namespace", "name"))
+    if group not in (None, grants.GROUP) or kind not in (None, "Gateway") or name is None:
         return ""
-    return f"{parent.get('namespace') or o.namespace(route)}/{parent['name']}"
+    return f"{namespace or o.namespace(route)}/{name}"
 
 
-def attach(world: World, obj: Object, gateways: Mapping[str, Gateway]) -> Object:
-    """Attach a route to its parents among our Gateways. Returns our part of its status."""
-    parents = [each for each in o.spec(obj).get("parentRefs") or () if parent_key(obj, each) in gateways]
+def attach(world: World, obj: Object, checked: Object | Malformed, gateways: Mapping[str, Gateway]) -> Object:
+    """Attach a route to its parents among our Gateways. Returns our part of its status.
+
+    `obj` is the route as it is stored, and `checked` is the result of its check.
+    """
+    named = o.dig(obj, "spec", "parentRefs")
+    parents = [each for each in named if parent_key(obj, each) in gateways] if isinstance(named, list) else []
     if not parents:
         return {"parents": []}
-    route = Route(world, obj)
-    outcomes = [(each, gateways[parent_key(obj, each)].attach(route, each)) for each in parents]
+    if isinstance(checked, Malformed):
+        refused = conditions.unless(obj, "Accepted", [Unsupported(str(checked))])
+        outcomes = [[refused, conditions.unless(obj, "ResolvedRefs", [])] for _ in parents]
+    else:
+        route = Route(world, checked)
+        outcomes = [route.conditions(gateways[parent_key(obj, each)].attach(route, each)) for each in parents]
     return {
         "parents": [
-            {"parentRef": parent, "controllerName": CONTROLLER, "conditions": route.conditions(refused)}
-            for parent, refused in outcomes
+            {"parentRef": parent, "controllerName": CONTROLLER, "conditions": outcome}
+            for parent, outcome in zip(parents, outcomes, strict=True)
         ]
     }
 

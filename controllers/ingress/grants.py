@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from controllers.ingress import shapes
 from controllers.ingress.model import Broken
 from controllers.ingress.world import World
 
@@ -30,7 +31,11 @@ def target(world: World, source: Object, reference: Object, kind: str, reason: s
 
 
 def _permits(grant: Object, source: Object, kind: str, name: str) -> bool:
-    spec, sender = o.spec(grant), (GROUP, source["kind"], o.namespace(source))
+    try:
+        spec = o.spec(shapes.checked(grant))
+    except shapes.Malformed:
+        return False
+    sender = GROUP, source["kind"], o.namespace(source)
     return any((each["group"], each["kind"], each["namespace"]) == sender for each in spec["from"]) and any(
         (each["group"], each["kind"], each.get("name") or name) == ("", kind, name) for each in spec["to"]
     )

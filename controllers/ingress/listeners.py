@@ -47,7 +47,7 @@ class Listener:
     routes: dict[Ref, Route] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.name, self.port = self.spec["name"], int(self.spec["port"])
+        self.name, self.port = self.spec["name"], self.spec["port"]
         self.protocol, self.host = _protocol_and_host(self.spec)
         self._hosts_of: dict[str, dict[Host, Ref]] = {kind: {} for kind in model.ROUTES}
         try:
@@ -132,7 +132,7 @@ class Listener:
                 yield wanted, self.host
 
     def rival(self, route: Route) -> Ref | None:
-        """An older route of the other kind with one of this route's hosts. The kinds must not share one."""
+        """An accepted route of the other kind with one of this route's hosts. The kinds share none."""
         wanted = [served for _, served in self.hosts(route.obj)]
         taken = (
             each for kind, hosts in self._hosts_of.items() if kind != route.kind for each in hosts.items()
@@ -140,9 +140,10 @@ class Listener:
         return next((ref for host, ref in taken if any(map(host.overlaps, wanted))), None)
 
     def take(self, route: Route) -> None:
+        """A route without a whole rule is not accepted, so it keeps no host from the other kind."""
         ref = Ref.of(route.obj)
         self.routes[ref] = route
-        for _, served in self.hosts(route.obj):
+        for _, served in self.hosts(route.obj) if route.whole else ():
             self._hosts_of[route.kind].setdefault(served, ref)
 
     def rules(self) -> list[Rule]:
@@ -150,6 +151,7 @@ class Listener:
         ranked = [
             ((wanted.rank, rule.match.rank), rule._replace(host=served, choices=self._here(rule.choices)))
             for route in self.routes.values()
+            if route.whole or not self.rival(route)
             for wanted, served in self.hosts(route.obj)
             for rule in route.rules
         ]

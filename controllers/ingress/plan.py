@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.ingress import classes, conditions, entrances, gateways
+from controllers.ingress import classes, conditions, entrances, gateways, shapes
 from controllers.ingress.entrances import NAME, NAMESPACE, Ports
 from controllers.ingress.gateways import Gateway
 from controllers.ingress.ingresses import Ingresses
 from controllers.ingress.model import ROUTES, Broken, Entrance, Front, Notice, Ref, Upstream
+from controllers.ingress.shapes import Malformed
 from controllers.ingress.world import World
 
 
@@ -65,24 +65,26 @@ def _add_ingresses(plan: Plan, world: World, ports: Ports) -> None:
     plan.entrances.append(Entrance(NAME, "Ingresses", tuple(fronts)))
 
 
-@contextlib.contextmanager
-def _well_formed(plan: Plan, obj: Object) -> Iterator[None]:
-    """The user's CRDs may check less than the standard ones. A malformed object harms only itself."""
+def _checked(plan: Plan, obj: Object) -> Object | Malformed:
+    """The object as the rules read it, or its flaw. A malformed object harms only itself."""
     try:
-        yield
-    except (AttributeError, LookupError, TypeError, ValueError) as error:
-        message = f"it does not fit the schema of the Gateway API, and is not served: {error!r}"
-        plan.notices.append(Notice(Ref.of(obj), "Malformed", message))
+        return shapes.checked(obj)
+    except Malformed as error:
+        plan.notices.append(Notice(Ref.of(obj), error.reason, str(error)))
+        return error
 
 
 def _add_gateways(plan: Plan, world: World, ports: Ports) -> None:
     ours: dict[str, Gateway] = {}
     for each in classes.our_gateways(world):
-        with _well_formed(plan, each):
-            ours[o.key(each)] = Gateway(world, each)
+        if isinstance(found := _checked(plan, each), Malformed):
+            plan.statuses[Ref.of(each)] = gateways.malformed_status(each, found)
+        else:
+            ours[o.key(each)] = Gateway(world, found)
+    for grant in world.all("ReferenceGrant"):
+        _checked(plan, grant)
     for route in world.all(*ROUTES):
-        with _well_formed(plan, route):
-            plan.statuses[Ref.of(route)] = gateways.attach(world, route, ours)
+        plan.statuses[Ref.of(route)] = gateways.attach(world, route, _checked(plan, route), ours)
     for gateway in ours.values():
         ref, name = Ref.of(gateway.obj), entrances.service_name(gateway.obj)
         if fronts := tuple(gateway.fronts(partial(ports.target, name))):

@@ -77,7 +77,7 @@ class Route:
             except Broken as error:
                 self.unresolved.append(Broken(error.reason, f"{place}: {error}"))
                 backend = self._refusal(str(error))
-            if (weight := int(reference.get("weight", 1))) > 0:
+            if (weight := reference.get("weight", 1)) > 0:
                 choices.append(Choice(backend, weight))
         return tuple(choices) or (Choice(self._refusal("the rule has no backend with a weight")),)
 

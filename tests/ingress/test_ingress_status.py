@@ -426,6 +426,15 @@ def test_a_host_belongs_to_the_kind_of_its_oldest_route(host: str, reasons: dict
     assert [unwell(statuses[Ref.of(each)]["parents"][0]) for each in (old, young)] == [{}, reasons]
 
 
+@pytest.mark.parametrize("refused", [rule("a", make.call("", "Pay")), MIRROR])
+def test_a_route_that_is_not_accepted_takes_no_host(refused: Object) -> None:
+    old, young = make.grpc_route("old", refused), route("young", rule("b"), born=1)
+    plan = planned([gateway(), old, young])
+    reasons = [unwell(plan.statuses[Ref.of(each)]["parents"][0]) for each in (old, young)]
+    assert reasons == [{"Accepted": "UnsupportedValue"}, {}]
+    assert [each.origin.key for each in plan.fronts[0].rules] == ["default/young", "default/gate"]
+
+
 def test_a_malformed_object_harms_only_itself() -> None:
     plan = planned([gateway(), gateway({"name": "l"}, key="bad"), to(), route("bad", {"filters": [{}]})])
     assert [(each.about.key, each.reason) for each in plan.notices] == [("default/bad", "Malformed")] * 2

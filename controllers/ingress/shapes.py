@@ -1,0 +1,96 @@
+"""Checks the types of the fields that we read in the Gateway API. The user's CRDs may check none. Pure.
+
+A shape is a type, a range of numbers, a list with the shape of its items, or a mapping of fields to shapes.
+There, a name that ends with `!` is required, and `*` stands for all names. No shape refuses a value that the
+standard CRDs accept.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from apimachinery.objects import Object
+from controllers.ingress.model import Broken
+from controllers.ingress.world import PORTS
+
+_REFERENCE = {"group": str, "kind": str, "namespace": str, "name!": str}
+_EXPRESSION = {"key!": str, "operator": str, "values": [str]}
+_SELECTOR = {"matchLabels": {"*": str}, "matchExpressions": [_EXPRESSION]}
+_ALLOWED = {"namespaces": {"from": str, "selector": _SELECTOR}, "kinds": [{"group": str, "kind!": str}]}
+_LISTENER = {
+    "name!": str,
+    "port!": PORTS,
+    "protocol!": str,
+    "hostname": str,
+    "tls": {"mode": str, "certificateRefs": [_REFERENCE]},
+    "allowedRoutes": _ALLOWED,
+}
+_PAIRS = [{"type": str, "name!": str, "value!": str}]
+_HEADERS = {"set": _PAIRS, "add": _PAIRS, "remove": [str]}
+_REWRITE = {"hostname": str, "path": {"type!": str, "replaceFullPath": str, "replacePrefixMatch": str}}
+_FILTER = {
+    "type!": str,
+    "requestHeaderModifier": _HEADERS,
+    "responseHeaderModifier": _HEADERS,
+    "urlRewrite": _REWRITE,
+    "requestRedirect": {**_REWRITE, "scheme": str, "port": PORTS, "statusCode": int},
+}
+_BACKEND = {**_REFERENCE, "port": int, "weight": int, "filters": [_FILTER]}
+_REQUEST = {"path": {"type": str, "value": str}, "method": str, "headers": _PAIRS, "queryParams": _PAIRS}
+_CALL = {"method": {"type": str, "service": str, "method": str}, "headers": _PAIRS}
+
+
+def _route(match: object) -> Object:
+    rule = {"matches": [match], "filters": [_FILTER], "backendRefs": [_BACKEND], "timeouts": {"*": str}}
+    parent = {**_REFERENCE, "sectionName": str, "port": int}
+    return {"parentRefs": [parent], "hostnames": [str], "rules": [rule]}
+
+
+SPECS: dict[str, Object] = {
+    "Gateway": {"listeners!": [_LISTENER]},
+    "HTTPRoute": _route(_REQUEST),
+    "GRPCRoute": _route(_CALL),
+    "ReferenceGrant": {
+        "from!": [{"group!": str, "kind!": str, "namespace!": str}],
+        "to!": [{"group!": str, "kind!": str, "name": str}],
+    },
+}
+_WORDS = {str: "text", int: "a whole number", list: "a list", dict: "a mapping"}
+
+
+class Malformed(Broken):
+    """An object has a field of a wrong type, or lacks one. No part of it is served."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("Malformed", f"it does not fit the schema of the Gateway API: {message}")
+
+
+def checked(obj: Object) -> Object:
+    """The object without the fields that are null, as the standard CRDs store it. Raises Malformed."""
+    return {**obj, "spec": _fitted(obj.get("spec") or {}, SPECS[obj["kind"]], "spec")}
+
+
+def _fitted(value: Any, shape: Any, place: str) -> Any:
+    if shape is None:
+        return value
+    if isinstance(shape, range):
+        if type(value) is not int or value not in shape:
+            raise Malformed(f"{place} must be a number from {shape[0]} to {shape[-1]}")
+        return value
+    wanted = shape if isinstance(shape, type) else type(shape)
+    if type(value) is not wanted:
+        raise Malformed(f"{place} must be {_WORDS[wanted]}, not {value!r:.80}")
+    if isinstance(value, list):
+        return [_fitted(each, shape[0], f"{place}[{index}]") for index, each in enumerate(value)]
+    return _fields(value, shape, place) if isinstance(value, dict) else value
+
+
+def _fields(value: Object, shape: Object, place: str) -> Object:
+    for name in shape:
+        if name.endswith("!") and value.get(name[:-1]) is None:
+            raise Malformed(f"{place}.{name[:-1]} is missing")
+    return {
+        name: _fitted(each, shape.get(name) or shape.get(f"{name}!") or shape.get("*"), f"{place}.{name}")
+        for name, each in value.items()
+        if each is not None
+    }
