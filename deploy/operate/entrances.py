@@ -91,8 +91,8 @@ def best_place(plan: Plan, wanted: Ref) -> Place | None:
     def fits(rule: Rule) -> bool:
         if wanted.kind:
             return rule.origin == wanted
-        named = rule.origin.key == wanted.key and rule.origin.kind != "Gateway"
-        return named or any(each.service == wanted.key for each in _upstreams(rule))
+        leads_there = wanted.key in (rule.origin.key, *(each.service for each in _upstreams(rule)))
+        return leads_there and rule.origin.kind in KINDS.values()  # a browser makes no calls of gRPC
 
     def effort(place: Place) -> tuple[int, ...]:
         host, match = place.rule.host.name, place.rule.match

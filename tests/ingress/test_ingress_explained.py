@@ -11,7 +11,7 @@ from apimachinery.objects import Object
 from controllers.ingress import conditions
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import compute_plan
-from controllers.ingress.world import World
+from controllers.ingress.world import WITH_TLS, World
 from deploy.operate import entrances, httptrace
 from deploy.operate.snapshot import Snapshot
 from deploy.operate.trace import Trace, TraceError
@@ -136,6 +136,13 @@ def test_the_url_that_open_prints(wanted: Ref, shift: int, url: str, advice: str
     assert (way.url, advice in way.advice, bool(way.advice)) == (url, True, bool(advice))
 
 
+def test_open_takes_no_rule_for_grpc() -> None:
+    calls, web = make.grpc_route("a", rule("a")), ingress("web", ("x", "Prefix", "/", "a"))
+    wanted = Ref("", "default/a")
+    assert entrances.best_place(make.planned([gateway(), calls]), wanted) is None
+    assert entrances.best_place(make.planned([gateway(), calls, web]), wanted).rule.origin == Ref.of(web)
+
+
 # -- why -----------------------------------------------------------------------------------------------------
 
 
@@ -154,11 +161,21 @@ def reported(*objects: Object) -> list[Object]:
         if Ref.of(each) in plan.statuses:
             each["status"] = conditions.merged(each, plan.statuses[Ref.of(each)], now)
     standard = [make.ingress_class(), make.gateway_class(), make.service("a"), make.service("b")]
+    standard = [each for each in standard if Ref.of(each) not in map(Ref.of, objects)]
     return [*found, *events, *standard, make.slice_of("a", 8080, "10.200.0.5")]
 
 
 def one(to: Any = "a", path: str = "/", **spec: Any) -> Object:
-    return ingress("one", ("x", "ImplementationSpecific", path, to), **spec)
+    return ingress("one", ("x", "ImplementationSpecific", path, to), born=1, **spec)
+
+
+def rival(host: str = "x", kind: str = "Prefix", path: str = "/", **more: Any) -> Object:
+    return ingress("other/rival", (host, kind, path, "a"), **more)
+
+
+HALF_BROKEN = gateway(make.listener(hostname="x"), make.https("secure", "tls", hostname="*.example"))
+CANARY = route("r", rule("a", {"headers": [{"name": "canary", "value": True}]}))
+EXTERNAL = make.obj("Service", "a", spec={"type": "ExternalName"})
 
 
 @pytest.mark.usefixtures("_gateway_kinds")
@@ -173,7 +190,23 @@ def one(to: Any = "a", path: str = "/", **spec: Any) -> Object:
         ([one(path="/(.*)")], "regular expression"),
         ([one(tls=[{"secretName": "tls"}])], "Its Secret tls does not exist"),
         ([one(tls=[{"secretName": "tls"}]), make.secret("tls", chain=b"")], "no certificate in tls.crt"),
+        ([one(), make.service("a", appProtocol="HTTPS")], "Service a wants TLS"),
+        ([one(), EXTERNAL], "type ExternalName"),
+        ([one({"resource": {"kind": "Bucket"}})], "not a resource"),
+        ([one(), rival()], "Ingress other/rival has"),
+        ([one(path="/a/*"), rival(path="/a")], "Ingress other/rival has"),
+        ([one(), rival(born=2)], ""),
+        ([one(), rival("y")], ""),
+        ([one(), rival(kind="Exact")], ""),
+        ([one(), rival(ingressClassName="nginx")], ""),
         ([route("r", rule("a")), gateway()], ""),
+        ([CANARY, gateway()], "headers[0].value must be text"),
+        ([route("r", rule("a")), gateway(make.listener(name=1))], "listeners[0].name must be text"),
+        ([route("r", rule("a"), parent={"sectionName": "http"}), HALF_BROKEN], ""),
+        ([route("r", rule("a"), parent={"port": 80}), route("s", rule("a")), HALF_BROKEN], ""),
+        ([route("r", rule("a"), hostnames=["x"]), route("s", rule("a")), HALF_BROKEN], ""),
+        ([route("r", rule("a"), hostnames=["a.example"]), HALF_BROKEN], "Secret default/tls does not"),
+        ([route("r", rule("a"), parent={"port": 443}), HALF_BROKEN], "Secret default/tls does not"),
         ([gateway(make.https("l", "tls"), make.https("m", "tls", hostname="x")), make.secret("tls")], ""),
         ([route("r", rule("a"))], "Its Gateway default/gate does not exist"),
         ([route("r", rule("a")), gateway(gatewayClassName="other")], "Its class other does not exist"),
@@ -187,3 +220,26 @@ def test_why_ends_at_the_cause(objects: list[Object], words: str) -> None:
     answer = explained(reported(*objects))
     assert answer.state == ("unhealthy" if words else "healthy")
     assert words in "".join(f"{step.title} {step.words}" for step in answer.chain[-1:])
+
+
+@pytest.mark.usefixtures("_gateway_kinds")
+@pytest.mark.parametrize("cause", [rival(), make.service("a", appProtocol="https"), EXTERNAL])
+def test_why_trusts_no_event_whose_cause_has_gone(cause: Object) -> None:
+    events = [each for each in reported(one(), cause) if each["kind"] == "Event"]
+    assert (len(events) > 0, explained([*reported(one()), *events]).state) == (True, "healthy")
+
+
+def test_why_and_the_controller_refuse_the_same_protocols() -> None:
+    assert why.WITH_TLS == WITH_TLS
+
+
+@pytest.mark.usefixtures("_gateway_kinds")
+def test_why_blames_no_condition_of_another_controller() -> None:
+    found, door, *others = reported(route("r", rule("a")), gateway())
+    parents = found["status"]["parents"]
+    for status in (*parents, door["status"], *door["status"]["listeners"]):
+        status["conditions"].insert(0, {"type": "example.org/Degraded", "status": "False"})
+    parents.insert(
+        0, parents[0] | {"controllerName": "example.org/old"} | cluster.conditions(Accepted="False")
+    )
+    assert [explained([each, found, door, *others]).state for each in (found, door)] == ["healthy"] * 2

@@ -111,6 +111,13 @@ def route(parents: object = None, backends: object = None) -> Object:
 SIDECAR = [{"name": "s", "restartPolicy": "Always"}]
 STOPPED_SIDECAR = {"initContainerStatuses": [{"name": "s", "state": {"terminated": {"exitCode": 143}}}]}
 FAILED = {"phase": "Failed", **container(state={"terminated": {"exitCode": 3}})}
+TWO = [{"name": "c"}, {"name": "once", "restartPolicy": "Never"}]
+ONE_ENDED = {
+    "containerStatuses": [
+        {"name": "c", "ready": True, "state": RUNS},
+        {"name": "once", "state": {"terminated": {"exitCode": 0}}},
+    ]
+}
 SERVING = [pod(READY, containers=PORTS), SLICE]
 # The objects, the first of which is asked about; the decider of the first cause; a part of its text.
 # fmt: off
@@ -143,6 +150,7 @@ BROKEN: list[tuple[list[Object], Decider, str]] = [
     *(([route(backends=wrong)], by.HTTP_ROUTES, "backendRefs is malformed")
       for wrong in ({"name": "a"}, ["a"], [{"port": 80}], [{"name": 1}], [{"name": "a", "namespace": 1}])),
     ([ended(exitCode=0)], by.RESTARTS, "use a Job"),
+    ([pod(ONE_ENDED, containers=TWO)], by.RESTARTS, "Container once has ended"),
     ([ended(exitCode=137, reason="OOMKilled")], by.RESTARTS, "more memory"),
     ([ended(exitCode=128, reason="StartError", message="no such file")], by.STARTING, "no such file"),
     ([pod(READY | container(state=RUNS, lastState=SHORT_RUN, ready=True))], by.RESTARTS, "exit code 1"),
@@ -228,6 +236,7 @@ FINE: list[tuple[list[Object], str, str]] = [  # the objects, the state, a part 
     ([made(r.CONFIGMAPS)], "healthy", ""),
     ([pod(container(state={"terminated": {"exitCode": 0}}),
           containers=[{"name": "c", "restartPolicy": "Never"}])], "progressing", ""),
+    ([pod(ONE_ENDED, containers=TWO, restartPolicy="Never")], "progressing", "Container once has ended"),
     ([pod(CREATING)], "progressing", "It is starting"),
     ([CLAIM, made(r.STORAGECLASSES, "fast", provisioner="a/b", volumeBindingMode="WaitForFirstConsumer")],
      "progressing", "when a pod"),

@@ -50,6 +50,12 @@ class Container(NamedTuple):
         """True for an init container that is no sidecar."""
         return self.field.startswith("init") and not self.is_sidecar
 
+    @property
+    def may_end(self) -> bool:
+        """True if its policy does not restart it after a success."""
+        own_policy = None if self.is_sidecar else self.spec.get("restartPolicy")
+        return self.must_end or (own_policy or o.spec(self.pod).get("restartPolicy")) != "Always"
+
     def events(self, world: World, *reasons: str) -> list[Object]:
         found = world.events(self.pod, *reasons)
         return [
@@ -70,9 +76,7 @@ def broken(world: World, it: Container) -> Chain:
     if ended := state.get("terminated"):
         if it.is_sidecar and o.status(it.pod).get("phase") == "Failed":
             return []  # the kubelet has stopped it, since the others had ended
-        own_policy = None if it.is_sidecar else it.spec.get("restartPolicy")
-        may_end = it.must_end or (own_policy or o.spec(it.pod).get("restartPolicy")) != "Always"
-        return [] if ended["exitCode"] == 0 and may_end else [_ended(world, it, ended, previous=False)]
+        return [] if ended["exitCode"] == 0 and it.may_end else [_ended(world, it, ended, previous=False)]
     if (running := state.get("running")) is not None:
         loops = last and it.status["restartCount"] > 1 and _may_end_again(world, running, last)
         return [_ended(world, it, last, previous=True)] if loops else []
@@ -154,3 +158,15 @@ def unready(world: World, it: Container) -> Chain:
     advice = f"Its {probe} probe does not succeed. Check the probe's port, path and command." if words else ""
     title = f"Container {it.name} runs, but is not ready"
     return [Step(it.pod, title, by.PROBES, words, advice, f"{it.field}.{probe}Probe", log, not words)]
+
+
+def finished(pod: Object) -> Chain:
+    """The cause if a container has done its work. That passes only if the whole pod may end."""
+    main = [each for each in of(pod) if not each.field.startswith("init")]
+    it = next((each for each in main if o.dig(each.status, "state", "terminated")), None)
+    if it is None or o.status(pod).get("phase") != "Running":
+        return []
+    passing = all(each.may_end for each in main) or bool(it.spec.get("restartPolicyRules"))
+    title = f"Container {it.name} has ended, so the pod is not ready"
+    advice = "" if passing else "A pod is ready only while all its containers run. Make it an init container."
+    return [Step(pod, title, by.RESTARTS, "", advice, it.field, Log(it.name, False), passing)]

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from urllib.parse import unquote
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from kubeclient.resources import DEPLOYMENTS, GVR, INGRESSCLASSES, PODTEMPLATES, SECRETS, SERVICES
+from kubeclient.resources import DEPLOYMENTS, GVR, INGRESSCLASSES, INGRESSES, PODTEMPLATES, SECRETS, SERVICES
 from webui.why import deciders as by
 from webui.why.chain import Chain, Step
 from webui.why.deciders import Decider
@@ -18,9 +19,10 @@ GATEWAYS = GVR(GROUP, "v1", "gateways", True, "Gateway")
 OURS = "hardway.dev/ingress"
 SYSTEM, PROXY = "kube-system", "ingress"
 MAX_BACKENDS = 20
-# The conditions that are well if they are False. All others should be True.
-NEGATIVE = ("Conflicted", "PartiallyInvalid")
-HARMLESS = "OverlappingTLSConfig"
+WITH_TLS = ("https", "kubernetes.io/wss", "wss", "grpcs")  # the appProtocols that our controller refuses
+# The conditions that tell a fault, and whether they are True then. Other controllers may add their own.
+FAULTS = {"Conflicted": True, "PartiallyInvalid": True}
+FAULTS |= {"Accepted": False, "Programmed": False, "ResolvedRefs": False}
 ADVICE = {
     "RefNotPermitted": "Create a ReferenceGrant in the namespace of the object that it refers to.",
     "NotAllowedByListeners": "Change `allowedRoutes` of the Gateway's listener, or move the route.",
@@ -33,12 +35,13 @@ ADVICE = {
 
 def ingress(world: World, obj: Object) -> Chain:
     spec = o.spec(obj)
-    paths = (path for rule in spec.get("rules") or () for path in o.dig(rule, "http", "paths") or ())
-    backends = [spec.get("defaultBackend") or {}, *(path["backend"] for path in paths)]
+    backends = [spec.get("defaultBackend") or {}, *(path["backend"] for _, path in _paths(obj))]
     services = [each["service"] for each in backends if "service" in each][:MAX_BACKENDS]
     ours, chain = _ingress_class(world, obj)
-    chain = chain or next(filter(None, (_backend(world, obj, each) for each in services)), [])
-    chain = chain or _certificates(world, obj) or _refused(world, obj, "UnsupportedValue", "InvalidKind")
+    chain = chain or next(filter(None, (_backend(world, obj, each, ours) for each in services)), [])
+    chain = chain or _certificates(world, obj) or _refused(world, obj, "UnsupportedValue")
+    if ours and not chain:
+        chain = _resource(obj, backends) or _conflict(world, obj)
     if chain or o.dig(obj, "status", "loadBalancer", "ingress"):
         return chain or _behind(world, obj, ((o.namespace(obj), each["name"]) for each in services), ours)
     title = "It has no address"
@@ -47,13 +50,26 @@ def ingress(world: World, obj: Object) -> Chain:
     return [Step(obj, title, by.INGRESS_STATUS, passing=True), *_proxy(world, obj, "Ingresses")]
 
 
+def _paths(obj: Object) -> Iterator[tuple[str, Object]]:
+    """The paths of an Ingress, each with its host."""
+    for rule in o.spec(obj).get("rules") or ():
+        yield from ((rule.get("host") or "", path) for path in o.dig(rule, "http", "paths") or ())
+
+
+def _class_name(obj: Object) -> str:
+    old = o.annotations_of(obj).get("kubernetes.io/ingress.class", "")
+    return str(o.spec(obj).get("ingressClassName") or old)
+
+
+def _is_default(ingress_class: Object) -> bool:
+    return o.annotations_of(ingress_class).get("ingressclass.kubernetes.io/is-default-class") == "true"
+
+
 def _ingress_class(world: World, obj: Object) -> tuple[bool, Chain]:
     """True if the class of an Ingress is ours, and the cause if it has none."""
-    wanted = o.spec(obj).get("ingressClassName") or o.annotations_of(obj).get("kubernetes.io/ingress.class")
-    classes = world.find(INGRESSCLASSES)
+    wanted, classes = _class_name(obj), world.find(INGRESSCLASSES)
     for each in classes or ():
-        default = o.annotations_of(each).get("ingressclass.kubernetes.io/is-default-class") == "true"
-        if o.name(each) == wanted or (default and not wanted):
+        if o.name(each) == wanted or (_is_default(each) and not wanted):
             return o.spec(each).get("controller") == OURS, []
     if classes is None or (not o.spec(obj).get("ingressClassName") and o.dig(obj, "status", "loadBalancer")):
         return False, []  # a controller may serve Ingresses without an IngressClass
@@ -65,18 +81,59 @@ def _ingress_class(world: World, obj: Object) -> tuple[bool, Chain]:
     return False, [Step(obj, title, by.INGRESS_CLASSES, there, advice)]
 
 
-def _backend(world: World, obj: Object, backend: Object) -> Chain:
+def _backend(world: World, obj: Object, backend: Object, ours: bool) -> Chain:
     name, port = backend["name"], backend["port"].get("name") or backend["port"].get("number")
     if world.lacks(SERVICES, o.namespace(obj), name):
         advice = "Create it, or correct the name. An Ingress uses only Services of its own namespace."
         return [Step(obj, f"Its backend, Service {name}, does not exist", by.INGRESS_RULES, advice=advice)]
-    found = world.get(SERVICES, o.namespace(obj), name)
-    ports = o.spec(found or {}).get("ports") or ()
-    if not ports or any(port in (each["port"], each.get("name")) for each in ports):
+    spec = o.spec(world.get(SERVICES, o.namespace(obj), name) or {})
+    if ours and spec.get("type") == "ExternalName":
+        title = f"Service {name} has the type ExternalName, which is not supported"
+        return [Step(obj, title, by.INGRESS_RULES, advice="Name a Service that has endpoints.")]
+    ports = spec.get("ports") or ()
+    named = [each for each in ports if port in (each["port"], each.get("name"))]
+    protocols = (each.get("appProtocol") or "" for each in named if each.get("protocol", "TCP") == "TCP")
+    if ours and (protocol := next(protocols, "")).lower() in WITH_TLS:
+        words = f"Its port {port} has the appProtocol {protocol}, but TLS to pods is not supported."
+        advice = "Name a port that speaks plain HTTP."
+        return [Step(obj, f"Service {name} wants TLS", by.INGRESS_RULES, words, advice)]
+    if named or not ports:
         return []
     has = ", ".join(f"{each['port']} {each.get('name', '')}".strip() for each in ports)
     advice = "Name a `port` of the Service, not its `targetPort`."
     return [Step(obj, f"Service {name} has no port {port}", by.INGRESS_RULES, f"It has {has}.", advice)]
+
+
+def _resource(obj: Object, backends: Iterable[Object]) -> Chain:
+    title = "Only a Service can be a backend, not a resource"
+    return [Step(obj, title, by.INGRESS_RULES)] if any("resource" in each for each in backends) else []
+
+
+def _requests(host: str, path: Object) -> tuple[str, bool, str]:
+    """Two paths with the same result take the same requests."""
+    text, kind = unquote(path.get("path") or "/"), path.get("pathType")
+    if kind == "Exact":
+        return host, True, text
+    return host, False, (text if kind == "Prefix" else text.removesuffix("/*")).rstrip("/")
+
+
+def _conflict(world: World, obj: Object) -> Chain:
+    """The cause if an older Ingress of ours has one of its paths. An event would outlast that Ingress."""
+
+    def age(each: Object) -> tuple[float, str]:
+        return o.created_at(each), o.key(each)
+
+    ours = [each for each in world.all(INGRESSCLASSES) if o.spec(each).get("controller") == OURS]
+    names = {*map(o.name, ours), *("" for each in ours if _is_default(each))}
+    older = [each for each in world.all(INGRESSES) if _class_name(each) in names and age(each) < age(obj)]
+    older.sort(key=age, reverse=True)
+    taken = {_requests(*path): each for each in older for path in _paths(each)}
+    for host, path in _paths(obj):
+        if first := taken.get(_requests(host, path)):
+            title = f"The older Ingress {o.key(first)} has one of its paths"
+            words = f"It gets the requests for {host}{path.get('path') or '/'}."
+            return [Step(obj, title, by.INGRESS_RULES, words, "Change the host or the path in one of them.")]
+    return []
 
 
 def _certificates(world: World, obj: Object) -> Chain:
@@ -100,9 +157,9 @@ def _changed_at(obj: Object) -> float:
     return max([o.created_at(obj), *(o.parse_time(each.get("time")) for each in writes)])
 
 
-def _refused(world: World, obj: Object, *reasons: str, since: float = 0.0) -> Chain:
+def _refused(world: World, obj: Object, reason: str, since: float = 0.0) -> Chain:
     """The controller repeats its warnings after each change of an Ingress. So older ones are over."""
-    fresh = [each for each in world.events(obj, *reasons) if seen_at(each) >= max(since, _changed_at(obj))]
+    fresh = [each for each in world.events(obj, reason) if seen_at(each) >= max(since, _changed_at(obj))]
     return (
         [Step(obj, "A part of it is not served", by.INGRESS_RULES, fresh[0].get("message", ""))]
         if fresh
@@ -140,7 +197,7 @@ def _proxy(world: World, obj: Object, serves: str) -> Chain:
 def _unwell(obj: Object, status: Object, subject: str, decider: Decider, *, skip: str = "") -> Chain:
     """The first condition of a status that is not well."""
     for each in status.get("conditions") or ():
-        if each["type"] not in (skip, HARMLESS) and (each["status"] == "True") == (each["type"] in NEGATIVE):
+        if each["type"] != skip and (each["status"] == "True") == FAULTS.get(each["type"]):
             reason, stale = each.get("reason", ""), each.get("observedGeneration", 0) < o.generation(obj)
             title = f"{subject} {each['type']}={each['status']}: {reason}"
             return [Step(obj, title, decider, each.get("message", ""), ADVICE.get(reason, ""), passing=stale)]
@@ -148,6 +205,11 @@ def _unwell(obj: Object, status: Object, subject: str, decider: Decider, *, skip
 
 
 def gateway(world: World, obj: Object) -> Chain:
+    return _gateway(world, obj, o.status(obj).get("listeners") or ())
+
+
+def _gateway(world: World, obj: Object, listeners: Iterable[Object]) -> Chain:
+    """`listeners` are the statuses of those that matter."""
     wanted = o.spec(obj).get("gatewayClassName", "")
     if world.lacks(GATEWAY_CLASSES, "", wanted):
         there = f"The classes are: {', '.join(map(o.name, world.all(GATEWAY_CLASSES))) or 'none'}."
@@ -157,7 +219,7 @@ def gateway(world: World, obj: Object) -> Chain:
     if found and (cause := world.why(found)):
         return [Step(obj, "Its class is not accepted", by.INGRESS_CLASSES), *cause]
     ours = o.spec(found or {}).get("controllerName") == OURS
-    for listener in o.status(obj).get("listeners") or ():
+    for listener in listeners:
         if chain := _unwell(
             obj, listener, f"Its listener {listener['name']} has", by.GATEWAYS, skip="Programmed"
         ):
@@ -181,7 +243,7 @@ def route(world: World, obj: Object) -> Chain:
         return [Step(obj, "It names no parent", by.GATEWAYS, advice="Name a Gateway in `spec.parentRefs`.")]
     if not _are_references(parents):
         return [_malformed(obj, "spec.parentRefs")]
-    for parent in (each for each in parents if each.get("kind", "Gateway") == "Gateway"):
+    for parent in (each for each in parents if each.get("kind") in (None, "Gateway")):
         if chain := _parent(world, obj, parent):
             return chain
     backends = [rule.get("backendRefs") or [] for rule in o.spec(obj).get("rules") or ()]
@@ -211,10 +273,39 @@ def _parent(world: World, obj: Object, parent: Object) -> Chain:
     if world.lacks(GATEWAYS, namespace, name):
         advice = "Correct `spec.parentRefs`. A Gateway of another namespace needs `namespace` there."
         return [Step(obj, f"Its Gateway {namespace}/{name} does not exist", by.GATEWAYS, advice=advice)]
-    status = next((each for each in o.status(obj).get("parents") or () if each["parentRef"] == parent), None)
+    found = world.get(GATEWAYS, namespace, name) or {}
+    its_class = world.get(GATEWAY_CLASSES, "", o.spec(found).get("gatewayClassName", ""))
+    controller = o.spec(its_class or {}).get("controllerName")
+    entries = (each for each in o.status(obj).get("parents") or () if each["parentRef"] == parent)
+    status = next((each for each in entries if controller in (None, each.get("controllerName"))), None)
     if status and (chain := _unwell(obj, status, f"For Gateway {name}, it has", by.HTTP_ROUTES)):
         return chain
-    found = world.get(GATEWAYS, namespace, name)
-    if found and (cause := world.why(found)):
-        return [Step(obj, f"Its Gateway {name} is not well", by.GATEWAYS), *cause]
+    if found:
+        used = _used(obj, parent, found)
+        if cause := world.why(found) if o.is_terminating(found) else _gateway(world, found, used):
+            return [Step(obj, f"Its Gateway {name} is not well", by.GATEWAYS), *cause]
     return [] if status else [Step(obj, f"Gateway {name} has not accepted it yet", by.GATEWAYS, passing=True)]
+
+
+def _used(obj: Object, parent: Object, its_gateway: Object) -> Iterator[Object]:
+    """The statuses of the listeners that a route may be attached to."""
+    specs = {str(each.get("name")): each for each in o.spec(its_gateway).get("listeners") or ()}
+    is_local = o.namespace(obj) == o.namespace(its_gateway)
+    for status in o.status(its_gateway).get("listeners") or ():
+        spec = specs.get(status["name"], {})
+        hostname = str(spec.get("hostname") or "*")
+        if (
+            parent.get("sectionName") in (None, spec.get("name"))
+            and parent.get("port") in (None, spec.get("port"))
+            and any(_overlap(hostname, each) for each in o.spec(obj).get("hostnames") or ["*"])
+            and any(each.get("kind") == obj["kind"] for each in status.get("supportedKinds") or ())
+            and (is_local or o.dig(spec, "allowedRoutes", "namespaces", "from") in ("All", "Selector"))
+            and status.get("attachedRoutes")
+        ):
+            yield status
+
+
+def _overlap(one: str, other: str) -> bool:
+    """True if some host fits both names. Each may be a wildcard."""
+    pairs = (one, other), (other, one)
+    return one == other or any(wild.startswith("*") and name.endswith(wild[1:]) for wild, name in pairs)

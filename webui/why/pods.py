@@ -51,7 +51,7 @@ def pod(world: World, obj: Object) -> Chain:
     if o.condition_status(obj, "Ready") == "True":
         policies.note_isolation(world, obj)
         return []
-    return _gated(obj) or _starting(world, obj)
+    return containers.finished(obj) or _gated(obj) or _starting(world, obj)
 
 
 def _node_down(world: World, obj: Object) -> Chain:
