@@ -66,6 +66,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "ipvs": lambda: Path("/proc/net/ip_vs").exists() and shutil.which("ipvsadm") is not None,
     "kubectl>=1.25": _has_recent_kubectl,
     "seccomp-profile": _has_seccomp_profile,
+    "store-in-memory": lambda: not os.environ.get("HARDWAY_ETCD_SERVERS"),
     "systemd": Path("/usr/lib/systemd/systemd").exists,
     "tun": lambda: os.access("/dev/net/tun", os.R_OK | os.W_OK),
     **{
@@ -73,10 +74,8 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
         for name in (
             "buildah",
             "helm",
-            "logrotate",
             "mmdebstrap",
             "umoci",
-            "zstd",
             "go",
             "kube-controller-manager",
             "kube-scheduler",

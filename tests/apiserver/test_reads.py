@@ -17,7 +17,7 @@ from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
 from apiserver.storage.memory import MemoryStore
 from apiserver.storage.watchcache import ResourceCache
-from tests.apiserver.harness import CONFIG_MAPS, MEMBERS, Harness, config_map, run
+from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
 KIND = SCHEME.resource("", "v1", "configmaps")
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
@@ -272,7 +272,7 @@ def test_a_watch_from_before_the_window_gets_an_expired_event() -> None:
     run(test)
 
 
-@pytest.mark.skipif(bool(MEMBERS), reason="it takes the store in memory away")
+@pytest.mark.needs("store-in-memory")
 def test_reads_fail_in_time_when_the_store_is_away_and_the_cache_still_answers() -> None:
     async def test(api: Harness) -> None:
         await fill(api, 1)
@@ -290,8 +290,9 @@ def test_reads_fail_in_time_when_the_store_is_away_and_the_cache_still_answers()
 def test_a_write_outside_the_prefix_does_not_stall_consistent_reads() -> None:
     async def test(api: Harness) -> None:
         await api.write_elsewhere()
-        async with asyncio.timeout(1):
-            await api.ok("GET", CONFIG_MAPS)
+        written = await api.store.current_revision()
+        listed = await api.ok("GET", CONFIG_MAPS)
+        assert listed["metadata"]["resourceVersion"] == str(written), "the read waited for a later write"
 
     run(test)
 
