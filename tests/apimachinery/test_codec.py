@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+import itertools
 import json
-import time
 from typing import Any
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apimachinery import codec, yamldoc
+from apimachinery import codec, yamldoc, yamlvalues
 from apimachinery.errors import StatusError
 
 
@@ -180,10 +180,15 @@ def test_what_is_refused_in_yaml(body: bytes) -> None:
     assert caught.value.code == 400
 
 
-def test_an_alias_bomb_is_refused_quickly() -> None:
+def test_an_alias_bomb_is_refused_after_little_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    copy, copies = yamlvalues._Reader._copy, itertools.count()
+
+    def counted(reader: Any, value: Any) -> Any:
+        assert next(copies) < 10_000
+        return copy(reader, value)
+
+    monkeypatch.setattr(yamlvalues._Reader, "_copy", counted)
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 9)]
-    started = time.perf_counter()
     with pytest.raises(StatusError, match="excessive aliasing"):
         codec.parse_yaml("\n".join(lines).encode())
-    assert time.perf_counter() - started < 5

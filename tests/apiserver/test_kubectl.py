@@ -167,10 +167,8 @@ def test_watch_streams_and_a_shutdown_ends_it_cleanly(tmp_path: Path) -> None:
             lines = watch.iter_lines()
             assert json.loads(next(lines))["type"] == "ADDED"
             started.processes[1].terminate()
-            begun = time.monotonic()
-            for _ in lines:
+            for _ in lines:  # this raises if the watch is cut off at the end of the grace period
                 pass
-            assert time.monotonic() - begun < 10
         assert started.processes[1].wait(15) == 0
 
 

@@ -17,6 +17,7 @@ from clusterdns.forward import Forwarder, Upstream, parse_upstream
 from clusterdns.records import Records
 from clusterdns.server import Reply, Resolver, serve
 from tests.clusterdns.test_clusterdns_records import VIEW, Fixed, endpoint, service, slice_of
+from tests.idle import in_idle_time
 from tests.kubeclient.loops import on_loop
 from tests.ports import free_port
 
@@ -282,7 +283,7 @@ def test_a_dead_upstream_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None
             async with serving(upstreams=[mute.getsockname()]) as (port, _):
                 assert rcode(await udp(port, question("example.org"))) == "SERVFAIL"
 
-    on_loop(test)
+    in_idle_time(test)
 
 
 def test_an_upstream_that_asks_us_back_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -295,7 +296,7 @@ def test_an_upstream_that_asks_us_back_is_dropped(monkeypatch: pytest.MonkeyPatc
             assert not forwarder.available
             assert rcode(await udp(port, question("example.org"))) == "REFUSED"
 
-    on_loop(test)
+    in_idle_time(test)
 
 
 @pytest.mark.parametrize(

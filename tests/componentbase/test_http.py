@@ -305,6 +305,7 @@ def test_reporting_needs_an_authority(certificates: Certificates) -> None:
 
 def test_cancelling_the_server_ends_requests_and_tunnels() -> None:
     ended: list[str] = []
+    begun = asyncio.Event()
 
     async def hanging(scope: Any, receive: Any, send: Any) -> None:
         if take := scope["extensions"].get("hardway.upgrade"):
@@ -313,6 +314,7 @@ def test_cancelling_the_server_ends_requests_and_tunnels() -> None:
             ended.append("tunnel")
             return
         try:
+            begun.set()
             await asyncio.Event().wait()
         finally:
             ended.append("request")
@@ -322,7 +324,7 @@ def test_cancelling_the_server_ends_requests_and_tunnels() -> None:
             _, _, stream = await client.dial(f"http://127.0.0.1:{port}/", None, UPGRADE)
             reader, writer = await asyncio.open_connection("127.0.0.1", port)
             writer.write(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-            await asyncio.sleep(0.05)
+            await begun.wait()
         assert await stream.read() == b""
         assert await reader.read() == b""
         stream.close()

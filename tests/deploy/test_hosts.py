@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import shutil
@@ -29,6 +28,7 @@ from deploy.plan.state import State
 from deploy.plan.units import Unit
 from deploy.system import cgroups, namespaces
 from deploy.topology import TOPOLOGIES, Topology, load
+from tests.ports import free_port
 
 pytestmark = [
     pytest.mark.serial,  # compares the machine before and after
@@ -286,7 +286,7 @@ def test_doctor_finds_this_machine_fit(tmp_path: Path) -> None:
 
 
 def test_doctor_sees_a_taken_port() -> None:
-    with contextlib.closing(socket.create_server(("127.0.0.1", 0))) as server:
-        port = server.getsockname()[1]
+    port = free_port()
+    with socket.create_server(("127.0.0.1", port)):
         assert not doctor.port_free("127.0.0.1", port)
     assert doctor.port_free("127.0.0.1", port)

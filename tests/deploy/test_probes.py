@@ -10,6 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from deploy.access import probes
+from tests.ports import free_port
 
 pytestmark = [pytest.mark.needs("root")]
 RECORD = b"\xc0\x0c" + struct.pack(">HHIH4B", 1, 1, 30, 4, 10, 32, 0, 1)
@@ -54,8 +55,7 @@ def test_dns(answer: Callable[[bytes], bytes], lacking: str | None, monkeypatch:
 
 
 def test_a_closed_port_is_named() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        port = server.getsockname()[1]
+    port = free_port()
     found = probes.lacking(HERE, "127.0.0.1", port, "/readyz")
     assert found == f"127.0.0.1:{port}/readyz: [Errno 111] Connection refused"
 

@@ -57,14 +57,18 @@ def test_one_way(hosts: Hosts, direction: network.Direction) -> None:
     a, b = hosts
     listener = [sys.executable, "-u", "-c", LISTENER]
     b_hears = subprocess.Popen(
-        ["nsenter", f"--net={b.network}", "--", *listener], stdout=subprocess.PIPE, text=True
+        ["nsenter", f"--net={b.network}", "--", *listener],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
     )
     try:
-        assert b_hears.stdout is not None
+        assert b_hears.stdin is not None and b_hears.stdout is not None
         assert b_hears.stdout.readline() == "listening\n"
         with network.partitioned(a.network, peers=[b.address], direction=direction):
             send = f"import socket; socket.socket(2, 2).sendto(b'x', ('{b.address}', 7))"
             a.run(sys.executable, "-c", send)
+            print(file=b_hears.stdin, flush=True)
             assert b_hears.stdout.readline() == ("nothing\n" if direction == "out" else "heard\n")
     finally:
         b_hears.kill()
@@ -75,6 +79,7 @@ LISTENER = """
 import socket
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.bind(("", 7)); s.settimeout(2)
 print("listening")
+input()  # the datagram has been sent
 try: s.recv(10); print("heard")
 except TimeoutError: print("nothing")
 """

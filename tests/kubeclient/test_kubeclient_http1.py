@@ -10,6 +10,7 @@ import pytest
 from componentbase import tlsutil
 from kubeclient.http1.message import Answer, ConnectionFailed, NotSent, Request
 from kubeclient.http1.pool import Pool
+from tests.idle import in_idle_time
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeclient.wire import OK, Peer, Wire, get, post, wired
 
@@ -212,7 +213,7 @@ def test_an_answer_nobody_asked_for_ends_the_connection() -> None:
             assert (await pool.send(post("/b"))).content == b"ok"
             assert wire.heads[-1][0] == 2
 
-    on_loop(test)
+    in_idle_time(test)
 
 
 async def silent(wire: Wire, peer: Peer) -> None:
@@ -229,7 +230,7 @@ def test_a_server_that_says_nothing(stream: bool) -> None:
                 await pool.send(get(timeout=0.05, stream=stream))
             await eventually(lambda: wire.left == 1)
 
-    on_loop(test)
+    in_idle_time(test)
 
 
 def test_a_stream_that_falls_silent() -> None:
@@ -240,7 +241,7 @@ def test_a_stream_that_falls_silent() -> None:
             with pytest.raises(ConnectionFailed, match=r"nothing heard for 0\.05s"):
                 await answer.read()
 
-    on_loop(test)
+    in_idle_time(test)
 
 
 def test_a_cancelled_request_takes_its_connection_with_it() -> None:

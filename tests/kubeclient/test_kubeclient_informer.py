@@ -176,7 +176,7 @@ def test_changing_a_cached_object_is_detected() -> None:
                     assert cached is not None
                     cached["metadata"]["labels"]["oops"] = "changed"
                     api.put(ROOT, pod("a"))
-                    await asyncio.sleep(5)
+                    await asyncio.Event().wait()  # the informer's failure ends it
             assert caught.group_contains(CacheMutatedError, match="a/a was changed")
 
     on_loop(test)

@@ -28,6 +28,7 @@ from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import NotInCluster, Target, TokenFile
 from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.ports import free_port
 
 ROOT = "/api/v1/namespaces/a/pods"
 
@@ -150,12 +151,16 @@ async def _outcome(call: Any) -> Any:
 
 
 def test_nobody_listens() -> None:
+    class Hurried(FakeClock):
+        async def sleep(self, seconds: float) -> None:
+            self.advance(seconds)
+
     async def test() -> None:
-        async with RestClient(Target("http://127.0.0.1:1"), rng=lambda: 0.0) as client:
-            started = time.monotonic()
-            with pytest.raises(ConnectionFailed, match=r"GET http://127\.0\.0\.1:1/api/v1/nodes"):
+        url, clock = f"http://127.0.0.1:{free_port()}", Hurried()
+        async with RestClient(Target(url), timeout=3600, clock=clock, rng=lambda: 0.0) as client:
+            with pytest.raises(ConnectionFailed, match=f"GET {url}/api/v1/nodes"):
                 await client.list(NODES)
-            assert time.monotonic() - started < 5
+        assert 0 < clock.monotonic() < 5, "the sum of its pauses"
 
     on_loop(test)
 

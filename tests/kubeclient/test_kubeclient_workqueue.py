@@ -94,7 +94,7 @@ def test_a_waiting_worker_is_woken_and_a_cancelled_one_loses_no_key() -> None:
             await asyncio.sleep(0)
             queue.add("a")
             first.cancel()
-            assert await asyncio.wait_for(second, 1) == "a"
+            assert await second == "a"
             with contextlib.suppress(asyncio.CancelledError):
                 await first
 

@@ -8,11 +8,15 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.objects.source import TTL
 from kubelet.pods.spec import about_container, field_path
+from kubelet.sync import images
 from tests.kubelet.builders import EXITED, RUNNING, container, pod, sandbox, seen
 from tests.kubelet.test_kubelet_plan import plan
-from tests.kubelet.world import World
+from tests.kubelet.world import DEADLINE, World
 
 POD = "/api/v1/namespaces/default/pods/p"
 
@@ -26,7 +30,11 @@ async def edit(world: World, **spec: Any) -> None:
     await world.api.write(POD, {**held, "spec": {**held["spec"], **spec}})
 
 
-def test_a_failed_pull_stays_said_whatever_wakes_the_worker(play: Callable[..., None]) -> None:
+def test_a_failed_pull_stays_said_whatever_wakes_the_worker(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(images, "SHOWN", 2 * DEADLINE)
+
     async def scenario(world: World) -> None:
         await world.pod("p", containers=[{"name": "c", "image": "absent:1"}])
         await world.api.until(lambda: waiting(world) == "ErrImagePull")
@@ -35,6 +43,19 @@ def test_a_failed_pull_stays_said_whatever_wakes_the_worker(play: Callable[..., 
             await asyncio.sleep(0.01)
         assert waiting(world) == "ErrImagePull"
         assert world.runtime.calls.count(("pull_image", "absent:1")) == 1
+
+    play(scenario)
+
+
+def test_a_failed_pull_turns_into_a_back_off_without_another_pull(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert images.SHOWN < images.INITIAL_BACKOFF
+    monkeypatch.setattr(images, "SHOWN", 0.1)
+    monkeypatch.setattr(images, "INITIAL_BACKOFF", 2 * DEADLINE)
+
+    async def scenario(world: World) -> None:
+        await world.pod("p", containers=[{"name": "c", "image": "absent:1"}])
         await world.api.until(lambda: waiting(world) == "ImagePullBackOff")
         assert world.runtime.calls.count(("pull_image", "absent:1")) == 1
 
@@ -61,9 +82,9 @@ def test_a_changed_configmap_reaches_the_running_pod_at_once(play: Callable[...,
         file = world.root / "pods" / made["metadata"]["uid"] / "volumes/kubernetes.io~configmap/v/k"
         assert file.read_text() == "old"
         await world.api.write(path, {**world.api.objects[path], "data": {"k": "new"}})
-        async with asyncio.timeout(1):
-            while file.read_text() != "new":  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
+        assert min(TTL, world.config.sync_frequency) > DEADLINE, "only the watch can bring the change"
+        while file.read_text() != "new":  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
         assert world.kubelet is not None
         await world.api.delete_pod("p", 0)
         await world.api.until(lambda: world.api.pod("p") is None)
@@ -177,10 +198,7 @@ def test_a_pod_is_resized_in_place_and_remembers_it(play: Callable[..., None]) -
         (made,) = world.living()
         assert world.runtime.config_of(made).linux.resources.cpu_quota == 20_000
         assert world.container("p")["restartCount"] == 0
-        await world.kill()
-        await world.start()
-        await world.api.until(lambda: world.kubelet is not None and world.kubelet.workers.uids())
-        await asyncio.sleep(0.1)
+        await world.restart()
         assert world.runtime.calls.count(("update_container", "c")) == 1
 
     play(scenario)

@@ -113,9 +113,8 @@ def test_a_restarted_kubelet_finds_its_static_pods(play: Callable[..., None]) ->
         write(world, MANIFEST)
         await world.api.until(lambda: ready(world))
         first = world.living()
-        await world.kill()
-        await world.start()
-        await asyncio.sleep(0.3)
+        await world.restart()
+        await asyncio.sleep(0.3)  # nothing may happen later, either
         assert world.living() == first
         assert ready(world)
 

@@ -18,6 +18,7 @@ from kubelet.cri.fake import FakeRuntime
 from tests.kubelet.api import MemoryApi
 
 NODE = "/api/v1/nodes/worker-0"
+DEADLINE = 30.0  # seconds for a scenario
 
 
 class World:
@@ -58,8 +59,22 @@ class World:
         task.cancel()
         await asyncio.wait([task])
 
+    async def restart(self) -> None:
+        """Kill the kubelet, and wait until the next one has found its pods and has nothing left to do."""
+        await self.kill()
+        self.kubelet = None
+        await self.start()
+        while not self._is_settled():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+    def _is_settled(self) -> bool:
+        if self.kubelet is None or not self.kubelet.pod_informer.synced:
+            return False
+        works = self.kubelet.workers._work.values()
+        return bool(works) and all(work.step is None and not work.wake.is_set() for work in works)
+
     async def play(self, scenario: Callable[[World], Awaitable[None]]) -> None:
-        async with asyncio.timeout(30), asyncio.TaskGroup() as self._group:
+        async with asyncio.timeout(DEADLINE), asyncio.TaskGroup() as self._group:
             listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
             server = self._group.create_task(
                 serve(self.api, port=0, on_listening=listening.set_result, shutdown_grace=0.1)

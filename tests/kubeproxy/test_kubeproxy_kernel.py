@@ -8,7 +8,6 @@ import itertools
 import json
 import subprocess
 import sys
-import time
 from collections.abc import Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -130,6 +129,11 @@ class Lab:
         text = self.inside(name, sys.executable, "-c", ASK, host, str(port), kind, str(count))
         answers: list[str] = json.loads(text)
         return answers
+
+    def repeated_syns(self, name: str) -> int:
+        """How often a namespace has asked again for a connection, because no answer came."""
+        names, counts = self.inside(name, "cat", "/proc/self/net/netstat").splitlines()[:2]
+        return int(counts.split()[names.split().index("TCPSynRetrans")])
 
     def rules(self, ports: list[ServicePort]) -> RuleSet:
         chosen = compiler if self.mode == "nftables" else iptables_compiler
@@ -297,14 +301,14 @@ def test_connections_are_spread_and_affinity_holds_them(lab: Lab) -> None:
 
 def test_a_service_without_endpoints_refuses_at_once(lab: Lab) -> None:
     lab.program(compiled())
-    started = time.monotonic()
-    for asker in ("one", "node", "client"):
+    before = {asker: lab.repeated_syns(asker) for asker in ("one", "node", "client")}
+    for asker in before:
         assert lab.ask(asker, SERVICE_IP, 80) == ["ConnectionRefusedError"], asker
     if lab.mode != "iptables":
         # kube-proxy's iptables mode does not know which ports an address has not.
         assert lab.ask("client", SERVICE_IP, 81) == ["ConnectionRefusedError"]
     assert lab.ask("one", SERVICE_IP, 53, "udp") == ["ConnectionRefusedError"]
-    assert time.monotonic() - started < 5
+    assert {asker: lab.repeated_syns(asker) for asker in before} == before
 
 
 def test_the_kernel_accepts_every_incremental_change(lab: Lab) -> None:

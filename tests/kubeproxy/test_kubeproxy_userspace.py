@@ -20,6 +20,7 @@ from kubeproxy.userspace.compiler import (
     Plan,
     Route,
 )
+from tests.idle import in_idle_time
 from tests.kubeclient.loops import eventually, on_loop
 from tests.ports import free_port
 
@@ -154,7 +155,7 @@ def test_an_endpoint_that_refuses_is_passed_over_and_one_that_stays_silent_too(
                     await lab.lead(end, silent, Endpoint("127.77.0.4", 9))
                     assert [await lab.ask() for _ in range(6)] == ["good"] * 6
 
-    on_loop(test)
+    in_idle_time(test)
 
 
 def test_nobody_left_to_ask_is_a_reset_not_an_orderly_end() -> None:

@@ -21,6 +21,7 @@ from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Call, Method, Server, StreamCall, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from pki import ca, certs
+from tests.idle import in_idle_time
 from tests.ports import free_port
 
 SIZES = (0, 1, 100, 16_379, 16_380, 70_000, 1_000_000)
@@ -493,7 +494,7 @@ def test_a_connection_without_calls_is_kept_and_one_without_a_greeting_is_not(
             assert idle.connected
             idle.close()
 
-    asyncio.run(main())
+    in_idle_time(main)
 
 
 def test_a_connection_lost_before_anybody_waited_for_its_greeting_says_so() -> None:

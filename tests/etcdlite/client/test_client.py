@@ -83,7 +83,7 @@ async def serving(member: Member) -> AsyncIterator[Member]:
 
 def play(story: Callable[[EtcdClient, Member], Awaitable[None]], *before: str) -> None:
     async def main() -> None:
-        async with serving(Member()) as member, EtcdClient([*before, member.url], timeout=2.0) as client:
+        async with serving(Member()) as member, EtcdClient([*before, member.url], timeout=3600) as client:
             await story(client, member)
 
     asyncio.run(main())

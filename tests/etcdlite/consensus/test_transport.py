@@ -67,8 +67,16 @@ class Pair:
         self.one.set_peers(self.urls)
         self.other.set_peers(self.urls)
 
+    async def deliver(self) -> None:
+        """Wait until a message from the first one has arrived."""
+        async with asyncio.timeout(30):
+            while self.one.send([m.TimeoutNow(NodeId(1), NodeId(2), Term(1))]):  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+            while not self.other_inbox.messages:  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+
     async def connected(self) -> bool:
-        """True if a message from the first one arrives within a short time."""
+        """True if a message from the first one arrives within a short time. Only False is reliable."""
         message = m.TimeoutNow(NodeId(1), NodeId(2), Term(1))
         for _ in range(40):
             if not self.one.send([message]):
@@ -98,7 +106,7 @@ ME, YOU = Identity(5, NodeId(1)), Identity(5, NodeId(2))
 def test_messages_arrive() -> None:
     async def test() -> None:
         async with up(Pair(ME, YOU)) as pair:
-            assert await pair.connected()
+            await pair.deliver()
 
     run(test)
 
@@ -118,7 +126,7 @@ def test_the_hash_of_the_data_is_for_members_only() -> None:
     async def test() -> None:
         pair = Pair(ME, YOU)
         async with up(pair):
-            assert await pair.connected()
+            await pair.deliver()
             url = pair.urls[NodeId(2)][0]
             member = pb.Hello(cluster_id=5, sender=1, to=2, ask_hash=77)
             assert (await ask(url, member, None)).hash == pb.Hash(digest=9, revision=77)
@@ -133,7 +141,7 @@ def test_one_who_was_removed_is_told() -> None:
     async def test() -> None:
         pair = Pair(ME, YOU)
         async with up(pair):
-            assert await pair.connected()
+            await pair.deliver()
             pair.other.set_peers({}, frozenset({1}))
             async with asyncio.timeout(5):
                 while not pair.inbox.removed:  # noqa: ASYNC110
@@ -148,13 +156,13 @@ def test_nonsense_ends_the_connection() -> None:
         pair = Pair(ME, YOU)
         async with up(pair):
             host, port = "127.0.0.1", int(pair.urls[NodeId(2)][0].rpartition(":")[2])
-            assert await pair.connected()
+            await pair.deliver()
             reader, writer = await asyncio.open_connection(host, port)
             writer.write(b"GET / HTTP/1.1\r\n\r\n")
             with contextlib.suppress(ConnectionError):
                 assert await reader.read() == b""
             writer.close()
-            assert await pair.connected()
+            await pair.deliver()
 
     run(test)
 
@@ -197,7 +205,7 @@ def test_messages_for_the_unreachable_are_reported() -> None:
 def test_snapshots_stream_on_their_own_connection(data: bytes) -> None:
     async def test() -> None:
         async with up(Pair(ME, YOU)) as pair:
-            assert await pair.connected()
+            await pair.deliver()
             head = m.InstallSnapshot(NodeId(1), NodeId(2), Term(1), SnapshotMeta(Index(3), Term(1)))
             send = pair.one.send_snapshot(head, iter([data]) if data else iter(()))
             if data == b"refuse":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import signal
 import socket
@@ -12,10 +13,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from etcdlite.tools.dump import dump_database
 from tests.ports import free_port
 
 ROOT = Path(__file__).parents[3]
 START_SECONDS = 30.0
+FLUSH_SECONDS = 60.0
 KINDS = ("etcdlite", "etcd")
 NEEDS = {"etcdlite": (), "etcd": ("etcd",)}
 
@@ -48,6 +51,13 @@ class MemberProcess:
                 return
             time.sleep(0.02)
         raise AssertionError(f"member did not start:\n{self.log.read_text()[-4000:]}")
+
+    async def until_flushed(self, text: str) -> None:
+        """Wait until the dump of an etcdlite member's database file has this text."""
+        data = self.log.with_suffix("")
+        async with asyncio.timeout(FLUSH_SECONDS):
+            while text not in await asyncio.to_thread("\n".join, dump_database(data)):  # noqa: ASYNC110
+                await asyncio.sleep(0.05)
 
     def stop(self, how: int = signal.SIGTERM) -> int:
         """End the member with a signal. Returns its exit status."""

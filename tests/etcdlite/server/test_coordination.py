@@ -49,6 +49,15 @@ class Stub:
         request = locking.UnlockRequest(key=key)
         self.method("v3lockpb.Lock/Unlock", request, locking.UnlockResponse)(request, timeout=10)
 
+    def until_in_line(self, name: bytes, count: int) -> None:
+        """Wait until this many clients hold the lock or the office, or wait for it."""
+        request = rpc.RangeRequest(key=name + b"/", range_end=name + b"0", count_only=True)
+        call = self.method("etcdserverpb.KV/Range", request, rpc.RangeResponse)
+        end = time.monotonic() + 20
+        while (found := call(request, timeout=10).count) != count:
+            assert time.monotonic() < end, f"{found} are in line"
+            time.sleep(0.01)
+
     def campaign(self, name: bytes, lease: int, value: bytes) -> Any:
         request = election.CampaignRequest(name=name, lease=lease, value=value)
         call = self.method("v3electionpb.Election/Campaign", request, election.CampaignResponse)
@@ -84,8 +93,10 @@ def waits(call: Any) -> bool:
 def test_a_lock_has_one_holder_and_passes_in_order(stub: Stub) -> None:
     first = stub.lock(b"l", stub.lease()).result()
     second = stub.lock(b"l", stub.lease())
+    stub.until_in_line(b"l", 2)
     assert waits(second)
     third = stub.lock(b"l", stub.lease())
+    stub.until_in_line(b"l", 3)
     assert waits(third)
     stub.unlock(first.key)
     key = second.result().key
@@ -97,11 +108,13 @@ def test_a_lock_has_one_holder_and_passes_in_order(stub: Stub) -> None:
 def test_who_goes_away_leaves_the_line(stub: Stub) -> None:
     first = stub.lock(b"g", stub.lease()).result()
     second = stub.lock(b"g", stub.lease())
+    stub.until_in_line(b"g", 2)
     assert waits(second)
     third = stub.lock(b"g", stub.lease())
+    stub.until_in_line(b"g", 3)
     assert waits(third)
     second.cancel()
-    time.sleep(0.5)
+    stub.until_in_line(b"g", 2)
     stub.unlock(first.key)
     assert third.result().key.startswith(b"g/")
 
@@ -123,6 +136,7 @@ def test_leaders_follow_each_other_and_are_observed(stub: Stub) -> None:
     observed = stub.observe(b"c")
     assert next(observed).kv.value == b"one"
     two = stub.campaign(b"c", stub.lease(), b"two")
+    stub.until_in_line(b"c", 2)
     assert waits(two)
     stub.ask("Proclaim", election.ProclaimRequest(leader=one, value=b"more"), election.ProclaimResponse)
     assert next(observed).kv.value == b"more"

@@ -124,7 +124,8 @@ async def fill(members: list[MemberProcess]) -> None:
         for member in members:
             async with EtcdClient([member.client_url], timeout=20) as one:
                 await one.range(b"/k/0")
-        await asyncio.sleep(1)  # until every member has flushed
+        for member in members:
+            await member.until_flushed("/k/19 created")
 
 
 async def wait_corrupt(members: list[MemberProcess]) -> str:

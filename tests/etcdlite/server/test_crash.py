@@ -104,16 +104,23 @@ def test_restart_keeps_everything(tmp_path: Path) -> None:
 def test_cluster_survives_its_leader(tmp_path: Path) -> None:
     """The leader is killed under load (kill -9).
 
-    Writes continue within seconds, no acknowledged one is lost, and the member catches up after its restart.
+    Writes continue, no acknowledged one is lost, and the member catches up after its restart.
     """
     with running_cluster(tmp_path) as members:
         asyncio.run(_kill_leader(members))
 
 
-async def _kill_leader(members: list[MemberProcess]) -> None:
+@pytest.mark.serial
+def test_writes_continue_within_seconds_of_the_leaders_death(tmp_path: Path) -> None:
+    with running_cluster(tmp_path) as members:
+        assert asyncio.run(_kill_leader(members)) < 5
+
+
+async def _kill_leader(members: list[MemberProcess]) -> float:
+    """Returns the seconds of the longest write."""
     urls = [member.client_url for member in members]
     acknowledged: dict[bytes, bytes] = {}
-    longest = 0.0
+    longest, under_way = 0.0, asyncio.Event()
     async with EtcdClient(urls, timeout=10) as client:
         leader = await _leader(client, members)
 
@@ -127,21 +134,23 @@ async def _kill_leader(members: list[MemberProcess]) -> None:
                     continue
                 longest = max(longest, time.monotonic() - begun)
                 acknowledged[key] = value
+                if len(acknowledged) == 100:
+                    under_way.set()
 
         async with asyncio.TaskGroup() as tasks:
             for writer in range(4):
                 tasks.create_task(write(writer))
-            await asyncio.sleep(0.3)
+            await asyncio.wait_for(under_way.wait(), 60)
             leader.stop(signal.SIGKILL)
         stored = await client.range(b"/c/", prefix_end(b"/c/"))
         assert acknowledged.items() <= {kv.key: kv.value for kv in stored.kvs}.items()
         assert len(acknowledged) > 500
-        assert longest < 5
     leader.start()
     leader.wait_ready()
     async with EtcdClient([leader.client_url]) as returned:
         again = await returned.range(b"/c/", prefix_end(b"/c/"))
         assert list(again.kvs) == list(stored.kvs)
+    return longest
 
 
 async def _leader(client: EtcdClient, members: list[MemberProcess]) -> MemberProcess:
@@ -153,18 +162,26 @@ async def _leader(client: EtcdClient, members: list[MemberProcess]) -> MemberPro
 
 
 def test_frozen_member_is_left(tmp_path: Path) -> None:
-    """A client whose member is paused (SIGSTOP) uses another one within a few seconds."""
+    """A client whose member is paused (SIGSTOP) uses another one, and does not wait for its own timeout."""
     with running_cluster(tmp_path) as members:
+        asyncio.run(_read_past_a_frozen_member(members))
 
-        async def main() -> None:
-            async with EtcdClient([member.client_url for member in members], timeout=8) as client:
-                await client.put(b"a", b"1")
-                members[0].stop(signal.SIGSTOP)
-                begun = time.monotonic()
-                assert (await client.range(b"a")).kvs[0].value == b"1"
-                assert time.monotonic() - begun < 5
 
-        asyncio.run(main())
+@pytest.mark.serial
+def test_frozen_member_is_left_within_seconds(tmp_path: Path) -> None:
+    with running_cluster(tmp_path) as members:
+        assert asyncio.run(_read_past_a_frozen_member(members)) < 5
+
+
+async def _read_past_a_frozen_member(members: list[MemberProcess]) -> float:
+    """Returns the seconds of the read."""
+    urls = [member.client_url for member in members]
+    async with asyncio.timeout(60), EtcdClient(urls, timeout=3600) as client:
+        await client.put(b"a", b"1")
+        members[0].stop(signal.SIGSTOP)
+        begun = time.monotonic()
+        assert (await client.range(b"a")).kvs[0].value == b"1"
+        return time.monotonic() - begun
 
 
 def test_data_of_another_member_is_refused(tmp_path: Path) -> None:

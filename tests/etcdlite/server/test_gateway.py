@@ -6,10 +6,13 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import json
 import socket
 import ssl
+import time
 from collections.abc import Iterator
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -163,16 +166,19 @@ def test_a_watcher_that_does_not_read_holds_nobody_up_and_misses_nothing(tmp_pat
 
 def test_a_lock_is_not_waited_for_by_who_has_left(client: Client) -> None:
     held = client("lock/lock", name=b64("door"))["key"]
-    with pytest.raises(httpx.ReadTimeout):
-        client.http.post("/v3/lock/lock", json={"name": b64("door")}, timeout=0.5)
 
-    def waiting() -> int:
-        return int(client("kv/range", key=b64("door/"), range_end=b64("door0"), count_only=True)["count"])
+    def until_in_line(count: str) -> None:
+        end = time.monotonic() + SECONDS
+        while client("kv/range", key=b64("door/"), range_end=b64("door0"), count_only=True)["count"] != count:
+            assert time.monotonic() < end, f"the line never has {count}"
+            time.sleep(0.01)
 
-    for _ in range(200):
-        if waiting() == 1:
-            break
-    assert waiting() == 1, "its place in the queue is given back"
+    with contextlib.closing(HTTPConnection(client.http.base_url.netloc.decode(), timeout=0.5)) as leaver:
+        leaver.request("POST", "/v3/lock/lock", json.dumps({"name": b64("door")}))
+        until_in_line("2")
+        with pytest.raises(TimeoutError):
+            leaver.getresponse()
+    until_in_line("1")
     client("lock/unlock", key=held)
 
 

@@ -1,4 +1,4 @@
-"""Three real members: clients see nothing of resting followers, and a client can follow the leader."""
+"""Clients see nothing of resting followers, and a client can follow the leader."""
 
 from __future__ import annotations
 
@@ -6,12 +6,15 @@ import asyncio
 import contextlib
 import signal
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.transform import PLAIN
 from etcdlite.client import EtcdClient, Unavailable
+from etcdlite.server.grpcserver import _Gate
+from etcdlite.server.resting import Rest
 from tests.etcdlite.server import members
 from tests.needs import require
 
@@ -26,6 +29,22 @@ async def leader_last(cluster: list[members.MemberProcess]) -> list[members.Memb
     return sorted(cluster, key=lambda each: leads[each.client_url])
 
 
+def test_a_call_waits_until_a_resting_member_has_caught_up() -> None:
+    async def test() -> None:
+        requests = Mock(confirm=AsyncMock())
+        member = Mock(rest=Rest(requests, 3600), is_learner=False)
+        member.machine.auth.enabled = False
+        gate = _Gate(member, trust_certificates=False)
+        member.rest.review(busy=False)
+        status, read = "Maintenance/Status", "KV/Range"
+        for method, catch_ups in ((status, 1), (status, 2), (read, 3), (read, 3), (status, 3)):
+            await gate.enter(method, None, Mock())
+            assert requests.confirm.await_count == catch_ups, "only a client's call ends the rest"
+
+    asyncio.run(test())
+
+
+@pytest.mark.slow
 def test_a_call_to_a_resting_follower_sees_the_last_write(tmp_path: Path) -> None:
     async def test(cluster: list[members.MemberProcess]) -> None:
         one, other, leader = [EtcdClient([each.client_url]) for each in await leader_last(cluster)]

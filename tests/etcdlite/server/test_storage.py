@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
@@ -141,25 +142,21 @@ def test_watch_is_atomic_per_revision(store: str) -> None:
     async def story(client: EtcdClient, prefix: bytes) -> None:
         keys = [b"%s/%02d" % (prefix, number) for number in range(50)]
 
-        async def read(start: int) -> None:
-            async with watching(client, prefix, start) as watch:
-                seen = 0
-                while seen < 3 * len(keys):
-                    batch = await anext(watch)
-                    per_revision: dict[int, int] = {}
-                    for event in batch.events:
-                        revision = event.kv.mod_revision
-                        per_revision[revision] = per_revision.get(revision, 0) + 1
-                    assert set(per_revision.values()) == {len(keys)}
-                    seen += len(batch.events)
+        async def read(watch: Watch) -> None:
+            seen = 0
+            while seen < 3 * len(keys):
+                batch = await anext(watch)
+                per_revision = Counter(event.kv.mod_revision for event in batch.events)
+                assert set(per_revision.values()) == {len(keys)}
+                seen += len(batch.events)
 
         start = (await client.range(prefix)).header.revision + 1
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(read(0))
-            await asyncio.sleep(0.2)
+        async with watching(client, prefix, 0) as live, asyncio.TaskGroup() as tasks:
+            tasks.create_task(read(live))
             for number in range(3):
                 await client.txn([], [op_put(key, b"%d" % number) for key in keys])
-        await read(start)  # the same from history
+        async with watching(client, prefix, start) as from_history:
+            await read(from_history)
 
     play(store, story, b"/atomic")
 

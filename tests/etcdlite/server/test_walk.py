@@ -250,7 +250,7 @@ def walk_quota(ctl: Walker) -> None:
             refused = True
             break
     ctl.transcript.append(f"refused: {refused}")
-    time.sleep(1.5)  # the alarm goes through the log
+    _until(lambda: "NOSPACE" in ctl("alarm", "list", silent=True))  # the alarm goes through the log
     ctl("put", "/more", "x")
     ctl("lease", "grant", "10")
     ctl("txn", stdin='value("/more") = "x"\n\nput /more 1\n\nget /more\n\n')

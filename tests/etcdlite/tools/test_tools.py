@@ -13,7 +13,7 @@ from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.tools.dump import dump_database, dump_wal
 from etcdlite.tools.restore import Restore, restore
-from tests.etcdlite.server.members import member, running
+from tests.etcdlite.server.members import MemberProcess, member, running
 from tests.etcdlite.server.test_walk import Walker
 from tests.ports import free_port
 
@@ -150,13 +150,11 @@ def test_the_command(saved: tuple[Path, Path], tmp_path: Path, capsys: pytest.Ca
 
 
 def test_a_running_member_can_be_looked_at(tmp_path: Path) -> None:
-    async def watch_it(url: str) -> None:
-        async with EtcdClient([url]) as client:
+    async def watch_it(source: MemberProcess) -> None:
+        async with EtcdClient([source.client_url]) as client:
             await client.put(b"/x", b"1")
-            await asyncio.sleep(0.5)
-            lines = await asyncio.to_thread(lambda: list(dump_database(tmp_path / "m0")))
-            assert any("/x created 2" in line for line in lines)
+            await source.until_flushed("/x created 2")
             assert (await client.range(b"/x")).kvs[0].value == b"1"
 
     with running("etcdlite", tmp_path) as source:
-        asyncio.run(watch_it(source.client_url))
+        asyncio.run(watch_it(source))
