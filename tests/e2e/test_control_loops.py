@@ -149,7 +149,8 @@ def test_a_range_in_use_waits_for_its_last_service(here: Space) -> None:
     here.lab.kubectl("delete", "servicecidr", "loops-range", "--wait=false")
     here.lab.kubectl("wait", "--for=condition=Ready=false", "servicecidr/loops-range", "--timeout=60s")
     assert here.get("service", "in-range")["spec"]["clusterIP"] == ADDRESS
-    here.kubectl("delete", "service", "in-range")  # the range is seen to go at the end of this file
+    here.kubectl("delete", "service", "in-range")
+    here.lab.kubectl("wait", "--for=delete", "servicecidr/loops-range", "--timeout=60s")
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------
@@ -378,10 +379,6 @@ def test_a_token_that_nobody_uses_ends(here: Space) -> None:
 
 
 # -- what took its time -------------------------------------------------------------------------------------
-
-
-def test_a_range_that_nobody_uses_goes(here: Space) -> None:
-    here.lab.kubectl("wait", "--for=delete", "servicecidr/loops-range", "--timeout=60s")
 
 
 def test_a_pod_of_a_node_that_is_out_of_service_is_let_go(here: Space) -> None:

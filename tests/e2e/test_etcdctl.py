@@ -31,9 +31,9 @@ def test_keys_of_the_cluster(lab: Lab) -> None:
 
 
 def test_put_get_txn_and_compaction(lab: Lab) -> None:
-    assert lab.etcdctl("controller-0", "put", "/e2e/a", "1").strip() == "OK"
-    assert lab.etcdctl("controller-1", "get", "/e2e/a").split() == ["/e2e/a", "1"]
-    assert lab.etcdctl("controller-1", "del", "/e2e/", "--prefix").strip() == "1"
+    assert lab.etcdctl("controller-0", "put", "/e2e/put/a", "1").strip() == "OK"
+    assert lab.etcdctl("controller-1", "get", "/e2e/put/a").split() == ["/e2e/put/a", "1"]
+    assert lab.etcdctl("controller-1", "del", "/e2e/put/", "--prefix").strip() == "1"
 
 
 @pytest.mark.core

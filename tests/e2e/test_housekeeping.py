@@ -23,7 +23,9 @@ from tests.e2e.space import Space, space
 @pytest.fixture(scope="module")
 def here(lab: Lab) -> Iterator[Space]:
     with space(lab, "order") as made:
-        made.apply(manifest("v1", "Pod", "lost", spec=pod_spec(nodeName="nowhere")))
+        # No kubelet ends this pod. With a grace period, the namespace would wait for the pod's collector.
+        lost = pod_spec(nodeName="nowhere", terminationGracePeriodSeconds=0)
+        made.apply(manifest("v1", "Pod", "lost", spec=lost))
         yield made
 
 

@@ -13,6 +13,7 @@ import pytest
 
 from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
+from tests.e2e.manifests import manifest
 
 NAMESPACE = "e2e-network"
 MANIFEST = Path(__file__).parent / "manifests" / "network.yaml"
@@ -39,6 +40,12 @@ class Net:
 
     def kubectl(self, *arguments: str, stdin: str | None = None, code: int | None = 0) -> str:
         return self.lab.kubectl("-n", NAMESPACE, *arguments, stdin=stdin, code=code)
+
+    def start(self) -> None:
+        """Create what is missing of the manifest, and wait until both servers answer."""
+        self.kubectl("apply", "-f", str(MANIFEST))
+        self.kubectl("wait", "--for=condition=Ready", "pod", "--all", "--timeout=120s")
+        eventually("both endpoints", lambda: set(self.from_pod(self.inside("web"), 8)) == BOTH, 90)
 
     def service(self, name: str) -> Object:
         found: Object = json.loads(self.kubectl("get", "service", name, "-o", "json"))
@@ -82,9 +89,7 @@ def net(lab: Lab) -> Iterator[Net]:
     lab.kubectl("create", "namespace", NAMESPACE)
     made = Net(lab)
     eventually("account", lambda: "default" in made.kubectl("get", "serviceaccounts", "-o", "name"))
-    made.kubectl("apply", "-f", str(MANIFEST))
-    made.kubectl("wait", "--for=condition=Ready", "pod", "--all", "--timeout=120s")
-    eventually("both endpoints", lambda: set(made.from_pod(made.inside("web"), 8)) == BOTH, 90)
+    made.start()
     yield made
     lab.kubectl("delete", "namespace", NAMESPACE, "--timeout=120s")
 
@@ -108,8 +113,10 @@ def test_local_traffic_keeps_the_clients_address_and_avoids_empty_nodes(net: Net
     assert '"localEndpoints":1' in net.from_host(check.format(20))[0]
     assert '"localEndpoints":0' in net.from_host(check.format(22))[0]
     net.kubectl("delete", "pod", "web-0", "--now")
-    eventually("one left", lambda: set(net.from_host(f"http://{address}", 8)) == {"web-1"}, 90)
-    net.kubectl("apply", "-f", str(MANIFEST))
+    try:
+        eventually("one left", lambda: set(net.from_host(f"http://{address}", 8)) == {"web-1"}, 90)
+    finally:
+        net.start()
     eventually("two again", lambda: set(net.from_host(f"http://{address}", 12)) == BOTH, 120)
 
 
@@ -123,8 +130,11 @@ def test_source_ranges_and_classes(net: Net) -> None:
 
 
 def test_an_address_is_given_back(net: Net) -> None:
-    address = net.address("guarded")
-    net.kubectl("delete", "service", "guarded", "--timeout=60s")
+    spec = {"type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}
+    net.kubectl("apply", "-f", "-", stdin=manifest("v1", "Service", "brief", spec=spec))
+    address = net.address("brief")
+    eventually("announced", lambda: net.from_host(f"http://{address}", host="controller-0")[0] in BOTH, 90)
+    net.kubectl("delete", "service", "brief", "--timeout=60s")
     # The finalizer held the Service until the router had let go of the address.
     eventually("withdrawn", lambda: net.from_host(f"http://{address}", host="controller-0") == [""])
 

@@ -30,46 +30,54 @@ def env_of(pods: list[Object]) -> set[str]:
     return {e["value"] for p in pods for e in p["spec"]["containers"][0].get("env", []) if e["name"] == "V"}
 
 
-def revisions(here: Space) -> list[int]:
-    text = here.kubectl("rollout", "history", "deployment/web")
+def revisions(here: Space, name: str) -> list[int]:
+    text = here.kubectl("rollout", "history", f"deployment/{name}")
     return [int(found) for found in re.findall(r"^(\d+) ", text, re.M)]
 
 
+def start_deployment(here: Space, name: str) -> None:
+    here.apply(workload("Deployment", name, replicas=2))
+    here.rolled_out(f"deployment/{name}")
+
+
 def test_a_paused_deployment_collects_changes_and_rolls_once(here: Space) -> None:
-    here.apply(workload("Deployment", "web", replicas=2))
-    here.rolled_out("deployment/web")
+    start_deployment(here, "web")
     here.kubectl("rollout", "pause", "deployment/web")
     here.kubectl("set", "env", "deployment/web", "V=1")
     here.kubectl("set", "env", "deployment/web", "V=2")
-    assert env_of(here.living("web")) == set() and revisions(here) == [1]
+    assert env_of(here.living("web")) == set() and revisions(here, "web") == [1]
     here.kubectl("rollout", "resume", "deployment/web")
     here.rolled_out("deployment/web")
     eventually("the new pods alone", lambda: env_of(here.living("web")) == {"2"})
-    assert revisions(here) == [1, 2]
+    assert revisions(here, "web") == [1, 2]
 
 
 def test_restart_and_undo_to_a_revision(here: Space) -> None:
-    before = {pod["metadata"]["uid"] for pod in here.living("web")}
-    here.kubectl("rollout", "restart", "deployment/web")
-    here.rolled_out("deployment/web")
-    eventually("other pods", lambda: not before & {pod["metadata"]["uid"] for pod in here.living("web")})
+    start_deployment(here, "undone")
+    here.kubectl("set", "env", "deployment/undone", "V=2")
+    here.rolled_out("deployment/undone")
+    before = {pod["metadata"]["uid"] for pod in here.living("undone")}
+    here.kubectl("rollout", "restart", "deployment/undone")
+    here.rolled_out("deployment/undone")
+    eventually("other pods", lambda: not before & {pod["metadata"]["uid"] for pod in here.living("undone")})
     assert "V=2" in re.sub(
-        r"V:\s+2", "V=2", here.kubectl("rollout", "history", "deployment/web", "--revision=2")
+        r"V:\s+2", "V=2", here.kubectl("rollout", "history", "deployment/undone", "--revision=2")
     )
-    here.kubectl("rollout", "undo", "deployment/web", "--to-revision=1")
-    here.rolled_out("deployment/web")
-    eventually("the first template", lambda: env_of(here.living("web")) == set())
-    assert revisions(here) == [2, 3, 4]
+    here.kubectl("rollout", "undo", "deployment/undone", "--to-revision=1")
+    here.rolled_out("deployment/undone")
+    eventually("the first template", lambda: env_of(here.living("undone")) == set())
+    assert revisions(here, "undone") == [2, 3, 4]
 
 
 def test_scaling_on_condition_and_waiting(here: Space) -> None:
-    here.kubectl("scale", "deployment/web", "--current-replicas=2", "--replicas=4")
-    here.wait("jsonpath={.status.availableReplicas}=4", "deployment/web")
-    text = here.kubectl("scale", "deployment/web", "--current-replicas=2", "--replicas=1", code=1)
+    start_deployment(here, "scaled")
+    here.kubectl("scale", "deployment/scaled", "--current-replicas=2", "--replicas=4")
+    here.wait("jsonpath={.status.availableReplicas}=4", "deployment/scaled")
+    text = here.kubectl("scale", "deployment/scaled", "--current-replicas=2", "--replicas=1", code=1)
     assert "Expected replicas to be 2, was 4" in text
-    here.kubectl("scale", "deployment/web", "--replicas=0")
-    here.wait("delete", "pod", "-l", "app=web")
-    here.wait("condition=Available", "deployment/web")
+    here.kubectl("scale", "deployment/scaled", "--replicas=0")
+    here.wait("delete", "pod", "-l", "app=scaled")
+    here.wait("condition=Available", "deployment/scaled")
 
 
 def test_a_rollout_that_makes_no_progress_says_so(here: Space) -> None:
@@ -108,74 +116,89 @@ def headless(name: str) -> str:
     return manifest("v1", "Service", name, spec=spec)
 
 
+def start_statefulset(here: Space, name: str, replicas: int = 2) -> None:
+    here.apply(headless(name), stateful(name, replicas=replicas))
+    here.rolled_out(f"statefulset/{name}")
+
+
 def made_at(here: Space, name: str) -> str:
     return str(here.get("pod", name)["metadata"]["creationTimestamp"])
 
 
 @pytest.mark.core
 def test_a_statefulset_comes_in_order_with_volumes_of_its_own(here: Space) -> None:
-    here.apply(headless("db"), stateful("db", replicas=2))
-    here.rolled_out("statefulset/db")
+    start_statefulset(here, "db")
     assert made_at(here, "db-0") <= made_at(here, "db-1")
     assert here.kubectl("exec", "db-1", "--", "cat", "/data/who").strip() == "db-1"
-    claims = here.items("pvc")
+    claims = here.items("pvc", "-l", "app=db")
     assert {c["status"]["phase"] for c in claims} == {"Bound"} and len(claims) == 2
     assert {c["spec"]["storageClassName"] for c in claims} == {"local-path"}
     assert "LocalVolume" in here.lab.kubectl("describe", "pv", claims[0]["spec"]["volumeName"])
 
 
 def test_a_member_that_comes_back_finds_its_data(here: Space) -> None:
-    node = here.get("pod", "db-1")["spec"]["nodeName"]
-    here.kubectl("exec", "db-1", "--", "sh", "-c", "echo kept > /data/note")
-    here.kubectl("delete", "pod", "db-1", "--now")
-    here.rolled_out("statefulset/db")
+    start_statefulset(here, "back")
+    node = here.get("pod", "back-1")["spec"]["nodeName"]
+    here.kubectl("exec", "back-1", "--", "sh", "-c", "echo kept > /data/note")
+    here.kubectl("delete", "pod", "back-1", "--now")
+    here.rolled_out("statefulset/back")
     eventually(
-        "db-1 again", lambda: here.kubectl("exec", "db-1", "--", "cat", "/data/note").strip() == "kept"
+        "back-1 again", lambda: here.kubectl("exec", "back-1", "--", "cat", "/data/note").strip() == "kept"
     )
-    assert here.get("pod", "db-1")["spec"]["nodeName"] == node
+    assert here.get("pod", "back-1")["spec"]["nodeName"] == node
 
 
 def test_a_claim_that_asks_for_more_gets_it(here: Space) -> None:
+    start_statefulset(here, "grown", replicas=1)
     more = '{"spec":{"resources":{"requests":{"storage":"3Mi"}}}}'
-    here.kubectl("patch", "pvc", "data-db-0", "-p", more)
-    here.wait("jsonpath={.status.capacity.storage}=3Mi", "pvc/data-db-0")
-    volume = here.get("pvc", "data-db-0")["spec"]["volumeName"]
+    here.kubectl("patch", "pvc", "data-grown-0", "-p", more)
+    here.wait("jsonpath={.status.capacity.storage}=3Mi", "pvc/data-grown-0")
+    volume = here.get("pvc", "data-grown-0")["spec"]["volumeName"]
     assert here.lab.get("pv", volume)["spec"]["capacity"] == {"storage": "3Mi"}
-    eventually("the event", lambda: "ExternalExpanding" in here.reasons("data-db-0"))
+    eventually("the event", lambda: "ExternalExpanding" in here.reasons("data-grown-0"))
 
 
 def test_a_partition_holds_the_update_back(here: Space) -> None:
+    start_statefulset(here, "half")
     here.kubectl(
-        "patch", "statefulset", "db", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":1}}}}'
+        "patch", "statefulset", "half", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":1}}}}'
     )
-    here.kubectl("set", "env", "statefulset/db", "V=1")
-    eventually("db-1 is new", lambda: env_of([here.get("pod", "db-1")]) == {"1"})
-    here.rolled_out("statefulset/db")
-    assert env_of([here.get("pod", "db-0")]) == set()
+    here.kubectl("set", "env", "statefulset/half", "V=1")
+    eventually("half-1 is new", lambda: env_of([here.get("pod", "half-1")]) == {"1"})
+    here.rolled_out("statefulset/half")
+    assert env_of([here.get("pod", "half-0")]) == set()
     here.kubectl(
-        "patch", "statefulset", "db", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'
+        "patch", "statefulset", "half", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'
     )
-    here.rolled_out("statefulset/db")
-    assert env_of(here.living("db")) == {"1"}
-    assert len(here.items("controllerrevisions", "-l", "app=db")) == 2
+    here.rolled_out("statefulset/half")
+    assert env_of(here.living("half")) == {"1"}
+    assert len(here.items("controllerrevisions", "-l", "app=half")) == 2
 
 
 def test_claims_are_kept_or_deleted_as_told(here: Space) -> None:
-    here.kubectl("scale", "statefulset/db", "--replicas=1")
-    here.wait("delete", "pod/db-1")
-    assert here.names("pvc") == ["data-db-0", "data-db-1"]
-    here.kubectl("scale", "statefulset/db", "--replicas=2")
-    here.rolled_out("statefulset/db")
-    assert here.kubectl("exec", "db-1", "--", "cat", "/data/note").strip() == "kept"
+    def claims() -> list[str]:
+        return here.names("pvc", "-l", "app=told")
+
+    def volumes() -> list[Object]:
+        return [pv for pv in here.volumes() if pv["spec"]["claimRef"]["name"].startswith("data-told-")]
+
+    start_statefulset(here, "told")
+    here.kubectl("exec", "told-1", "--", "sh", "-c", "echo kept > /data/note")
+    here.kubectl("scale", "statefulset/told", "--replicas=1")
+    here.wait("delete", "pod/told-1")
+    assert claims() == ["data-told-0", "data-told-1"]
+    here.kubectl("scale", "statefulset/told", "--replicas=2")
+    here.rolled_out("statefulset/told")
+    assert here.kubectl("exec", "told-1", "--", "cat", "/data/note").strip() == "kept"
     policy = (
         '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenDeleted":"Delete","whenScaled":"Delete"}}}'
     )
-    here.kubectl("patch", "statefulset", "db", "-p", policy)
-    here.kubectl("scale", "statefulset/db", "--replicas=1")
-    eventually("the claim of the member that is gone is gone", lambda: here.names("pvc") == ["data-db-0"])
-    here.kubectl("delete", "statefulset", "db")
-    eventually("no claims", lambda: here.names("pvc") == [])
-    eventually("no volumes", lambda: here.volumes() == [])
+    here.kubectl("patch", "statefulset", "told", "-p", policy)
+    here.kubectl("scale", "statefulset/told", "--replicas=1")
+    eventually("the claim of the member that is gone is gone", lambda: claims() == ["data-told-0"])
+    here.kubectl("delete", "statefulset", "told")
+    eventually("no claims", lambda: claims() == [])
+    eventually("no volumes", lambda: volumes() == [])
 
 
 def test_a_parallel_statefulset_does_not_wait(here: Space) -> None:
@@ -214,17 +237,19 @@ def test_a_daemonset_is_on_every_node_and_rolls(here: Space) -> None:
 
 
 def test_a_daemonset_follows_labels_of_nodes(here: Space) -> None:
+    here.apply(workload("DaemonSet", "picky"))
+    here.rolled_out("daemonset/picky")
     here.kubectl(
-        "patch", "daemonset", "agent", "-p", '{"spec":{"template":{"spec":{"nodeSelector":{"e2e":"yes"}}}}}'
+        "patch", "daemonset", "picky", "-p", '{"spec":{"template":{"spec":{"nodeSelector":{"e2e":"yes"}}}}}'
     )
-    eventually("nobody", lambda: here.living("agent") == [])
+    eventually("nobody", lambda: here.living("picky") == [])
     here.lab.kubectl("label", "node", "worker-1", "e2e=yes")
     try:
-        eventually("one", lambda: [p["spec"]["nodeName"] for p in here.living("agent")] == ["worker-1"])
+        eventually("one", lambda: [p["spec"]["nodeName"] for p in here.living("picky")] == ["worker-1"])
     finally:
         here.lab.kubectl("label", "node", "worker-1", "e2e-")
-    eventually("nobody again", lambda: here.living("agent") == [])
-    here.kubectl("delete", "daemonset", "agent")
+    eventually("nobody again", lambda: here.living("picky") == [])
+    here.kubectl("delete", "daemonset", "picky")
 
 
 def test_a_daemonset_that_surges_keeps_the_old_until_the_new_is_ready(here: Space) -> None:
