@@ -223,6 +223,10 @@ def _in_zone(*zones: str) -> Object:
     return {"key": ZONE, "operator": "In", "values": list(zones)}
 
 
+def milli(quantity: str) -> int:
+    return int(quantity[:-1]) if quantity.endswith("m") else int(quantity) * 1000
+
+
 class Placing:
     """The namespace, and the scheduler's decisions for its pods."""
 
@@ -269,3 +273,18 @@ class Placing:
         table = takewhile(lambda line: line.startswith("worker-"), lines[at + 1 :])
         rows = [line.replace(" *", "").split() for line in table]
         return {row[0]: float(row[column]) for row in rows}
+
+    def free_cpu(self, *nodes: str) -> dict[str, int]:
+        """90% of the free CPU of each node, in thousandths of a CPU."""
+        pods = self.lab.get("pods", "-A")["items"]
+        free = {}
+        for name in nodes:
+            allocatable = milli(self.lab.get("node", name)["status"]["allocatable"]["cpu"])
+            used = sum(
+                milli(container.get("resources", {}).get("requests", {}).get("cpu", "0"))
+                for each in pods
+                if each["spec"].get("nodeName") == name
+                for container in each["spec"]["containers"]
+            )
+            free[name] = (allocatable - used) * 9 // 10
+        return free

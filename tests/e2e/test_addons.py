@@ -31,10 +31,10 @@ data: {colour: green}
 """
 
 
-@pytest.fixture(scope="module")
-def greeting(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+@pytest.fixture
+def greeting(lab: Lab, tmp_path: Path) -> Iterator[Path]:
     """An add-on of the user."""
-    file = tmp_path_factory.mktemp("addons") / "greeting.yaml"
+    file = tmp_path / "greeting.yaml"
     file.write_text(MANIFEST)
     lab.hardway("addons", "add", str(file))
     eventually("the add-on is in place", lambda: "in place" in state(lab, "greeting"), REPAIRED)

@@ -190,6 +190,7 @@ def guarded(small: Space) -> Iterator[Space]:
     lab.hardway("restart", SMALL, "kubelet")
     yield small
     put(lab, SMALL, CONFIG, before)
+    lab.hardway("restart", SMALL, "kubelet")
 
 
 def test_a_disk_under_pressure_loses_images_first_and_then_who_wrote_most(guarded: Space) -> None:

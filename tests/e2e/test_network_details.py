@@ -202,7 +202,7 @@ def test_policies_of_addresses_and_of_what_goes_out(net: Net) -> None:
     net.apply(manifest(*kind, "out", spec=chosen))
     eventually("one is out of reach", lambda: net.get_from(webs["web-1"]) == ["-"], 60)
     assert net.get_from(webs["web-0"]) == ["web-0"]
-    assert net.get_from(net.cluster_ip("hinted"), 1) in (["web-0"], ["-"]), "judged after translation"
+    assert net.get_from(net.cluster_ip("web"), 1) in (["web-0"], ["-"]), "judged after translation"
     net.kubectl("delete", "networkpolicy", "out")
     rules = [{"from": [{"ipBlock": {"cidr": "10.240.0.30/32"}}]}]
     chosen = {"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"], "ingress": rules}

@@ -6,21 +6,15 @@ not exist, because they need not run.
 
 from __future__ import annotations
 
-import subprocess
-import sys
+import copy
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
 
 import pytest
-import yaml
 
-from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
 from tests.e2e.placing import (
     CSI,
     NAMESPACE,
-    TOLERANT,
     WORKERS,
     ZONE,
     Placing,
@@ -69,7 +63,7 @@ def placing(lab: Lab) -> Iterator[Placing]:
 
 
 @pytest.fixture(scope="module")
-def placed(placing: Placing) -> Placing:
+def settled(placing: Placing) -> Placing:
     """Create all pods in two groups, and wait until the scheduler has decided about them."""
     placing.apply(cluster_wide())
     _limit_volumes(placing)
@@ -85,6 +79,12 @@ def placed(placing: Placing) -> Placing:
     silent = {"gated", "elsewhere"}
     placing.settle(*({each["metadata"]["name"] for each in second_wave()} - silent))
     return placing
+
+
+@pytest.fixture
+def placed(settled: Placing) -> Placing:
+    """Each test begins with the first decisions. A test that changes a node also changes later refusals."""
+    return copy.copy(settled)
 
 
 REFUSALS = {
@@ -258,7 +258,7 @@ def test_a_volume_is_bound_before_its_pod(placed: Placing) -> None:
 
 
 def test_the_least_important_pod_without_a_budget_makes_room(placed: Placing) -> None:
-    lab, room = placed.lab, _free_cpu(placed, "worker-1", "worker-2")
+    lab, room = placed.lab, placed.free_cpu("worker-1", "worker-2")
     budget = {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
@@ -299,112 +299,3 @@ def test_the_least_important_pod_without_a_budget_makes_room(placed: Placing) ->
 
     eventually("the pod is where room was made", bound)
     eventually("the event", lambda: "Preempted" in lab.kubectl("get", "events", "-n", NAMESPACE))
-
-
-def _free_cpu(placed: Placing, *nodes: str) -> dict[str, int]:
-    """90% of the free CPU of each node, in thousandths of a CPU."""
-    pods = placed.lab.get("pods", "-A")["items"]
-    free = {}
-    for name in nodes:
-        allocatable = _milli(placed.lab.get("node", name)["status"]["allocatable"]["cpu"])
-        used = sum(
-            _milli(container.get("resources", {}).get("requests", {}).get("cpu", "0"))
-            for each in pods
-            if each["spec"].get("nodeName") == name
-            for container in each["spec"]["containers"]
-        )
-        free[name] = (allocatable - used) * 9 // 10
-    return free
-
-
-def _milli(quantity: str) -> int:
-    return int(quantity[:-1]) if quantity.endswith("m") else int(quantity) * 1000
-
-
-SHAPE = [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}]
-
-
-def only(plugin: str) -> Object:
-    return {"score": {"disabled": [{"name": "*"}], "enabled": [{"name": plugin}]}}
-
-
-def profiles(kubeconfig: Path) -> Object:
-    def rating(name: str, strategy: str, **more: Any) -> Object:
-        arguments = {"type": strategy, "resources": [{"name": "cpu", "weight": 1}], **more}
-        return {
-            "schedulerName": name,
-            "plugins": only("NodeResourcesFit"),
-            "pluginConfig": [{"name": "NodeResourcesFit", "args": {"scoringStrategy": arguments}}],
-        }
-
-    return {
-        "apiVersion": "kubescheduler.config.k8s.io/v1",
-        "kind": "KubeSchedulerConfiguration",
-        "clientConnection": {"kubeconfig": str(kubeconfig)},
-        "leaderElection": {"leaderElect": False},
-        "profiles": [
-            rating("packer", "MostAllocated"),
-            rating("leveller", "LeastAllocated"),
-            rating("shaper", "RequestedToCapacityRatio", requestedToCapacityRatio={"shape": SHAPE}),
-            {"schedulerName": "balancer", "plugins": only("NodeResourcesBalancedAllocation")},
-        ],
-    }
-
-
-def matching_memory(placed: Placing, cpu: int) -> str:
-    """The amount of memory that is the same fraction of worker-1 as `cpu` (in thousandths)."""
-    room = placed.lab.get("node", "worker-1")["status"]["allocatable"]
-    return f"{int(room['memory'].removesuffix('Ki')) * cpu // _milli(room['cpu'])}Ki"
-
-
-def contenders() -> list[Object]:
-    """Two pods that need the same host port. The second one has the higher priority."""
-    port = {"ports": [{"containerPort": 1, "hostPort": 30998}]}
-    where: Object = {"affinity": on("worker-2"), "schedulerName": "packer"}
-    return [
-        pod("sooner", container=port, **where),
-        pod("later", container=port, priorityClassName="placing-high", **where),
-    ]
-
-
-def test_a_second_scheduler_with_its_own_profiles(placed: Placing, tmp_path: Path) -> None:
-    """Some profiles prefer the fuller node and some the emptier one.
-
-    The balancing profile prefers the node with little free CPU for a pod that needs memory. Waiting pods are
-    scheduled by priority.
-    """
-    file = tmp_path / "config.yaml"
-    file.write_text(yaml.safe_dump(profiles(placed.lab.kubeconfig)))
-    both = on("worker-1", "worker-2")
-    # In a score, a pod without requests counts as 100m. The earlier pods were placed partly by chance.
-    placed.lab.kubectl("delete", "pods", "-n", NAMESPACE, "--all")
-    ballast = _free_cpu(placed, "worker-1")["worker-1"] * 2 // 3
-    placed.apply([pod("ballast", requests={"cpu": f"{ballast}m"}, affinity=on("worker-1"))])
-
-    def loaded() -> bool:
-        placed.look()
-        return placed.node("ballast") == "worker-1"
-
-    eventually("worker-1 is the fuller", loaded)  # not at once, if the scheduler has yet to see the room made
-    placed.apply(contenders())
-    argv = [sys.executable, "-m", "scheduler", f"--config={file}", "--secure-port=0"]
-    second = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
-        small = {"cpu": "10m"}
-        names = {"packed": "packer", "level": "leveller", "shaped": "shaper"}
-        memory = {"cpu": "10m", "memory": matching_memory(placed, ballast)}
-        placed.apply([pod("balanced", requests=memory, affinity=both, schedulerName="balancer")])
-        placed.apply(
-            [
-                pod(name, requests=small, affinity=both, schedulerName=each, tolerations=TOLERANT)
-                for name, each in names.items()
-            ]
-        )
-        placed.settle(*names)
-        assert (placed.node("packed"), placed.node("level")) == ("worker-1", "worker-2")
-        placed.settle("balanced", "sooner", "later")
-        assert (placed.node("shaped"), placed.node("balanced")) == ("worker-1", "worker-1")
-        assert (placed.node("later"), placed.node("sooner")) == ("worker-2", "")
-    finally:
-        second.terminate()
-        second.wait(30)

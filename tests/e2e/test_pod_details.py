@@ -121,7 +121,7 @@ def test_classes_of_service(here: Space) -> None:
 
 
 def test_processes_are_shared_and_names_are_looked_up_where_the_policy_says(here: Space) -> None:
-    here.wait("condition=Ready", "pod/equal", "pod/hostdns")
+    here.wait("condition=ContainersReady", "pod/gated", "pod/equal", "pod/hostdns")
     assert "sleep 3602" in run(here, "equal", "ps")
     resolvers = {
         name: run(here, name, "grep nameserver /etc/resolv.conf").split()[1:] for name in ("gated", "hostdns")

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from apimachinery.objects import Object
 from tests.e2e.lab import Lab, eventually
@@ -167,8 +168,8 @@ def test_a_projected_token_is_of_its_audience_and_a_configmap_is_renewed(pods: P
     claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
     assert claims["aud"] == ["e2e"] and claims["kubernetes.io"]["pod"]["name"] == "confined"
     assert 550 <= claims["exp"] - claims["iat"] <= 650
-    pods.kubectl("patch", "configmap", "settings", "-p", '{"data":{"shape":"square"}}')
-    eventually("renewed", lambda: pods.run("confined", "cat /settings/shape") == "square", 90)
+    pods.kubectl("patch", "configmap", "settings", "-p", '{"data":{"size":"large"}}')
+    eventually("renewed", lambda: pods.run("confined", "cat /settings/size") == "large", 90)
 
 
 def test_a_claim_holds_what_was_written_and_the_hosts_processes_are_seen(pods: Pods) -> None:
@@ -199,5 +200,8 @@ def test_a_pod_is_resized_in_place(pods: Pods) -> None:
 
 
 def test_a_pod_that_goes_stops_in_good_order(pods: Pods) -> None:
-    pods.kubectl("delete", "pod", "phases", "--timeout=60s")
-    eventually("killing", lambda: "Killing" in pods.reasons("phases"))
+    [phases] = [o for o in yaml.safe_load_all(MANIFEST.read_text()) if o["metadata"]["name"] == "phases"]
+    pods.kubectl("apply", "-f", "-", stdin=json.dumps({**phases, "metadata": {"name": "leaving"}}))
+    pods.until_ready("leaving")
+    pods.kubectl("delete", "pod", "leaving", "--timeout=60s")
+    eventually("killing", lambda: "Killing" in pods.reasons("leaving"))

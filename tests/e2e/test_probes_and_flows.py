@@ -138,6 +138,10 @@ class Flows:
         listed = json.loads(self.kubectl("get", "endpointslices", "-l", label, "-o", "json"))["items"]
         return [bool(each["conditions"]["ready"]) for item in listed for each in item.get("endpoints") or ()]
 
+    def until_udp_is_served(self) -> None:
+        self.kubectl("wait", "--for=condition=Ready", "pod/udp-a", "pod/udp-b", "--timeout=120s")
+        eventually("endpoint", lambda: self.serving("udp") == [True], 60)
+
 
 @pytest.fixture(scope="module")
 def flows(lab: Lab) -> Iterator[Flows]:
@@ -181,19 +185,19 @@ def test_grpc_health_decides_who_serves(flows: Flows) -> None:
 
 
 def test_a_udp_flow_follows_its_service(flows: Flows) -> None:
-    flows.kubectl("wait", "--for=condition=Ready", "pod/udp-a", "pod/udp-b", "--timeout=120s")
+    flows.until_udp_is_served()
     address = flows.kubectl("get", "service", "udp", "-o", "jsonpath={.spec.clusterIP}").strip()
-    eventually("endpoint", lambda: flows.serving("udp") == [True], 60)
     lab = flows.lab
     where = ["--topology", str(lab.topology), "--state", str(lab.state)]
-    command = [sys.executable, "-c", CALLER, address, "udp-b"]
-    argv = [sys.executable, "-m", "deploy", *where, "exec", "worker-2", "--", *command]
-    flow_moves(flows, argv, "udp-a", "udp-b")
+    command = [sys.executable, "-c", CALLER, address]
+    flow_moves(flows, [sys.executable, "-m", "deploy", *where, "exec", "worker-2", "--", *command])
 
 
-def flow_moves(flows: Flows, argv: list[str], old: str, new: str) -> None:
+def flow_moves(flows: Flows, argv: list[str]) -> None:
     """A running UDP flow changes from one server to the other when the Service does."""
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as caller:
+    old = flows.kubectl("get", "service", "udp", "-o", "jsonpath={.spec.selector.app}").strip()
+    new = "udp-b" if old == "udp-a" else "udp-a"
+    with subprocess.Popen([*argv, new], stdout=subprocess.PIPE, text=True) as caller:
         assert caller.stdout is not None
         assert caller.stdout.readline().strip() == old
         flows.kubectl("patch", "service", "udp", "-p", json.dumps({"spec": {"selector": {"app": new}}}))
@@ -201,7 +205,7 @@ def flow_moves(flows: Flows, argv: list[str], old: str, new: str) -> None:
         assert caller.wait(60) == 0
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def switch(flows: Flows) -> Iterator[Callable[[str], None]]:
     """Returns a function that changes the proxy mode of one worker in its configuration file."""
     lab = flows.lab
@@ -232,9 +236,7 @@ def left(lab: Lab) -> set[str]:
     return {mode for mode, sign in signs.items() if sign in found}
 
 
-def test_the_other_back_end_takes_over(flows: Flows, switch: Callable[[str], None]) -> None:
-    lab = flows.lab
-    switch("iptables")
+def check_that_iptables_takes_over(lab: Lab) -> None:
     eventually("only rules of iptables", lambda: left(lab) == {"iptables", "policies"}, 90)
     saved = lab.on_host(SWITCHED_NODE, "iptables-save", "-t", "nat")
     assert f"{NAMESPACE}/udp" in saved
@@ -242,9 +244,8 @@ def test_the_other_back_end_takes_over(flows: Flows, switch: Callable[[str], Non
     eventually("a Service through them", lambda: "gitVersion" in lab.on_host(SWITCHED_NODE, *answers), 60)
 
 
-def test_without_a_packet_filter_the_proxy_relays(flows: Flows, switch: Callable[[str], None]) -> None:
+def check_that_the_proxy_relays(flows: Flows) -> None:
     lab = flows.lab
-    switch("userspace")
     eventually("no rules at all, addresses instead", lambda: left(lab) == {"userspace"}, 90)
     talking = ["-n", NAMESPACE, "exec", "udp-a", "--", "python3", "-c"]
     tls = (
@@ -255,13 +256,14 @@ def test_without_a_packet_filter_the_proxy_relays(flows: Flows, switch: Callable
     traced = lab.hardway("trace", f"pod/{NAMESPACE}/udp-a", f"svc/{NAMESPACE}/udp", code=1)
     assert f"{SWITCHED_NODE} relays" in traced, "the mode is this node's alone"
     # The pod is one of the two servers itself: one of the ways leads back to where it began.
-    old = flows.kubectl("get", "service", "udp", "-o", "jsonpath={.spec.selector.app}").strip()
-    new = "udp-b" if old == "udp-a" else "udp-a"
-    flow_moves(
-        flows, ["kubectl", "--kubeconfig", str(lab.kubeconfig), *talking, CALLER, "udp", new], old, new
-    )
+    flow_moves(flows, ["kubectl", "--kubeconfig", str(lab.kubeconfig), *talking, CALLER, "udp"])
 
 
-def test_nothing_is_left_of_the_other_back_ends(flows: Flows, switch: Callable[[str], None]) -> None:
+def test_each_back_end_takes_over_and_leaves_nothing(flows: Flows, switch: Callable[[str], None]) -> None:
+    flows.until_udp_is_served()
+    switch("iptables")
+    check_that_iptables_takes_over(flows.lab)
+    switch("userspace")
+    check_that_the_proxy_relays(flows)
     switch("nftables")
     eventually("nftables again", lambda: left(flows.lab) == {"nftables", "policies"}, 90)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 import yaml
@@ -67,8 +68,8 @@ def test_a_port_that_is_taken(space: Lab) -> None:
     space.kubectl("-n", NAMESPACE, "wait", "--for=condition=Ready", "pod/third", "--timeout=120s")
 
 
-@pytest.fixture
-def starved(space: Lab) -> Iterator[Lab]:
+@contextmanager
+def starved(space: Lab) -> Iterator[None]:
     """A node whose eviction thresholds for memory and process ids are higher than its free amount."""
     before = space.on_host(NODE, "cat", CONFIG)
 
@@ -81,24 +82,32 @@ def starved(space: Lab) -> Iterator[Lab]:
     space.kubectl("-n", NAMESPACE, "apply", "-f", "-", stdin=pod("victim"))
     space.kubectl("-n", NAMESPACE, "wait", "--for=condition=Ready", "pod/victim", "--timeout=120s")
     put(yaml.safe_dump({**yaml.safe_load(before), **hungry}))
-    yield space
-    put(yaml.safe_dump({**yaml.safe_load(before), "evictionPressureTransitionPeriod": "2s"}))
-    eventually("relieved", lambda: not under_pressure(space), 120)
-    put(before)
+    try:
+        yield
+    finally:
+        put(yaml.safe_dump({**yaml.safe_load(before), "evictionPressureTransitionPeriod": "2s"}))
+        eventually("relieved", lambda: not under_pressure(space), 120)
+        put(before)
 
 
-def test_memory_that_runs_out_evicts_who_asked_for_none(starved: Lab) -> None:
-    eventually("pressure", lambda: under_pressure(starved), 120)
-    eventually("evicted", lambda: status(starved, "victim").get("reason") == "Evicted", 120)
-    found = status(starved, "victim")
+def check_the_eviction(space: Lab) -> None:
+    eventually("pressure", lambda: under_pressure(space), 120)
+    eventually("evicted", lambda: status(space, "victim").get("reason") == "Evicted", 120)
+    found = status(space, "victim")
     assert found["phase"] == "Failed" and "low on resource: memory" in found["message"]
-    eventually("event", lambda: "Evicted" in reasons(starved, "victim"), 60)
-    eventually("processes", lambda: under_pressure(starved, "PIDPressure"), 60)
+    eventually("event", lambda: "Evicted" in reasons(space, "victim"), 60)
+    eventually("processes", lambda: under_pressure(space, "PIDPressure"), 60)
     wanted = {f"node.kubernetes.io/{what}-pressure" for what in ("memory", "pid")}
-    eventually("taints", lambda: wanted <= taints(starved), 60)
+    eventually("taints", lambda: wanted <= taints(space), 60)
 
 
-def test_a_relieved_node_takes_pods_again(space: Lab) -> None:
+def check_that_the_node_takes_pods_again(space: Lab) -> None:
     eventually("taints are gone", lambda: not any("pressure" in each for each in taints(space)), 120)
     space.kubectl("-n", NAMESPACE, "apply", "-f", "-", stdin=pod("after"))
     space.kubectl("-n", NAMESPACE, "wait", "--for=condition=Ready", "pod/after", "--timeout=120s")
+
+
+def test_memory_that_runs_out_evicts_who_asked_for_none_and_the_node_recovers(space: Lab) -> None:
+    with starved(space):
+        check_the_eviction(space)
+    check_that_the_node_takes_pods_again(space)

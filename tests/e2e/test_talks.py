@@ -41,7 +41,7 @@ spec:
 """
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def here(lab: Lab) -> Iterator[Space]:
     with space(lab, NAMESPACE) as made:
         yield made
@@ -57,7 +57,7 @@ def test_a_pod_waits_for_the_name_of_a_service(here: Space) -> None:
 
 def test_a_replicaset_from_a_file_fills_the_quota_of_its_namespace(here: Space, tmp_path: Path) -> None:
     here.kubectl("run", "web", "--image=busybox:1.35", "--", "httpd", "-f")
-    here.kubectl("create", "quota", "team", "--hard=pods=8")
+    here.kubectl("create", "quota", "team", "--hard=pods=7")
     file = tmp_path / "frontend.yaml"
     file.write_text(FRONTEND)
     here.kubectl("create", "-f", str(file))
@@ -68,6 +68,6 @@ def test_a_replicaset_from_a_file_fills_the_quota_of_its_namespace(here: Space, 
     assert here.get("rs", "frontend")["spec"]["replicas"] == 3
     assert "replicaset.apps/frontend scaled" in here.kubectl("scale", "--replicas=6", "-f", str(file))
     here.kubectl("wait", "--for=jsonpath={.status.readyReplicas}=6", "rs/frontend", WAIT)
-    refused = here.kubectl("run", "ninth", "--image=busybox:1.35", code=1)
-    assert "exceeded quota: team, requested: pods=1, used: pods=8, limited: pods=8" in refused
+    refused = here.kubectl("run", "eighth", "--image=busybox:1.35", code=1)
+    assert "exceeded quota: team, requested: pods=1, used: pods=7, limited: pods=7" in refused
     here.kubectl("delete", "pod", "web", "--now")  # httpd ignores SIGTERM

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: settings}
-data: {colour: blue, shape: round}
+data: {colour: blue, shape: round, size: small}
 ---
 apiVersion: v1
 kind: Secret
