@@ -115,7 +115,7 @@ def small(here: Space, silenced: str) -> Iterator[Space]:
             "-ec",
             "size=$(($(du -smx /var/lib | cut -f1) + $1)); mkdir /run/small; "
             "mount -t tmpfs -o size=${size}m,mode=755 tmpfs /run/small; cp -ax /var/lib/. /run/small/; "
-            "mount --move /run/small /var/lib; rmdir /run/small",
+            "mount --bind /run/small /var/lib; umount /run/small; rmdir /run/small",
             "sh",
             str(ROOM),
         )
