@@ -301,6 +301,7 @@ def test_connections_are_spread_and_affinity_holds_them(lab: Lab) -> None:
 
 def test_a_service_without_endpoints_refuses_at_once(lab: Lab) -> None:
     lab.program(compiled())
+    lab.inside("node", "sh", "-c", "echo 0 > /proc/sys/net/ipv4/icmp_ratemask")  # or only a few are refused
     before = {asker: lab.repeated_syns(asker) for asker in ("one", "node", "client")}
     for asker in before:
         assert lab.ask(asker, SERVICE_IP, 80) == ["ConnectionRefusedError"], asker
