@@ -74,7 +74,7 @@ def test_repair_adds_what_is_missing_and_takes_away_leftovers() -> None:
         await api.store.delete(BASE + address, held.revision)
         free = next(f"10.32.0.{at}" for at in range(2, 250) if f"10.32.0.{at}" != address)
         await api.store.create(BASE + free, held.value.replace(address.encode(), free.encode()))
-        others = await api.ok("POST", f"{ROOT}/ipaddresses", owned("10.32.0.251"))
+        others = await api.ok("POST", f"{ROOT}/ipaddresses", owned("10.32.0.16"))
         await api.server.bootstrap.repair()
         found = await addresses(api)
         assert address in found and free in found  # its Service may be about to be written

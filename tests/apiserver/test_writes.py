@@ -441,7 +441,7 @@ def test_a_local_load_balancer_has_a_health_check_port_until_it_is_none() -> Non
         assert (await api.ok("PUT", f"{path}/one", service("one")))["spec"]["healthCheckNodePort"] == port
         taken = service("two", healthCheckNodePort=port)
         assert "already allocated" in (await api.fails(500, "InternalError", "POST", path, taken))["message"]
-        other = service("one", healthCheckNodePort=port % 32000 + 1)
+        other = service("one", healthCheckNodePort=30001)
         assert "immutable" in (await api.fails(422, "Invalid", "PUT", f"{path}/one", other))["message"]
         wide = await api.ok("PUT", f"{path}/one", service("one", externalTrafficPolicy="Cluster"))
         assert "healthCheckNodePort" not in wide["spec"]

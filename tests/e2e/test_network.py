@@ -141,7 +141,7 @@ def test_an_address_is_given_back(net: Net) -> None:
 
 def test_node_ports_and_external_addresses(net: Net) -> None:
     for node in ("10.240.0.20", "10.240.0.22"):
-        assert set(net.from_host(f"http://{node}:30180", ENOUGH)) == BOTH
+        assert set(net.from_host(f"http://{node}:30080", ENOUGH)) == BOTH
     assert set(net.from_pod("192.0.2.80", ENOUGH)) == BOTH
 
 

@@ -171,7 +171,7 @@ def test_a_pod_on_its_way_out_serves_as_long_as_there_is_no_other(net: Net) -> N
 
 
 def test_a_port_of_the_node_leads_to_the_pod(net: Net) -> None:
-    ask = ["curl", "-s", "-m", "10", "http://10.240.0.20:31998/"]
+    ask = ["curl", "-s", "-m", "10", "http://10.240.0.20:21998/"]
     eventually("answered", lambda: net.lab.on_host("balancer", *ask, code=None).strip() == "web-0", 60)
 
 

@@ -9,7 +9,7 @@ spec:
     - name: web
       image: busybox:1.35
       command: [sh, -c, "mkdir /w; hostname > /w/index.html; exec httpd -f -p 8080 -h /w"]
-      ports: [{containerPort: 8080, hostPort: 31998}]
+      ports: [{containerPort: 8080, hostPort: 21998}]
       readinessProbe: {httpGet: {port: 8080}, periodSeconds: 1}
 ---
 apiVersion: v1

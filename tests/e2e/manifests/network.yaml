@@ -67,7 +67,7 @@ spec:
   type: LoadBalancer
   externalIPs: [192.0.2.80]
   selector: {app: web}
-  ports: [{port: 80, targetPort: 8080, nodePort: 30180}]
+  ports: [{port: 80, targetPort: 8080, nodePort: 30080}]
 ---
 apiVersion: v1
 kind: Service
