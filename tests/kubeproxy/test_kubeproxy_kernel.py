@@ -131,7 +131,7 @@ class Lab:
         return answers
 
     def repeated_syns(self, name: str) -> int:
-        """How often a namespace has asked again for a connection, because no answer came."""
+        """The number of SYNs that a namespace has sent again, because no answer came."""
         names, counts = self.inside(name, "cat", "/proc/self/net/netstat").splitlines()[:2]
         return int(counts.split()[names.split().index("TCPSynRetrans")])
 
