@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import errno
-import itertools
 from pathlib import Path
 
 import pytest
@@ -22,7 +20,7 @@ from etcdlite.consensus.errors import (
 )
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange
 from etcdlite.consensus.node import Consensus
-from etcdlite.raft.types import NOBODY
+from etcdlite.raft.types import NOBODY, Role
 from etcdlite.wal.log import NoRoom
 from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.consensus.harness import Harness, ListMachine, run, running
@@ -91,32 +89,21 @@ def test_everything_survives_a_restart_of_the_whole_cluster(tmp_path: Path) -> N
     run(test)
 
 
-def test_the_death_of_the_leader_is_noticed_before_the_timeout(tmp_path: Path) -> None:
-    """A survivor sees the closed connection and campaigns early.
+def test_the_death_of_the_leader_is_noticed_without_a_timeout(tmp_path: Path) -> None:
+    """Raft's time stands still, so only the closed connection can make a survivor campaign.
 
-    Two survivors may campaign at the same moment and split the vote, which costs a whole timeout. So one
-    early takeover in three attempts is enough. Without the feature, there is never one.
+    test_succession.py shows that the campaigns end with a leader.
     """
 
-    async def takeover(folder: Path) -> float:
-        options = {"heartbeat_interval": 0.05, "election_timeout": 5.0}
-        async with running(folder, 3, **options) as cluster:
-            dead = await cluster.leader()
-            await cluster.stop(dead)
-            began = asyncio.get_running_loop().time()
-            survivor = next(iter(cluster.members))
-            attempts = itertools.count()
-            while True:
-                # A request on the dead leader's connection is lost, as with etcd. The client sends it again.
-                with contextlib.suppress(TimeoutError, NoLeader):
-                    await cluster.put(survivor, b"x%d" % next(attempts), seconds=0.2)
-                    return asyncio.get_running_loop().time() - began
-
     async def test() -> None:
-        times: list[float] = []
-        while len(times) < 3 and not any(taken < 4.5 for taken in times):
-            times.append(await takeover(tmp_path / str(len(times))))
-        assert min(times) < 4.5, times
+        async with running(tmp_path, 3) as cluster:
+            await cluster.until(lambda: all(published(cluster, name) for name in cluster.members))
+            dead = await cluster.leader()
+            nodes = {name: member._opened.node for name, member in cluster.members.items()}
+            for node in nodes.values():
+                node.tick = lambda: None  # type: ignore[method-assign]
+            await cluster.stop(dead)
+            await cluster.until(lambda: any(nodes[x].raft.role is not Role.FOLLOWER for x in cluster.members))
 
     run(test)
 
@@ -171,16 +158,16 @@ def test_leadership_is_transferred(tmp_path: Path) -> None:
     run(test)
 
 
+def published(cluster: Harness, asked: str) -> bool:
+    """True if this member knows the client addresses of all."""
+    known = {(x.name, x.client_urls) for x in cluster.members[asked].status().members.values()}
+    return known == {(name, (f"http://{name}",)) for name in cluster.cluster}
+
+
 def test_members_publish_their_addresses(tmp_path: Path) -> None:
     async def test() -> None:
         async with running(tmp_path, 3) as cluster:
-            expected = {(name, (f"http://{name}",)) for name in cluster.cluster}
-
-            def published() -> bool:
-                members = cluster.members["m0"].status().members.values()
-                return {(x.name, x.client_urls) for x in members} == expected
-
-            await cluster.until(published)
+            await cluster.until(lambda: published(cluster, "m0"))
 
     run(test)
 

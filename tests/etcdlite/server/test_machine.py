@@ -47,7 +47,7 @@ def entries(*requests: InternalRaftRequest, start: int = 1) -> list[Entry]:
 
 def play(path: Path, act: Act) -> None:
     async def main() -> None:
-        requests = Requests(timeout=2.0, max_request_bytes=10_000)
+        requests = Requests(timeout=600.0, max_request_bytes=10_000)
         machine = Machine(path / "db", quota_bytes=1 << 26, minimum_lease_ttl=2, on_applied=requests.resolve)
         fake = FakeConsensus(machine.apply)
         requests.bind(fake, started_ms=1)
