@@ -13,8 +13,8 @@ TIMES = 20
 
 
 def waiting() -> int:
-    """The requests in memory."""
-    return sum(type(each) is Request for each in gc.get_objects())
+    """The requests in memory that were made since the collector last ran."""
+    return sum(type(each) is Request for each in gc.get_objects(generation=0))
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,6 @@ def test_an_answered_request_is_gone(
 ) -> None:
     async def test(made: Harness) -> None:
         await made.call("POST", CONFIG_MAPS, {"metadata": {"name": "taken"}})
-        gc.collect()
         gc.disable()
         try:
             before = waiting()

@@ -334,14 +334,16 @@ def test_the_old_watch_paths_are_watches() -> None:
     async def test(api: Harness) -> None:
         await fill(api, 2)
         old = CONFIG_MAPS.replace("/api/v1/", "/api/v1/watch/")
-        for path in (
-            f"{old}/m01",
-            f"{old}/m01?fieldSelector=metadata.name%3Dm01",
-            f"{old}?labelSelector=parity=odd",
-        ):
-            event = await first(api, path + ("&" if "?" in path else "?") + "timeoutSeconds=2")
-            assert (event["type"], event["object"]["metadata"]["name"]) == ("ADDED", "m01"), path
-        everywhere = await first(api, "/api/v1/watch/namespaces/default?timeoutSeconds=2")
+        paths = [
+            f"{old}/m01?timeoutSeconds=2",
+            f"{old}/m01?timeoutSeconds=2&fieldSelector=metadata.name%3Dm01",
+            f"{old}?timeoutSeconds=2&labelSelector=parity=odd",
+            "/api/v1/watch/namespaces/default?timeoutSeconds=2",
+        ]
+        *events, everywhere = await asyncio.gather(*(first(api, path) for path in paths))
+        assert [(each["type"], each["object"]["metadata"]["name"]) for each in events] == [
+            ("ADDED", "m01")
+        ] * 3
         assert everywhere["object"]["kind"] == "Namespace"
         await api.fails(400, "BadRequest", "GET", f"{old}/m01?fieldSelector=metadata.name%3Dm00")
         await api.fails(403, "Forbidden", "GET", f"{old}/m01", user="nobody")
