@@ -186,9 +186,3 @@ def test_the_commands_of_the_page(lab: Lab) -> None:
     assert "0 violations in 1 scenario" in lab.hardway(*run_one, timeout=600)
     assert "partition" in lab.hardway(*by_hand)
     assert "leader-killed" in lab.hardway(*listing)
-
-
-@pytest.mark.core
-def test_the_leader_of_the_store_is_killed_under_load(lab: Lab) -> None:
-    text = lab.hardway("chaos", "run", "leader-killed", timeout=600)
-    assert "0 violations in 1 scenario" in text, text

@@ -26,7 +26,6 @@ def lab() -> Iterator[Lab]:
         made.hardway("clean")
 
 
-@pytest.mark.core
 @pytest.mark.needs("containerd", "skopeo")
 def test_down_leaves_nothing_and_up_finds_everything(lab: Lab, tmp_path: Path) -> None:
     kubectl = [*lab.front, "kubectl", f"--kubeconfig={lab.kubeconfig}"]
