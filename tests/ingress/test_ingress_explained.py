@@ -176,6 +176,9 @@ def rival(host: str = "x", kind: str = "Prefix", path: str = "/", **more: Any) -
 HALF_BROKEN = gateway(make.listener(hostname="x"), make.https("secure", "tls", hostname="*.example"))
 CANARY = route("r", rule("a", {"headers": [{"name": "canary", "value": True}]}))
 EXTERNAL = make.obj("Service", "a", spec={"type": "ExternalName"})
+TWICE = ingress("one", ("x", "Prefix", "/a", "a"), ("x", "Prefix", "/a/", "b"))
+SECURE = [one(tls=[{"secretName": "tls"}]), make.secret("tls")]
+SECURE_RIVAL = rival(path="/other", tls=[{"secretName": "own"}])
 
 
 @pytest.mark.usefixtures("_gateway_kinds")
@@ -195,6 +198,9 @@ EXTERNAL = make.obj("Service", "a", spec={"type": "ExternalName"})
         ([one({"resource": {"kind": "Bucket"}})], "not a resource"),
         ([one(), rival()], "Ingress other/rival has"),
         ([one(path="/a/*"), rival(path="/a")], "Ingress other/rival has"),
+        ([TWICE], "It has one path twice"),
+        ([*SECURE, SECURE_RIVAL, make.secret("other/own")], "Ingress other/rival has a certificate for x"),
+        ([*SECURE, SECURE_RIVAL, make.secret("other/own", *make.pair("tls"))], ""),
         ([one(), rival(born=2)], ""),
         ([one(), rival("y")], ""),
         ([one(), rival(kind="Exact")], ""),
@@ -227,6 +233,18 @@ def test_why_ends_at_the_cause(objects: list[Object], words: str) -> None:
 def test_why_trusts_no_event_whose_cause_has_gone(cause: Object) -> None:
     events = [each for each in reported(one(), cause) if each["kind"] == "Event"]
     assert (len(events) > 0, explained([*reported(one()), *events]).state) == (True, "healthy")
+
+
+@pytest.mark.usefixtures("_gateway_kinds")
+@pytest.mark.parametrize("change", ["deleted", "Ingress", "Secret"])
+def test_why_trusts_no_conflict_of_certificates_after_a_change(change: str) -> None:
+    objects = reported(*SECURE, SECURE_RIVAL, make.secret("other/own"))
+    if change == "deleted":
+        objects = [each for each in objects if o.namespace(each) != "other"]
+    for each in objects:
+        if (each["kind"], o.namespace(each)) == (change, "other"):
+            each["metadata"]["managedFields"] = [{"time": cluster.ago(0)}]
+    assert explained(objects).state == "healthy"
 
 
 def test_why_and_the_controller_refuse_the_same_protocols() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from urllib.parse import unquote
 
@@ -20,6 +21,7 @@ OURS = "hardway.dev/ingress"
 SYSTEM, PROXY = "kube-system", "ingress"
 MAX_BACKENDS = 20
 WITH_TLS = ("https", "kubernetes.io/wss", "wss", "grpcs")  # the appProtocols that our controller refuses
+_HAS_CERTIFICATE = re.compile(r"Ingress (\S+)/(\S+) has a certificate for ")
 # The conditions that tell a fault, and whether they are True then. Other controllers may add their own.
 FAULTS = {"Conflicted": True, "PartiallyInvalid": True}
 FAULTS |= {"Accepted": False, "Programmed": False, "ResolvedRefs": False}
@@ -41,7 +43,12 @@ def ingress(world: World, obj: Object) -> Chain:
     chain = chain or next(filter(None, (_backend(world, obj, each, ours) for each in services)), [])
     chain = chain or _certificates(world, obj) or _refused(world, obj, "UnsupportedValue")
     if ours and not chain:
-        chain = _resource(obj, backends) or _conflict(world, obj)
+        chain = (
+            _resource(obj, backends)
+            or _repeated(obj)
+            or _conflict(world, obj)
+            or _two_certificates(world, obj)
+        )
     if chain or o.dig(obj, "status", "loadBalancer", "ingress"):
         return chain or _behind(world, obj, ((o.namespace(obj), each["name"]) for each in services), ours)
     title = "It has no address"
@@ -117,6 +124,18 @@ def _requests(host: str, path: Object) -> tuple[str, bool, str]:
     return host, False, (text if kind == "Prefix" else text.removesuffix("/*")).rstrip("/")
 
 
+def _repeated(obj: Object) -> Chain:
+    seen = set()
+    for host, path in _paths(obj):
+        if (requests := _requests(host, path)) in seen:
+            words = f"Only the first entry for {host}{path.get('path') or '/'} gets requests."
+            return [
+                Step(obj, "It has one path twice", by.INGRESS_RULES, words, "Remove or change one entry.")
+            ]
+        seen.add(requests)
+    return []
+
+
 def _conflict(world: World, obj: Object) -> Chain:
     """The cause if an older Ingress of ours has one of its paths. An event would outlast that Ingress."""
 
@@ -149,6 +168,24 @@ def _certificates(world: World, obj: Object) -> Chain:
             if f"{o.key(secret)} " in words and not words.endswith("does not exist"):
                 return flawed
     return []
+
+
+def _two_certificates(world: World, obj: Object) -> Chain:
+    """The cause if an older Ingress has another certificate for a host, and nothing has changed since."""
+    for event in world.events(obj, "Conflict"):
+        named = _HAS_CERTIFICATE.search(words := event.get("message", ""))
+        first = world.get(INGRESSES, named[1], named[2]) if named else None
+        if first and all(seen_at(event) >= _tls_changed_at(world, each) for each in (obj, first)):
+            advice = "Give both the same certificate, or remove the host from `tls` in one of them."
+            return [Step(obj, "Clients get another certificate", by.INGRESS_RULES, words, advice)]
+    return []
+
+
+def _tls_changed_at(world: World, obj: Object) -> float:
+    """The time of the last write to an Ingress or to one of its Secrets. A missing one counts as now."""
+    names = filter(None, (entry.get("secretName") for entry in o.spec(obj).get("tls") or ()))
+    secrets = (world.get(SECRETS, o.namespace(obj), name) for name in names)
+    return max([_changed_at(obj), *(_changed_at(each) if each else world.now for each in secrets)])
 
 
 def _changed_at(obj: Object) -> float:
