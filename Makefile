@@ -18,8 +18,8 @@ PIP      := $(AS_OWNER) $(BIN)/python -m pip install --quiet --disable-pip-versi
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler webui
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
-PLAIN := $(addprefix test-,serial e2e chaos drills rootless embedded world machines etcd browser released)
-PARTS := test-slow test-random test-http $(PLAIN) test-labs
+PLAIN := $(addprefix test-,serial e2e chaos drills rootless embedded world machines browser released)
+PARTS := test-slow test-random test-http $(PLAIN) test-etcd test-labs
 
 # Tests and measurements need nothing of the world, so their clusters have no way out.
 labs robustness bench: export HARDWAY_OUTSIDE := none
@@ -76,6 +76,10 @@ test-guest: ## Follow the README on a stock Debian 13 in qemu, as a user with su
 test-http: $(TESTS)
 	@HARDWAY_HTTP=1.1 $(PYTEST) $(TWO) --part quick tests/apiserver
 	@HARDWAY_HTTP=2 $(PYTEST) $(TWO) --part quick tests/apiserver
+
+test-etcd: $(TESTS)
+	@$(PYTEST) --part etcd
+	@$(BIN)/python -m tests.apiserver.on_etcd --part quick tests/apiserver
 
 test-labs: $(TESTS)
 	@$(PYTEST) --part labs

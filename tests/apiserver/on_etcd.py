@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
+from deploy.system import packages
 from tests.apiserver.devserver import ROOT
 from tests.apiserver.test_storage import member
 
 
 def main(arguments: list[str]) -> int:
     """Start a member, run the tests with it, and end it. The exit status is pytest's."""
-    with tempfile.TemporaryDirectory(prefix="hardway-etcd-") as folder, member(["etcd"], Path(folder)) as url:
+    if (etcd := shutil.which("etcd", path=packages.search_path(os.environ["PATH"]))) is None:
+        print("these tests need etcd; `hardway install-packages --tests` provides it", file=sys.stderr)
+        return 2
+    with tempfile.TemporaryDirectory(prefix="hardway-etcd-") as folder, member([etcd], Path(folder)) as url:
         command = [sys.executable, "-m", "pytest", "-q", *(arguments or ["tests/apiserver"])]
         return subprocess.run(
             command, cwd=ROOT, env={**os.environ, "HARDWAY_ETCD_SERVERS": url}, check=False
