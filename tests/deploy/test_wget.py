@@ -69,11 +69,16 @@ def test_the_limit_in_every_spelling(good: str, options: list[str]) -> None:
 
 def test_the_shell_of_the_image_runs_this_wget(good: str, tmp_path: Path) -> None:
     for entry in busybox_image().entries:
-        if entry.path in ("bin/sh", "bin/wget") and entry.content:
-            (tmp_path / Path(entry.path).name).write_bytes(entry.content)
-            (tmp_path / Path(entry.path).name).chmod(entry.mode)
+        if not entry.path.startswith("bin/"):
+            continue
+        program = tmp_path / Path(entry.path).name
+        if entry.content:
+            program.write_bytes(entry.content)
+            program.chmod(entry.mode)
+        else:
+            program.symlink_to(entry.link)
     script = f"wget -qO- --timeout=5 {good} && busybox wget -qO- {good} | wc -l"
-    environment = {"PATH": f"{tmp_path}:/bin"}
+    environment = {"PATH": str(tmp_path)}
     done = subprocess.run(["sh", "-c", script], capture_output=True, env=environment, timeout=20, check=False)
     assert (done.stdout, done.stderr) == (b"hello\n1\n", b"")
 
