@@ -11,6 +11,7 @@ When it is interrupted or terminated, a measurement ends the processes that it h
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 
@@ -33,6 +34,7 @@ from bench import (
     testing,
     turns,
 )
+from deploy.system import packages
 
 MEASUREMENTS = {
     "api": api.main,
@@ -52,6 +54,8 @@ MEASUREMENTS = {
 def main(names: list[str]) -> int:
     # SIGTERM acts like SIGINT: the measurement is cancelled, and ends the processes that it has started.
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    # The unpacked programs come last, so that the caller's PATH can choose another etcd.
+    os.environ["PATH"] = os.pathsep.join([*os.get_exec_path(), packages.search_path("")])
     if names[:1] == ["real"]:
         return real.main(names[1:])
     if names[:1] == ["scale"]:

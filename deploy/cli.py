@@ -124,7 +124,7 @@ def _main(argv: Sequence[str] | None, others: Mapping[str, str]) -> int:
         return 0
     arguments = parsing.parse(parser(others), words)
     commands = {command.name: command for group in _groups(others).values() for command in group}
-    os.environ["PATH"] = packages.search_path(os.environ.get("PATH", ""))
+    packages.extend_path()
     callers_umask = os.umask(UMASK)
     try:
         return _run(commands[arguments.verb], arguments, lambda: main(argv, others))

@@ -20,7 +20,7 @@ from deploy.system import invoker, packages
 from tests import blocking, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
-os.environ["PATH"] = packages.search_path(os.environ["PATH"])  # with unpacked programs, haproxy and nft
+packages.extend_path()
 SUDOER = invoker.sudoer()
 os.environ.pop("SUDO_UID", None)  # or tests would use the real home of that user
 

@@ -22,6 +22,7 @@ from componentbase import installed
 from deploy import UMASK
 from deploy.images import nodes, shared, standard
 from deploy.images.standard import Archive, ImageError
+from deploy.system import packages
 
 TIMEOUT = 120.0  # seconds for each program
 _OWN_NAMESPACES = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child")
@@ -115,9 +116,15 @@ def _run(*command: str) -> None:
         raise ImageError(done.stderr.strip()[-300:])
 
 
-if __name__ == "__main__" and os.geteuid() == 0 and sys.prefix != sys.base_prefix:
-    os.umask(UMASK)
+def main() -> None:
+    """Make the stock. A failure is only a warning, since clusters work without it."""
+    packages.extend_path()
     try:
         build(Path(__file__).resolve().parents[2])
     except (ImageError, OSError) as error:
         print(f"warning: each new worker will import the standard images itself: {error}", file=sys.stderr)
+
+
+if __name__ == "__main__" and os.geteuid() == 0 and sys.prefix != sys.base_prefix:
+    os.umask(UMASK)
+    main()

@@ -31,6 +31,11 @@ def search_path(path: str) -> str:
     return os.pathsep.join(dict.fromkeys([*ours, *parts, *ADMINISTRATION]))
 
 
+def extend_path() -> None:
+    """Let this process and its children find the unpacked programs."""
+    os.environ["PATH"] = search_path(os.environ.get("PATH", ""))
+
+
 def which(program: str) -> str | None:
     """The file of a program, be it the machine's or unpacked."""
     return shutil.which(program, path=search_path(os.environ.get("PATH", "")))
@@ -183,7 +188,7 @@ def provide(*, tests: bool = False) -> int:
         causes = _from_apt([*absent, *([CONTAINERD] if _has_better_containerd() else [])])
         if cause := debs.download_wanted():
             print(f"the local registry, nginx and the toolbox need a download at their first use: {cause}")
-    os.environ["PATH"] = search_path(os.environ.get("PATH", ""))
+    extend_path()
     lacking = missing(tests=tests)
     for package in lacking:
         print(_advice(package, causes.get(package)), file=sys.stderr)

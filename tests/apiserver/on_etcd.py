@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -16,7 +15,7 @@ from tests.apiserver.test_storage import member
 
 def main(arguments: list[str]) -> int:
     """Start a member, run the tests with it, and end it. The exit status is pytest's."""
-    if (etcd := shutil.which("etcd", path=packages.search_path(os.environ["PATH"]))) is None:
+    if (etcd := packages.which("etcd")) is None:
         print("these tests need etcd; `hardway install-packages --tests` provides it", file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(prefix="hardway-etcd-") as folder, member([etcd], Path(folder)) as url:

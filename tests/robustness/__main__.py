@@ -15,6 +15,7 @@ from pathlib import Path
 
 from deploy.judge import history as histories
 from deploy.judge.verdict import explain, judge
+from deploy.system import packages
 from tests.robustness import lab
 from tests.robustness.broken import STORES
 from tests.robustness.campaign import Plan, Result, Round
@@ -147,6 +148,7 @@ def main() -> int:
     options = arguments()
     if options.replay_history is not None:
         return replay(options.replay_history)
+    packages.extend_path()
     lacking = lab.check_tools()
     if options.store not in (ETCD, ETCDLITE, "both", *STORES):
         lacking = f"--store is etcdlite, etcd, both, or one of {', '.join(STORES)}"
