@@ -85,9 +85,9 @@ def enter(base: Path, groups: cgroups.Hierarchies) -> None:
         if Path(f"/{link}").is_symlink():
             (root / link).symlink_to(Path(f"/{link}").readlink())
     _programs(root / "usr")
-    linux.mount(
-        "overlay", root / "etc", "overlay", data=f"lowerdir=/etc,upperdir={base}/etc,workdir={base}/work"
-    )
+    settings = ":".join(["/etc", *_unpacked("etc")])
+    layers = f"lowerdir={settings},upperdir={base}/etc,workdir={base}/work"
+    linux.mount("overlay", root / "etc", "overlay", data=layers)
     linux.bind(base / "units", root / "etc/systemd/system")
     for place in ("home", "opt", "root", "srv", "var"):
         linux.bind(base / place, root / place)
@@ -107,13 +107,20 @@ def enter(base: Path, groups: cgroups.Hierarchies) -> None:
     os.chdir("/")
 
 
+def _unpacked(folder: str) -> list[str]:
+    """This folder of each package that Hardway has unpacked."""
+    return [str(each) for place in debs.folders() for each in sorted(place.glob(f"tree-*/{folder}"))]
+
+
 def _programs(usr: Path) -> None:
     """Mount /usr. It also has the packages that Hardway has unpacked, as if they were installed."""
-    unpacked = [str(each) for place in debs.folders() for each in sorted(place.glob("tree-*/usr"))]
-    if unpacked:
+    if unpacked := _unpacked("usr"):
         linux.mount("overlay", usr, "overlay", linux.MS_RDONLY, f"lowerdir={':'.join([*unpacked, '/usr'])}")
     else:
         _bind_read_only("/usr", usr)
+    if unmerged := _unpacked("lib"):  # Debian 12's packages have their units there
+        layers = ":".join([*unmerged, *_unpacked("usr/lib"), "/usr/lib"])
+        linux.mount("overlay", usr / "lib", "overlay", linux.MS_RDONLY, f"lowerdir={layers}")
 
 
 def _bind_read_only(source: str | Path, target: Path) -> None:
