@@ -19,6 +19,7 @@ from tests.scheduler import reference
 from tests.scheduler.agreement import check
 from tests.scheduler.generator import build
 from tests.scheduler.objects import node, pod
+from tests.seeds import seeds
 
 
 def test_the_reference_has_every_default_scorer() -> None:
@@ -29,7 +30,7 @@ def test_the_reference_has_every_default_scorer() -> None:
     assert scored.keys() == weights.keys(), "add the plugin to `scores` in tests/scheduler/reference.py"
 
 
-@pytest.mark.parametrize("block", range(10))
+@pytest.mark.parametrize("block", seeds(10, quick=3))
 def test_columns_agree_with_the_reference(block: int) -> None:
     profile = default_profile()
     for seed in range(block * 40, block * 40 + 40):

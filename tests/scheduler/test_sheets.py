@@ -15,6 +15,7 @@ from scheduler.podinfo import compile_pod
 from scheduler.sheets import Sheet, Sheets
 from tests.scheduler.generator import build, random_node, random_pod
 from tests.scheduler.objects import node, pod
+from tests.seeds import seeds
 
 
 def churn(rng: random.Random, columns: Columns, step: int) -> None:
@@ -33,7 +34,7 @@ def churn(rng: random.Random, columns: Columns, step: int) -> None:
         columns.set_namespace_labels("third", {"team": rng.choice("abc")})
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", seeds(60, quick=15))
 def test_cached_equals_uncached(seed: int) -> None:
     rng, profile = random.Random(seed), default_profile()
     columns, _ = build(rng)
@@ -53,7 +54,7 @@ def test_cached_equals_uncached(seed: int) -> None:
             columns.add_pod(info, kept.node)
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", seeds(30, quick=8))
 def test_kept_counts_equal_counts_taken_anew(seed: int) -> None:
     rng, profile = random.Random(seed), default_profile()
     columns, _ = build(rng)

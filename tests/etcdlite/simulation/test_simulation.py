@@ -20,14 +20,12 @@ from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.simulation.leases import LeaseScenario
 from tests.etcdlite.simulation.rules import Violation
 from tests.etcdlite.simulation.scenario import Scenario
+from tests.seeds import seeds
 
-BLOCKS, QUICK_BLOCKS = 12, 4
 BLOCK = 25
 
 
-@pytest.mark.parametrize(
-    "block", [pytest.param(n, marks=() if n < QUICK_BLOCKS else pytest.mark.slow) for n in range(BLOCKS)]
-)
+@pytest.mark.parametrize("block", seeds(12, quick=2))
 def test_no_rule_breaks_under_faults(block: int) -> None:
     """Runs 300 seeds, and `make simulate` 10,000.
 
@@ -43,10 +41,10 @@ def test_no_rule_breaks_under_faults(block: int) -> None:
         assert outcome.acknowledged and outcome.reads, f"seed {seed} proves nothing"
 
 
-def test_leases_hold_under_early_elections() -> None:
-    for seed in range(30):
-        outcome = LeaseScenario(seed).run()
-        assert outcome.acknowledged and outcome.reads, f"seed {seed} proves nothing"
+@pytest.mark.parametrize("seed", seeds(30, quick=10))
+def test_leases_hold_under_early_elections(seed: int) -> None:
+    outcome = LeaseScenario(seed).run()
+    assert outcome.acknowledged and outcome.reads, "the seed proves nothing"
 
 
 def test_a_seed_replays_exactly() -> None:
@@ -200,6 +198,7 @@ BROKEN_LEASES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("breakage", "start", "nervous"), BROKEN, ids=[case[0].__name__ for case in BROKEN])
 def test_a_broken_core_is_caught(
     breakage: Callable[[pytest.MonkeyPatch], None], start: int, nervous: bool
