@@ -42,7 +42,8 @@ def compare(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Compare]:
         run(*ctr, "images", "import", "--snapshotter", snapshotter, archive)
         if snapshotter == "native":  # its newest directory is the whole tree
             made = daemon.root / "root/io.containerd.snapshotter.v1.native/snapshots"
-            theirs = max(made.iterdir(), key=lambda path: int(path.name))
+            # Those of the replaced image are called rm-N while containerd removes them.
+            theirs = max(made.glob("[0-9]*"), key=lambda path: int(path.name))
         else:
             run(*ctr, "images", "mount", image.references[0], theirs)
         found = described(ours)
