@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import installed
 from tests.e2e.lab import run
 from tests.needs import RELEASES, ROOT
 from tests.released.version import Version
@@ -28,12 +29,20 @@ def _installed(name: str) -> list[str]:
     return [found.version for found in metadata.distributions(name=name)]
 
 
+def _point_to_busybox(tree: Path, busybox: Path) -> None:
+    """The releases installed busybox, and know only its place in /bin. Today's set-up unpacks it."""
+    for source in tree.glob("deploy/**/*.py"):
+        source.write_text(source.read_text().replace('"/bin/busybox"', repr(str(busybox))))
+
+
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request: pytest.FixtureRequest) -> Iterator[Version]:
     with tempfile.TemporaryDirectory(prefix="hardway-released-") as name:
         tree = Path(name)
         archive = subprocess.check_output(["git", "-C", str(ROOT), "archive", request.param])
         subprocess.run(["tar", "-x", "-C", name], input=archive, check=True)
+        if busybox := installed.busybox():
+            _point_to_busybox(tree, busybox)
         python = str(tree / ".venv/bin/python")
         run([sys.executable, "-m", "venv", "--without-pip", str(tree / ".venv")])
         (packages,) = tree.glob(".venv/lib/python*/site-packages")

@@ -15,7 +15,7 @@ from tests.e2e.lab import Lab, eventually, run
 from tests.ports import free_port
 from tests.released.version import Version
 
-pytestmark = pytest.mark.needs("root", "containerd", "kubectl")
+pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl")
 UNLISTED = "admissionregistration.k8s.io/v1beta1"  # served, but not in discovery (docs/api.md)
 KEPT = """
 apiVersion: v1
