@@ -11,6 +11,7 @@ import contextlib
 import gc
 import logging
 import os
+import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
@@ -111,6 +112,7 @@ def pytest_collection() -> Generator[None, object, object]:
     finally:
         gc.collect()
         gc.freeze()
+        gc.set_threshold(10_000)  # as in the daemons: most objects go soon without help
         gc.enable()
 
 
@@ -160,6 +162,16 @@ def _debug_logs() -> Iterator[None]:
     root.setLevel(logging.DEBUG)
     yield
     root.handlers[:] = [handler for handler in root.handlers if handler in handlers]
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _forget_apiservers() -> Iterator[None]:
+    """FastAPI caches facts about each handler, and so keeps its apiserver in memory with all objects."""
+    yield
+    if models := sys.modules.get("fastapi.dependencies.models"):
+        for function in vars(models).values():
+            if hasattr(function, "cache_clear"):
+                function.cache_clear()
 
 
 @pytest.fixture(scope="session")
