@@ -308,12 +308,12 @@ class EtcdClient:
                 return await once(endpoint, remaining)
             except RpcError as error:
                 sent, reason = _classify(error)
+                timed_out = error.code is Code.DEADLINE_EXCEEDED
             except TimeoutError:
-                sent, reason = True, "no response in time"
+                sent, reason, timed_out = True, "no response in time", True
+            members.failed(endpoint, timed_out=timed_out)
             if sent and not repeatable:
-                members.failed(endpoint)
                 raise OutcomeUnknown(f"{endpoint.url}: {reason}")
-            members.failed(endpoint)
             failures += 1
             if failures % len(members) == 0:
                 backoff = backoff or Backoff(0.02, 0.5)

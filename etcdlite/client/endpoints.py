@@ -141,6 +141,7 @@ class EndpointSet:
             raise ValueError("at least one endpoint is needed")
         self._endpoints = [Endpoint(url, credentials) for url in urls]
         self._favourite = 0
+        self._follows_leader = False
 
     def __len__(self) -> int:
         return len(self._endpoints)
@@ -159,9 +160,13 @@ class EndpointSet:
                 return endpoint
         raise KeyError(url)
 
-    def failed(self, endpoint: Endpoint) -> None:
-        """Change to the next member, unless another caller has already left `endpoint`."""
-        if endpoint is self.current():
+    def failed(self, endpoint: Endpoint, *, timed_out: bool = False) -> None:
+        """Change to the next member, unless another caller has already left `endpoint`.
+
+        A call that timed out does not move a client that follows the leader. A follower would only pass the
+        next call on to the same slow leader, and the probes find a new one.
+        """
+        if endpoint is self.current() and not (timed_out and self._follows_leader and endpoint.open):
             endpoint.sought_at = asyncio.get_running_loop().time()
             self._favourite = (self._favourite + 1) % len(self._endpoints)
             if len(self._endpoints) > 1:
@@ -198,6 +203,7 @@ class EndpointSet:
     async def follow_leader(self) -> None:
         """Like `watch_over`, and change to the leader whenever another member is in use."""
         now = asyncio.get_running_loop().time
+        self._follows_leader = True
         pauses, next_search, sought = Backoff(PROBE_INTERVAL, _MAX_BACKOFF), 0.0, 0
         while True:
             used = self.current()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from contextlib import nullcontext
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -79,5 +80,25 @@ def test_the_connections_of_a_search_serve_the_next_one() -> None:
         list(endpoints)[1].sought_at -= 31
         await endpoints._release_others()
         assert closes[1].called
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("follows", "timed_out", "connected"), list(itertools.product([True, False], repeat=3))
+)
+def test_a_timeout_does_not_move_a_client_that_follows_the_leader(
+    follows: bool, timed_out: bool, connected: bool
+) -> None:
+    async def scenario() -> None:
+        endpoints, _ = members("hangs", "good")
+        first = endpoints.current()
+        first._channel = Mock(connected=connected)
+        async with asyncio.TaskGroup() as group:
+            probing = group.create_task(endpoints.follow_leader() if follows else endpoints.watch_over())
+            await asyncio.sleep(0)
+            endpoints.failed(first, timed_out=timed_out)
+            assert (endpoints.current() is first) is (follows and timed_out and connected)
+            probing.cancel()
 
     asyncio.run(scenario())
