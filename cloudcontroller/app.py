@@ -99,9 +99,10 @@ class Manager(process.Manager):
         self._options, self._entries = options, entries
 
     async def lead(self, client: RestClient) -> None:
+        cloud, builders = self._options.cloud, [each.build for each in self._entries]
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._options.cloud.run(), name="cloud")
-            await run_controllers(client, self._options, [each.build for each in self._entries])
+            group.create_task(self.fence.while_open(cloud.run) if self.fence else cloud.run(), name="cloud")
+            await run_controllers(client, self._options, builders, fence=self.fence)
 
 
 def main(argv: Sequence[str]) -> int:

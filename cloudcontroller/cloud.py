@@ -111,5 +111,5 @@ class Cloud(Instances, Routes, Balancers, Protocol):
     """All interfaces of a cloud."""
 
     async def run(self) -> None:
-        """Background work of the cloud, such as health checks of nodes. It runs while the manager leads."""
+        """Endless work of the cloud, such as health checks of nodes. It runs while the manager leads."""
         ...

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Self
 
 from componentbase.clock import TimerClock
@@ -12,7 +13,20 @@ class StallMeter:
 
     def __init__(self, clock: TimerClock, interval: float) -> None:
         self._clock, self._interval = clock, interval
-        self.seconds = 0.0
+        self._sum, self._due = 0.0, math.inf
+
+    @property
+    def seconds(self) -> float:
+        """The sum so far, with the delay of a timer that is overdue."""
+        return self._sum + max(0.0, self._clock.monotonic() - self._due)
+
+    async def sleep(self, seconds: float) -> None:
+        """Sleep outside of a block, and add how late the sleep ends."""
+        self._due = self._clock.monotonic() + seconds
+        try:
+            await self._clock.sleep(seconds)
+        finally:
+            self._sum, self._due = self.seconds, math.inf
 
     def __enter__(self) -> Self:
         self._arm()
@@ -20,15 +34,8 @@ class StallMeter:
 
     def __exit__(self, *_: object) -> None:
         self._timer.cancel()
-        self._note()
+        self._sum, self._due = self.seconds, math.inf
 
     def _arm(self) -> None:
-        self._due = self._clock.monotonic() + self._interval
-        self._timer = self._clock.call_later(self._interval, self._fire)
-
-    def _fire(self) -> None:
-        self._note()
-        self._arm()
-
-    def _note(self) -> None:
-        self.seconds += max(0.0, self._clock.monotonic() - self._due)
+        self._sum, self._due = self.seconds, self._clock.monotonic() + self._interval
+        self._timer = self._clock.call_later(self._interval, self._arm)

@@ -38,7 +38,8 @@ class Manager(process.Manager):
                 config = self._values.kubeconfig
                 clients = credentials.open_clients(client, config, wanted, RealClock(), self.open_transport)
                 accounts = await stack.enter_async_context(clients)
-            await run_controllers(client, self._options, [each.build for each in self._entries], accounts)
+            builders = [each.build for each in self._entries]
+            await run_controllers(client, self._options, builders, accounts, self.fence)
 
 
 def _check(options: Options) -> None:

@@ -5,8 +5,9 @@ the lease change. If that is longer ago than the lease's duration, it takes over
 renew for `renew_deadline` seconds stops leading. That is shorter than `lease_duration`, so it has stopped
 before another one may start, provided that the clocks run at about the same speed.
 
-A leader that was frozen for longer than its lease stops too. It then releases the lease if nobody has taken
-it. Otherwise its restarted process would wait for another whole duration.
+A frozen or starved machine needs no new leader: restarts and first lists would only add to its work. So a
+candidate does not count a time in which it stood still, and a leader that stood still gets a new deadline.
+Its fence stops its work meanwhile (`kubeclient.fence`). It goes on only if nobody else has had the lease.
 """
 
 from __future__ import annotations
@@ -19,11 +20,13 @@ from dataclasses import dataclass, field
 from typing import Any, Self
 
 from apimachinery import objects as o
-from apimachinery.errors import StatusError, is_not_found
+from apimachinery.errors import StatusError, is_conflict, is_not_found
 from componentbase import metrics
-from componentbase.clock import Clock, RealClock, until_beat
+from componentbase.clock import RealClock, TimerClock, until_beat
 from componentbase.flags import Flags, Values
-from componentbase.tasks import Exit
+from componentbase.stalls import StallMeter
+from componentbase.tasks import Exit, until_one_returns
+from kubeclient.fence import Fence
 from kubeclient.resources import LEASES
 from kubeclient.rest import ConnectionFailed, RestClient, retry_on_conflict
 
@@ -33,6 +36,8 @@ LEASE_DURATION, RENEW_DEADLINE, RETRY_PERIOD = 15.0, 10.0, 2.0  # seconds; the d
 NAMESPACE = "kube-system"
 JITTER = 1.2
 _RELEASE_TIMEOUT = 5.0
+_STALL_INTERVAL = 0.25
+_STALLED = 0.1  # share of the renew deadline; if the process stood still for longer, the machine is to blame
 
 _status = metrics.gauge(
     "leader_election_master_status", "Whether this process is the leader: 1 or 0.", ["name"]
@@ -102,7 +107,7 @@ class LeaderElector:
         lease_duration: float = LEASE_DURATION,
         renew_deadline: float = RENEW_DEADLINE,
         retry_period: float = RETRY_PERIOD,
-        clock: Clock | None = None,
+        clock: TimerClock | None = None,
         rng: Callable[[], float] = random.random,
     ) -> None:
         if not lease_duration > renew_deadline > retry_period * JITTER:
@@ -120,7 +125,9 @@ class LeaderElector:
         self._rng = rng
         self._observed = Observation()
         self._lease: dict[str, Any] = {}
-        self._overslept = False  # the lease was lost because this process stood still
+        self._stalls = StallMeter(self._clock, _STALL_INTERVAL)
+        self._looked_at, self._stalled_then = self._clock.monotonic(), 0.0  # when it last saw the lease
+        self.fence = Fence(f"{namespace}/{name}", identity, int(lease_duration), self._clock)
         self.is_leader = False
 
     @staticmethod
@@ -158,16 +165,16 @@ class LeaderElector:
         """Wait for the lease and run `lead` while holding it.
 
         Returns when `lead` has returned or the lease is lost. `lead` is cancelled, and has finished, before
-        the lease is released. Its errors are raised here.
+        the lease is released. Its errors are raised here. It must act only while `fence` is open.
         """
         await self._acquire()
         self._become_leader()
         try:
             await self._lead_until_lost(lead)
         finally:
-            may_hold = self.is_leader or self._overslept
+            holds = self.is_leader
             self._become_follower()
-            if may_hold:
+            if holds:
                 await self._release()
 
     async def _acquire(self) -> None:
@@ -176,7 +183,7 @@ class LeaderElector:
         while not await self._try_acquire_or_renew():
             delay = self._retry_period * (1 + JITTER * self._rng())
             on_beat = delay - (self._clock.monotonic() + delay) % (self._retry_period / 2)  # see `until_beat`
-            await self._clock.sleep(max(on_beat, self._retry_period))
+            await self._stalls.sleep(max(on_beat, self._retry_period))
         log.info("lease acquired", extra=extra)
 
     async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]]) -> None:
@@ -197,36 +204,40 @@ class LeaderElector:
             raise failures[0]
 
     async def _renew(self) -> None:
-        """Renew the lease periodically. Returns when it could not be renewed in time.
+        """Renew the lease periodically. Returns when it is lost."""
+        while self.is_leader:
+            await until_one_returns(self._renew_once(), self._give_up_at_deadline())
+        log.error("lease lost", extra={"lease": self._name, "holder": self._observed.holder})
 
-        All leaders of a machine renew at the same moment, so etcd can commit their writes together.
-        """
-        renewed_at = self._clock.monotonic()
-        while True:
-            now = self._clock.monotonic()
-            left = renewed_at + self._renew_deadline - now
-            await self._clock.sleep(min(until_beat(now, self._retry_period), left))
-            left = renewed_at + self._renew_deadline - self._clock.monotonic()
-            if left > 0 and await self._try_within(left):
-                renewed_at = self._clock.monotonic()
-            elif self._clock.monotonic() >= renewed_at + self._renew_deadline or self._taken_by_other():
-                self.is_leader = False
-                self._overslept = self._clock.monotonic() >= renewed_at + self._duration
-                log.error("lease lost", extra={"lease": self._name, "holder": self._observed.holder})
+    async def _renew_once(self) -> None:
+        """All leaders of a machine renew at the same moment, so etcd can commit their writes together."""
+        while not self._taken_by_other():
+            await self._stalls.sleep(until_beat(self._clock.monotonic(), self._retry_period))
+            if await self._try_acquire_or_renew():
                 return
+        self.is_leader = False
 
-    async def _try_within(self, seconds: float) -> bool:
-        try:
-            return await asyncio.wait_for(self._try_acquire_or_renew(), seconds)
-        except TimeoutError:
-            return False
+    async def _give_up_at_deadline(self) -> None:
+        while True:
+            stalled = self._stalls.seconds
+            await self._clock.sleep(self._renew_deadline)
+            if not self._stood_still(stalled):
+                self.is_leader = False
+                return
+            log.warning("lease not renewed yet: this process stood still", extra={"lease": self._name})
+
+    def _stood_still(self, stalled_before: float) -> bool:
+        return self._stalls.seconds - stalled_before > _STALLED * self._renew_deadline
 
     def _taken_by_other(self) -> bool:
-        return self._observed.holder not in ("", self._identity)
+        """A leader whose lease has run out and has no holder must assume that a successor came and went."""
+        holder = self._observed.holder
+        return holder != self._identity and (bool(holder) or (self.is_leader and not self.fence.is_open))
 
     async def _try_acquire_or_renew(self) -> bool:
         try:
-            return await self._attempt()
+            with self._stalls:
+                return await self._attempt()
         except (StatusError, ConnectionFailed, OSError) as error:
             log.warning("lease: %s", error, extra={"lease": self._name})
             # The stored state is unknown now, so the next attempt reads it first.
@@ -235,21 +246,33 @@ class LeaderElector:
 
     async def _attempt(self) -> bool:
         # A leader knows its last write and need not read it. If another one wrote since, there is a conflict.
-        if not (self.is_leader and self._lease):
+        if self.is_leader and self._lease:
             try:
-                await self._look()
+                return await self._claim()
             except StatusError as error:
-                if not is_not_found(error):
+                if not is_conflict(error):
                     raise
                 self._lease = {}
-                self._see(await self._client.create(LEASES, self._new_lease()))
-                return True
-        if self._taken_by_other() and not self._observed.expired(self._clock.monotonic()):
+        try:
+            await self._look()
+        except StatusError as error:
+            if not is_not_found(error):
+                raise
+            self._see({})
+        return await self._claim()
+
+    async def _claim(self) -> bool:
+        """Write the lease, unless it is another one's."""
+        now = self._clock.monotonic()
+        if self._taken_by_other() and (self.is_leader or not self._observed.expired(now)):
             return False
-        spec = self._observed.claim(
-            self._identity, int(self._duration), o.format_micro_time(self._clock.now())
-        )
-        self._see(await self._client.update(LEASES, {**self._lease, "spec": spec}))
+        if self._lease:
+            wall = o.format_micro_time(self._clock.now())
+            spec = self._observed.claim(self._identity, int(self._duration), wall)
+            self._see(await self._client.update(LEASES, {**self._lease, "spec": spec}))
+        else:
+            self._see(await self._client.create(LEASES, self._new_lease()))
+        self.fence.renewed(now)
         return True
 
     async def _look(self) -> None:
@@ -277,8 +300,11 @@ class LeaderElector:
         }
 
     def _see(self, lease: dict[str, Any]) -> None:
-        self._lease = lease
-        self._observed.see(lease.get("spec") or {}, self._clock.monotonic())
+        now = self._clock.monotonic()
+        if self._stood_still(self._stalled_then):
+            self._observed.seen_at += now - self._looked_at
+        self._lease, self._looked_at, self._stalled_then = lease, now, self._stalls.seconds
+        self._observed.see(lease.get("spec") or {}, now)
 
     def _become_leader(self) -> None:
         self.is_leader = True

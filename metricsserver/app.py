@@ -22,6 +22,7 @@ from componentbase.clock import RealClock
 from componentbase.flags import Values
 from componentbase.health import Health
 from kubeclient.delegated import Delegated, FrontProxy
+from kubeclient.fence import Fence
 from kubeclient.informer import Informer
 from kubeclient.leaderelection import LeaderElector, LeaseLost
 from kubeclient.resources import CONFIGMAPS, NODES, PODS
@@ -105,22 +106,24 @@ class Replica:
             if self._values.leader_elect:
                 # Only one process can have the port, so a leader that was killed and restarted may continue.
                 identity = f"{socket.gethostname()}_{self._values.bind_address}:{self._values.secure_port}"
-                await LeaderElector.from_flags(self._client, self._values, identity).run(self._lead)
+                elector = LeaderElector.from_flags(self._client, self._values, identity)
+                await elector.run(lambda: self._lead(elector.fence))
                 raise LeaseLost(self._values.leader_elect_resource_name)
             await self._lead()
 
-    async def _lead(self) -> None:
+    async def _lead(self, fence: Fence | None = None) -> None:
         self._leads = True
         async with asyncio.TaskGroup() as group:
             for informer in (self._nodes, self._pods):
                 group.create_task(informer.run(), name=f"informer/{informer.gvr.resource}")
-            if self._values.leader_elect:
+            if fence:
                 # This starts at once, because discovery works before there are any metrics.
-                group.create_task(self._endpoint().keep(), name="endpoint")
+                group.create_task(fence.while_open(self._endpoint().keep), name="endpoint")
             while not self._nodes.synced:  # the informer logs its failures
                 with contextlib.suppress(TimeoutError):
                     await self._nodes.wait_synced(120)
-            group.create_task(self._scraper.run(), name="scraper")
+            scrape = self._scraper.run
+            group.create_task(fence.while_open(scrape) if fence else scrape(), name="scraper")
 
     def _endpoint(self) -> Endpoint:
         values = self._values

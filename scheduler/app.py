@@ -21,8 +21,9 @@ from componentbase.flags import Flags, Values
 from componentbase.health import Health
 from componentbase.version import VERSION_LINE
 from componentbase.zpages import Pages, WithPages
-from kubeclient import secureserving
+from kubeclient import secureserving, transport
 from kubeclient.eventseries import SeriesRecorder
+from kubeclient.fence import FencedTransport
 from kubeclient.informer import InformerFactory
 from kubeclient.leaderelection import LeaderElector, LeaseLost
 from kubeclient.resources import (
@@ -109,11 +110,16 @@ def main(argv: Sequence[str]) -> int:
 
 async def _run(values: Values, config: Configuration) -> None:
     kubeconfig = config.kubeconfig or values.kubeconfig
+    target = transport.from_kubeconfig(kubeconfig)
+    election = RestClient(target, user_agent=ELECTION)  # rate-limited bindings must not delay the renewal
+    elector = _elector(election, values, config)
+    fenced = FencedTransport(transport.open_transport(target), elector.fence) if elector else None
     async with (
-        RestClient.from_kubeconfig(kubeconfig, user_agent=COMPONENT) as client,
+        election,
+        RestClient(target, user_agent=COMPONENT) as client,
         # A client of its own: rate-limited bindings must not delay the access reviews of the secure port.
-        RestClient.from_kubeconfig(
-            kubeconfig, user_agent=COMPONENT, qps=config.qps, burst=config.burst
+        RestClient(
+            target, user_agent=COMPONENT, qps=config.qps, burst=config.burst, transport=fenced
         ) as writer,
     ):
         profiles = {profile.scheduler_name: profile for profile in config.profiles}
@@ -141,21 +147,18 @@ async def _run(values: Values, config: Configuration) -> None:
             group.create_task(recorder.run(), name="events")
             group.create_task(factory.run(), name="informers")  # a standby keeps its caches up to date
             await factory.until_synced(COMPONENT)
-            await _schedule(loop, values, config)
+            await _schedule(loop, elector, config)
 
 
-async def _schedule(loop: SchedulingLoop, values: Values, config: Configuration) -> None:
+async def _schedule(loop: SchedulingLoop, elector: LeaderElector | None, config: Configuration) -> None:
     """Run the loop. With leader election it runs only while this process leads. Raises LeaseLost."""
 
     async def lead() -> None:
         log.info("scheduling")
-        await loop.run()
+        await loop.run(elector.fence if elector else None)
 
-    if config.leader_election.leader_elect and values.leader_elect:
-        kubeconfig = config.kubeconfig or values.kubeconfig
-        # A client of its own: rate-limited bindings must not delay the renewal.
-        async with RestClient.from_kubeconfig(kubeconfig, user_agent=ELECTION) as election:
-            await _elector(election, config).run(lead)
+    if elector:
+        await elector.run(lead)
         raise LeaseLost(config.leader_election.resource_name)
     await lead()
 
@@ -200,8 +203,10 @@ def _second(seen: Callable[[dict[str, Any]], None], _: dict[str, Any], new: dict
     seen(new)
 
 
-def _elector(client: RestClient, config: Configuration) -> LeaderElector:
+def _elector(client: RestClient, values: Values, config: Configuration) -> LeaderElector | None:
     election = config.leader_election
+    if not (election.leader_elect and values.leader_elect):
+        return None
     return LeaderElector(
         client,
         namespace=election.resource_namespace,

@@ -15,6 +15,7 @@ from dataclasses import replace
 from componentbase import metrics
 from componentbase.tasks import Background
 from kubeclient.eventseries import SeriesRecorder
+from kubeclient.fence import Fence
 from kubeclient.rest import RestClient
 from scheduler.binding import Binder, Rejected, Waiting
 from scheduler.cluster import Cluster
@@ -69,10 +70,12 @@ class SchedulingLoop:
         if event and event is not ClusterEvent.POD_PLACED:
             self._binder.notify()
 
-    async def run(self) -> None:
+    async def run(self, fence: Fence | None = None) -> None:
         async with Background("bindings") as bindings:
             while True:
                 await self._binder.slots.wait()
+                if fence:
+                    await fence.wait_open()
                 queued = self._cluster.queue.pop()
                 if queued is None:
                     await self._wait()

@@ -127,6 +127,7 @@ class LabCloud:
         well = tuple(self._health.well(balancer))
         if self._announced.get(balancer.address) == well:
             return
+        self._announced.pop(balancer.address, None)  # unknown, if the call fails or is cancelled
         await self._router.announce(balancer.address, well)
         self._announced[balancer.address] = well
         log.info("announced", extra={"address": balancer.address, "nodes": ",".join(well) or "none"})

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import ClassVar
 
@@ -70,7 +71,7 @@ class NodeLifecycleController(Periodic):
         name, monotonic = o.name(node), self.clock.monotonic()
         lease = self.leases.store.get(f"{LEASE_NAMESPACE}/{name}")
         seen = hp.observe(node, lease, self._seen.get(name), monotonic, self.grace)
-        self._seen[name] = seen
+        seen = self._seen[name] = replace(seen, at=max(seen.at, self.ctx.leading_since))
         return hp.unknown_conditions(node, self.clock.now()) if hp.is_silent(seen, monotonic) else None
 
     async def _write_conditions(self, node: Object) -> Object:

@@ -1,8 +1,8 @@
 """Taint-based eviction: deletes pods that do not tolerate a NoExecute taint.
 
 This happens at once or after the pod's `tolerationSeconds`. Time in which the machine slept does not count.
-A new manager may follow a time in which the whole cluster stood still. So it gives an unready node one grace
-period to report again, but no more than the pod tolerates.
+The whole cluster may have stood still before a manager got its lease, or got it back. So the manager gives an
+unready node one grace period to report again, but no more than the pod tolerates.
 """
 
 from __future__ import annotations
@@ -85,7 +85,8 @@ class TaintEvictionController(Controller):
         monotonic, waited = self.clock.monotonic(), now - tainted_since(pod, tt.taints(node), now)
         due = self._since.setdefault(key, monotonic - waited) + seconds
         if is_marked(node):
-            due = max(due, self._started + min(seconds, self.ctx.options.node_monitor_grace_period))
+            leading_since = max(self._started, self.ctx.leading_since)
+            due = max(due, leading_since + min(seconds, self.ctx.options.node_monitor_grace_period))
         if (left := due - monotonic) > 0:
             return left
         await self._evict(key, pod)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import abc
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Generic, Protocol, TypeVar
@@ -18,6 +19,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase.clock import RealClock, TimerClock
 from kubeclient.events import EventRecorder
+from kubeclient.fence import Fence
 from kubeclient.informer import Informer, InformerFactory
 from kubeclient.manager.written import Written
 from kubeclient.resources import GVR
@@ -52,6 +54,16 @@ class Context(Generic[OptionsT]):
     options: OptionsT
     recorder: Callable[[str], Recorder]  # by component, e.g. "replicaset-controller"
     accounts: Mapping[str, RestClient] = field(default_factory=dict)
+    fence: Fence | None = None  # None without leader election
+
+    @property
+    def leading_since(self) -> float:
+        """The monotonic time since which the lease has not run out. Before it, all may have stood still."""
+        return self.fence.opened_at if self.fence else -math.inf
+
+    async def wait_leading(self) -> None:
+        if self.fence:
+            await self.fence.wait_open()
 
     def client_for(self, account: str) -> RestClient:
         """The client of a controller's own service account with `--use-service-account-credentials`.
@@ -148,6 +160,7 @@ class Controller(Loop[OptionsT]):
     async def _worker(self) -> None:
         while True:
             key = await self.queue.get()
+            await self.ctx.wait_leading()
             began = self.clock.monotonic()
             try:
                 again = await self.sync(key)
@@ -191,6 +204,7 @@ class Periodic(Loop[OptionsT]):
 
     async def run(self) -> None:
         while True:
+            await self.ctx.wait_leading()
             self._wake.clear()
             try:
                 await self.step()
@@ -210,6 +224,7 @@ async def run_controllers(
     options: OptionsT,
     builders: Sequence[Callable[[Context[OptionsT]], Runnable]],
     accounts: Mapping[str, RestClient] | None = None,
+    fence: Fence | None = None,
 ) -> None:
     """Run controllers on shared informers. The first that fails stops all of them, and the process."""
     informers = InformerFactory(client)
@@ -218,7 +233,7 @@ async def run_controllers(
     def recorder(component: str) -> EventRecorder:
         return recorders.setdefault(component, EventRecorder(client, component))
 
-    ctx = Context(client, informers, RealClock(), options, recorder, accounts or {})
+    ctx = Context(client, informers, RealClock(), options, recorder, accounts or {}, fence)
     parts = [informers.part() for _ in builders]
     controllers = [build(replace(ctx, informers=own)) for build, own in zip(builders, parts, strict=True)]
     async with asyncio.TaskGroup() as group:

@@ -12,10 +12,10 @@ from componentbase.flags import Flags, Values
 from componentbase.health import Health
 from componentbase.zpages import Pages, WithPages
 from kubeclient import secureserving, transport
+from kubeclient.fence import Fence, FencedTransport
 from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT
 from kubeclient.leaderelection import LeaderElector, LeaseLost
-from kubeclient.manager.fence import Fence, FencedTransport, NotingTransport
 from kubeclient.rest import RestClient
 
 
@@ -47,9 +47,7 @@ class Manager(abc.ABC):
 
     def __init__(self, agent: str, values: Values) -> None:
         self._agent, self._values = agent, values
-        lease = f"{values.leader_elect_resource_namespace}/{values.leader_elect_resource_name}"
-        identity = f"{socket.gethostname()}_{os.urandom(8).hex()}"
-        self._fence = Fence(lease, identity, values.leader_elect_lease_duration)
+        self.fence: Fence | None = None  # with leader election, once it runs
 
     @abc.abstractmethod
     async def lead(self, client: RestClient) -> None:
@@ -59,10 +57,14 @@ class Manager(abc.ABC):
         """Runs until cancelled. Raises LeaseLost when the lease is lost."""
         values = self._values
         target = transport.from_kubeconfig(values.kubeconfig)
-        noting = NotingTransport(transport.open_transport(target), self._fence)
+        # The lease has a client of its own, so that a burst of writes does not delay its renewal.
+        lease_client, elector = self._client(target, transport.open_transport(target)), None
+        if values.leader_elect:
+            identity = f"{socket.gethostname()}_{os.urandom(8).hex()}"
+            elector = LeaderElector.from_flags(lease_client, values, identity)
+            self.fence = elector.fence
         async with (
-            # The lease has a client of its own, so that a burst of writes does not delay its renewal.
-            self._client(target, noting) as lease_client,
+            lease_client,
             self._client(target, self.open_transport(target)) as client,
             asyncio.TaskGroup() as group,
         ):
@@ -70,8 +72,7 @@ class Manager(abc.ABC):
                 app = WithPages(Health(), Pages(self._agent, values.texts()))
                 serving = secureserving.serve(app, values, self._agent, lease_client)
                 group.create_task(serving, name="secure-port")
-            if values.leader_elect:
-                elector = LeaderElector.from_flags(lease_client, values, self._fence.holder)
+            if elector:
                 await elector.run(lambda: self.lead(client))
                 raise LeaseLost(values.leader_elect_resource_name)
             await self.lead(client)
@@ -79,7 +80,7 @@ class Manager(abc.ABC):
     def open_transport(self, target: transport.Target, limit: int = LIMIT) -> Transport:
         """The transport under every controller's client. It refuses writes once the lease has run out."""
         pool = transport.open_transport(target, limit)
-        return FencedTransport(pool, self._fence) if self._values.leader_elect else pool
+        return FencedTransport(pool, self.fence) if self.fence else pool
 
     def _client(self, target: transport.Target, under: Transport) -> RestClient:
         qps, burst = self._values.kube_api_qps, self._values.kube_api_burst

@@ -8,6 +8,7 @@ from apimachinery import objects as o
 from controllers import taints as tt
 from controllers.nodelifecycle import NodeLifecycleController, TaintEvictionController
 from kubeclient import resources as r
+from kubeclient.fence import Fence
 from tests.controllers import make
 from tests.controllers.conftest import run
 from tests.controllers.test_controllers_cluster_loops import fresh, heartbeat
@@ -86,5 +87,24 @@ def test_the_sleep_of_the_machine_does_not_use_up_a_toleration() -> None:
             assert not evicted(world)
             await world.pass_time(1)
             assert evicted(world)
+
+    run(scenario())
+
+
+@pytest.mark.parametrize("controller", [NodeLifecycleController, TaintEvictionController])
+def test_a_manager_waits_for_its_lease_and_then_gives_nodes_a_grace_period(controller: type) -> None:
+    async def scenario() -> None:
+        world = tainted(tt.UNREACHABLE, 0, 300)
+        fence = Fence("kube-system/manager", "me", 15, world.clock)
+        fence.renewed(world.clock.monotonic())
+        async with world.running(controller, fence=fence):
+            await world.settle()
+            before = len(world.api.writes)
+            await world.pass_time(600, step=300)
+            for seconds in range(0, 45, 5):
+                assert seconds == 40 or len(world.api.writes) == before
+                fence.renewed(world.clock.monotonic())
+                await world.pass_time(5, step=5)
+            assert evicted(world) or o.condition_status(fresh(world.api, r.NODES, "n1"), "Ready") == "Unknown"
 
     run(scenario())

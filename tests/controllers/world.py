@@ -11,6 +11,7 @@ from apimachinery.objects import Object
 from componentbase.clock import FakeClock
 from controllers.options import Options
 from controllers.runtime import Context, Runnable
+from kubeclient.fence import Fence
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import PODS
 from kubeclient.rest import RestClient
@@ -46,6 +47,7 @@ class World:
         self,
         *builders: Callable[[Context], Runnable],
         options: Options | None = None,
+        fence: Fence | None = None,
     ) -> AsyncIterator[Sequence[Runnable]]:
         """Run the controllers. They are killed at the end of the block, without a graceful shutdown."""
         self.api.dead = False
@@ -57,6 +59,7 @@ class World:
                 clock=self.clock,
                 options=options or Options(),
                 recorder=lambda _: self.events,
+                fence=fence,
             )
             controllers = [build(ctx) for build in builders]
             async with asyncio.TaskGroup() as group:

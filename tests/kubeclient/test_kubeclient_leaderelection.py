@@ -299,22 +299,93 @@ def test_a_leader_renews_on_the_beat_and_gives_up_at_its_deadline() -> None:
     on_loop(test)
 
 
-@pytest.mark.parametrize(
-    ("frozen", "successor", "holder"), [(14, "", "a"), (15, "", ""), (600, "", ""), (600, "b", "b")]
-)
-def test_a_leader_that_was_frozen_stops_and_releases_only_its_own_expired_lease(
-    frozen: float, successor: str, holder: str
+@pytest.mark.parametrize("holder", ["a", "b", "", None], ids=["untouched", "taken", "released", "deleted"])
+def test_a_leader_goes_on_after_a_freeze_only_if_nobody_else_had_the_lease(holder: str | None) -> None:
+    class Store(LeaseStore):
+        async def update(self, gvr: GVR, obj: dict[str, Any]) -> dict[str, Any]:
+            await self.get(gvr, "x", "kube-system")
+            return await super().update(gvr, obj)
+
+    async def test() -> None:
+        world, store = Candidates(FakeClock()), Store()
+        async with asyncio.TaskGroup() as group:
+            leader = group.create_task(world.elector("a", store).run(world.work("a")))
+            await world.clock.settle()
+            assert store.lease
+            changed = {**store.lease, "spec": {"holderIdentity": holder}}
+            store.lease, writes = None if holder is None else store._write(changed), store.writes
+            world.clock.advance(600)
+            await world.pass_time(6)
+            assert bool(world.leading) is (store.writes > writes) is (holder == "a")
+            leader.cancel()
+
+    on_loop(test)
+
+
+@pytest.mark.parametrize(("outage", "leading"), [(5, {"a"}), (45, {"b"})])
+def test_a_starved_machine_keeps_its_leader_but_a_later_outage_does_not(
+    outage: int, leading: set[str]
 ) -> None:
     async def test() -> None:
-        clock = FakeClock()
-        world = Candidates(clock)
+        world = Candidates(FakeClock())
         async with asyncio.TaskGroup() as group:
-            group.create_task(world.elector("a").run(world.work("a")))
-            await clock.settle()
-            assert world.leading == {"a"} and world.store.lease
-            if successor:
-                world.store._write({**world.store.lease, "spec": {"holderIdentity": successor}})
-            clock.advance(frozen)
-        assert (world.leading, world.store.holder) == (set(), holder)
+            tasks = [group.create_task(world.elector(n).run(world.work(n))) for n in "ab"]
+            await world.clock.settle()
+            world.store.unreachable = True
+            for _ in range(3):
+                world.clock.advance(100)
+                await world.clock.settle()
+            await world.pass_time(outage)
+            world.store.unreachable = False
+            await world.pass_time(20)
+            assert world.leading == leading
+            for task in tasks:
+                task.cancel()
+
+    on_loop(test)
+
+
+def test_a_candidate_does_not_count_the_time_in_which_it_stood_still() -> None:
+    async def test() -> None:
+        world = Candidates(FakeClock())
+        await world.elector("a")._try_acquire_or_renew()
+        async with asyncio.TaskGroup() as group:
+            task = group.create_task(world.elector("b").run(world.work("b")))
+            await world.clock.settle()
+            world.clock.advance(600)
+            await world.pass_time(14)
+            assert not world.leading
+            await world.pass_time(4)
+            assert world.leading == {"b"}
+            task.cancel()
+
+    on_loop(test)
+
+
+def test_the_fence_counts_from_when_a_renewal_was_sent_and_stops_the_work_meanwhile() -> None:
+    world = Candidates(FakeClock())
+
+    class Slow(LeaseStore):
+        delay = 0
+
+        async def update(self, gvr: GVR, obj: dict[str, Any]) -> dict[str, Any]:
+            await world.clock.sleep(self.delay)
+            return await super().update(gvr, obj)
+
+    async def test() -> None:
+        elector = world.elector("a", store := Slow())
+        async with asyncio.TaskGroup() as group:
+            leader = group.create_task(elector.run(lambda: elector.fence.while_open(world.work("a"))))
+            await world.clock.settle()
+            store.delay = 20
+            await world.pass_time(2)
+            assert world.leading
+            store.delay = 0
+            world.clock.advance(20)
+            await world.clock.settle()
+            assert store.writes == 2 and not world.leading
+            await world.pass_time(2)
+            assert world.leading and elector.fence.opened_at == 24
+            leader.cancel()
 
     on_loop(test)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from unittest.mock import AsyncMock, MagicMock
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -16,18 +16,15 @@ from scheduler.config import Configuration, LeaderElection, default_profile
 def test_without_an_election_the_loop_runs_at_once(flag: str, setting: bool) -> None:
     loop, values = AsyncMock(), app.declare_flags().parse([f"--leader-elect={flag}"])
     config = Configuration((default_profile(),), leader_election=LeaderElection(leader_elect=setting))
-    asyncio.run(app._schedule(loop, values, config))
-    loop.run.assert_awaited_once()
+    asyncio.run(app._schedule(loop, app._elector(AsyncMock(), values, config), config))
+    loop.run.assert_awaited_once_with(None)
 
 
-def test_the_elector_starts_the_loop_and_a_lost_lease_stops_the_scheduler(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_the_elector_starts_the_loop_and_a_lost_lease_stops_the_scheduler() -> None:
     loop, elector = AsyncMock(), AsyncMock()
-    monkeypatch.setattr(app, "RestClient", MagicMock())
-    monkeypatch.setattr(app, "_elector", lambda client, config: elector)
+    config = Configuration((default_profile(),))
     with pytest.raises(LeaseLost):
-        asyncio.run(app._schedule(loop, app.declare_flags().parse([]), Configuration((default_profile(),))))
+        asyncio.run(app._schedule(loop, elector, config))
     loop.run.assert_not_awaited()
     asyncio.run(elector.run.await_args.args[0]())
-    loop.run.assert_awaited_once()
+    loop.run.assert_awaited_once_with(elector.fence)

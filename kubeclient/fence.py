@@ -9,18 +9,22 @@ process may be paused while it opens a connection.
 A pause between this last check and the socket is still possible. So each write also names the lease and its
 holder in a header, and the apiserver refuses it if the holder has changed. Kubernetes' own apiserver ignores
 the header.
+
+Workers take no new work while the fence is closed. So a leader can wait for a slow machine, and go on.
 """
 
 from __future__ import annotations
 
+import asyncio
 import math
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
+from typing import Any
 from urllib.parse import quote
 
+from componentbase.clock import Clock
+from componentbase.tasks import until_one_returns
 from kubeclient.http1.message import ConnectionFailed, Request, Response, Transport
-from kubeclient.resources import LEASES
 
 READS = frozenset({"GET", "HEAD"})
 HEADER = b"Hardway-Lease"
@@ -36,43 +40,42 @@ class Fence:
     lease: str  # namespace/name
     holder: str
     duration: float
-    monotonic: Callable[[], float] = time.monotonic
-    _renewed: float = field(default=-math.inf)
+    clock: Clock
+    opened_at: float = field(default=-math.inf, init=False)  # it has not been closed since
+    _renewed: float = field(default=-math.inf, init=False)
+    _renewal: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
     def renewed(self, sent_at: float) -> None:
         """Record a successful renewal; `sent_at` is the time when its request was sent."""
+        if not self.is_open:
+            self.opened_at = self.clock.monotonic()
         self._renewed = max(self._renewed, sent_at)
+        self._renewal.set()
 
-    @property
-    def lease_path(self) -> str:
-        return LEASES.path(*self.lease.split("/"))
+    async def wait_open(self) -> None:
+        """Wait until the lease is renewed. The elector cancels the caller if the lease is lost."""
+        while not self.is_open:
+            self._renewal.clear()
+            await self._renewal.wait()
+
+    async def while_open(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Run endless work until cancelled. It is cancelled when the fence closes, and then starts again."""
+
+        async def wait_closed() -> None:
+            while self.is_open:
+                await self.clock.sleep(self._renewed + self.duration - self.clock.monotonic())
+
+        while True:
+            await self.wait_open()
+            await until_one_returns(work(), wait_closed())
 
     @property
     def is_open(self) -> bool:
-        return self.monotonic() < self._renewed + self.duration
-
-
-class NotingTransport:
-    """The transport of the client that renews the lease. It reports every renewal to the fence."""
-
-    def __init__(self, inner: Transport, fence: Fence) -> None:
-        self._inner, self._fence = inner, fence
-
-    async def send(self, request: Request) -> Response:
-        sent_at = self._fence.monotonic()
-        response = await self._inner.send(request)
-        is_lease = request.method == "PUT" and request.path == self._fence.lease_path
-        made = request.method == "POST" and request.path == self._fence.lease_path.rpartition("/")[0]
-        if (is_lease or made) and response.status < 300:
-            self._fence.renewed(sent_at)
-        return response
-
-    async def aclose(self) -> None:
-        await self._inner.aclose()
+        return self.clock.monotonic() < self._renewed + self.duration
 
 
 class FencedTransport:
-    """The transport of the controllers' clients. Reads always pass, writes only while the fence is open."""
+    """The transport of a leader's clients. Reads always pass, writes only while the fence is open."""
 
     def __init__(self, inner: Transport, fence: Fence) -> None:
         self._inner, self._fence = inner, fence
