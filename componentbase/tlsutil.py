@@ -12,7 +12,7 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -138,7 +138,7 @@ class ReloadingContext(ssl.SSLContext):
     _content: list[bytes]
 
     def __new__(cls, build: Callable[[], ssl.SSLContext], *files: str | Path) -> ReloadingContext:
-        content, current = _read(files), build()
+        content, current = read_files(files), build()
         self = super().__new__(cls, current.protocol)
         self._content, self._current = content, current
         return self
@@ -155,7 +155,7 @@ class ReloadingContext(ssl.SSLContext):
     def _fresh(self) -> ssl.SSLContext:
         if time.monotonic() - self._checked < RELOAD_SECONDS:
             return self._current
-        before, self._content, self._checked = self._content, _read(self._files), time.monotonic()
+        before, self._content, self._checked = self._content, read_files(self._files), time.monotonic()
         if self._content != before:
             try:
                 self._current = self._build()
@@ -165,7 +165,8 @@ class ReloadingContext(ssl.SSLContext):
         return self._current
 
 
-def _read(files: tuple[str | Path, ...]) -> list[bytes]:
+def read_files(files: Iterable[str | Path]) -> list[bytes]:
+    """The content of those files that can be read, to notice a change."""
     found = []
     for name in files:
         with contextlib.suppress(OSError):

@@ -6,6 +6,7 @@ import logging
 from pathlib import Path
 
 from componentbase.clock import Clock
+from componentbase.tlsutil import read_files
 from pki.kubeconfig import Kubeconfig, KubeconfigError, load
 
 log = logging.getLogger(__name__)
@@ -17,8 +18,11 @@ INTERVAL = 10.0
 async def replaced(path: Path, clock: Clock, interval: float = INTERVAL) -> None:
     """Wait until `path` contains other credentials than now. Unusable files are logged and ignored."""
     before, complaint = _usable(path), ""
+    files, unchanged = [path], None
     while True:
         await clock.sleep(interval)
+        if (content := read_files(files)) == unchanged:  # parsing would be most of an idle proxy's work
+            continue
         try:
             now = load(path)
         except FileNotFoundError:  # the file is being replaced
@@ -30,6 +34,7 @@ async def replaced(path: Path, clock: Clock, interval: float = INTERVAL) -> None
             continue
         if now != before:
             return
+        files, unchanged = [file for file in (path, now.ca_file, *now.user_files) if file], content
 
 
 def _usable(path: Path) -> Kubeconfig | None:

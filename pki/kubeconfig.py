@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
 import logging
 import re
 from collections.abc import Mapping
@@ -36,6 +37,9 @@ class Kubeconfig:
     server_name: str = ""  # tls-server-name
     proxy: str = ""  # proxy-url
     ca_file: Path | None = None  # where `ca_pem` came from, unless it is embedded
+    user_files: tuple[Path, ...] = dataclasses.field(
+        default=(), compare=False
+    )  # of certificate, key and token
 
     def __repr__(self) -> str:
         """Shows the server and no secrets."""
@@ -89,6 +93,7 @@ def _entries(inner: str) -> ListOf:
     return ListOf(Record(*_optional(Anything(), f"name {inner}")))
 
 
+USER_FILES = ("client-certificate", "client-key", "tokenFile")
 UNSUPPORTED = "exec auth-provider username password as as-uid as-groups as-user-extra"
 CONFIG = Record(
     *_optional(Text(), "apiVersion kind current-context"),
@@ -206,6 +211,7 @@ def _current(root: Node, base: Path, file: Path | str = "") -> Kubeconfig:
         server_name=cluster.fields["tls-server-name"] or "",
         proxy=proxy,
         ca_file=cluster.source("certificate-authority"),
+        user_files=tuple(base / user.fields[name] for name in USER_FILES if user.fields[name]),
     )
 
 

@@ -14,14 +14,17 @@ from kubeclient.reload import replaced
 from tests.kubeclient.loops import on_loop
 
 
-def kubeconfig(server: str, authority: str = "") -> str:
-    named = {"certificate-authority": authority} if authority else {}
+def kubeconfig(server: str, field: str = "") -> str:
+    """The `field` names the file `named`."""
+    named = {field: "named"} if field == "certificate-authority" else {}
+    user = {field: "named"} if field and not named else {}
     return yaml.safe_dump(
         {
             "apiVersion": "v1",
             "kind": "Config",
             "clusters": [{"name": "c", "cluster": {"server": server, **named}}],
-            "contexts": [{"name": "c", "context": {"cluster": "c"}}],
+            "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+            "users": [{"name": "u", "user": user}],
             "current-context": "c",
         }
     )
@@ -61,15 +64,16 @@ def test_until_another_usable_one_is_there(tmp_path: Path, caplog: pytest.LogCap
     assert len([each for each in caplog.records if "not used" in each.message]) == 1
 
 
-def test_a_file_that_it_names_counts_as_well(tmp_path: Path) -> None:
-    path, authority = tmp_path / "kubeconfig", tmp_path / "ca.pem"
-    path.write_text(kubeconfig("https://10.0.0.1:6443", "ca.pem"))
-    authority.write_text("one")
-    clock: Any = Script(authority, ["one", None, "one", "two"])
+@pytest.mark.parametrize("field", ["certificate-authority", "client-certificate", "client-key", "tokenFile"])
+def test_a_file_that_it_names_counts_as_well(tmp_path: Path, field: str) -> None:
+    path, named = tmp_path / "kubeconfig", tmp_path / "named"
+    path.write_text(kubeconfig("https://10.0.0.1:6443", field))
+    named.write_text("one")
+    clock: Any = Script(named, ["one", "one", None, "one", "two"])
 
     async def test() -> None:
         async with asyncio.timeout(5):
             await replaced(path, clock)
 
     on_loop(test)
-    assert clock.sleeps == 4
+    assert clock.sleeps == 5
