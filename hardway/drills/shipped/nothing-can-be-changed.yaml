@@ -11,7 +11,7 @@ break:
         head -c 750000 /dev/urandom | base64 | etcdctl put /$NS-load-test/$number
       done
   - controllers: |
-      size() { etcdctl endpoint status -w fields | sed -n 's/"DBSize" : //p'; }
+      size() { etcdctl endpoint status -w json | sed -n 's/.*"dbSizeInUse":\([0-9]*\).*/\1/p'; }
       etcdctl get /$NS-load-test/12 --keys-only
       eventually prints '^[0-9]{8}' size
       sed -i "s/--data-dir=[^ ]*/& --quota-backend-bytes=$(($(size) - 3000000))/" /etc/systemd/system/etcdlite.service
