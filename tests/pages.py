@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import shlex
 
@@ -12,6 +13,7 @@ _CODE = re.compile(r"^```sh[^\n]*\n(.*?)^```|^    (?! )([^\n]+)", re.M | re.S)
 _HARDWAY = re.compile(r"(?:^|\$\(|sudo |\.venv/bin/)hardway ((?:'[^']*'|\"[^\"]*\"|(?!2>)[^|<>;&)`])*)")
 _GAP = re.compile(r"[$…]|\.\.\.|\b[A-Z]{3,}\b")
 RUN = re.compile(r"<!-- run: (\w+) -->\n```sh\n(.*?)```", re.S)
+_parser = functools.cache(app.parser)
 
 
 def code_lines(page: str) -> list[str]:
@@ -39,11 +41,11 @@ def _words(text: str) -> list[str]:
 
 def refused(calls: list[list[str]]) -> list[str]:
     """The calls that today's command line does not accept."""
-    parser, wrong = app.parser(), []
+    wrong = []
     for call in calls:
         try:
             if call[0] not in commands.HELP:
-                commandline.parse(parser, call)
+                commandline.parse(_parser(), call)
         except SystemExit as ended:
             if ended.code:
                 wrong.append(shlex.join(call))

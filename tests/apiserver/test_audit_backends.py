@@ -257,7 +257,7 @@ def test_a_server_sends_its_events_to_a_webhook(tmp_path: Path, mode: str) -> No
             await api.ok("POST", CONFIG_MAPS, config_map("a"))
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as server:
-        thread = threading.Thread(target=server.serve_forever)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:
             file.write_text(kubeconfig(server.server_port))

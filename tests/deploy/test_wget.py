@@ -32,7 +32,7 @@ class Hello(http.server.BaseHTTPRequestHandler):
 def good() -> Iterator[str]:
     """The address of a server that responds."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hello) as server:
-        threading.Thread(target=server.serve_forever).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield f"http://127.0.0.1:{server.server_port}/"
         server.shutdown()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import subprocess
 import sys
 from collections.abc import Callable
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
+from prometheus_client.samples import Sample
 
 from componentbase import metrics
 from kubelet.linux import accounting
@@ -45,11 +47,16 @@ FILES = {
 }
 
 
+@functools.lru_cache(maxsize=4)
+def _samples(text: str | bytes) -> list[Sample]:
+    families = text_string_to_metric_families(text if isinstance(text, str) else text.decode())
+    return [each for family in families for each in family.samples]
+
+
 def value(text: str | bytes, name: str, **labels: str) -> float:
     """The sum of the samples that have these labels."""
-    families = text_string_to_metric_families(text if isinstance(text, str) else text.decode())
-    samples = (each for family in families for each in family.samples if each.name == name)
-    return sum(each.value for each in samples if labels.items() <= each.labels.items())
+    named = (each for each in _samples(text) if each.name == name)
+    return sum(each.value for each in named if labels.items() <= each.labels.items())
 
 
 @pytest.mark.parametrize("version", FILES)

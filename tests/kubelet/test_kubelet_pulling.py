@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime
 import json
+import os
 import ssl
 from collections.abc import Iterator
 from pathlib import Path
@@ -30,6 +31,12 @@ from tests.deploy.archives import OTHER, OURS, oci, tar
 from tests.kubelet.registry import OCI, Content, digest, serving
 
 ANN = pb.AuthConfig(username="ann", password="sesame")
+
+
+@pytest.fixture(autouse=True)
+def _no_public_authorities(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No registry here has one, and loading them takes longer than a pull."""
+    monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
 
 
 @pytest.fixture

@@ -36,8 +36,8 @@ def b64(text: str) -> str:
 class Client:
     """A client of one member. It checks the status of every response."""
 
-    def __init__(self, url: str, **options: Any) -> None:
-        self.http = httpx.Client(base_url=url, timeout=SECONDS, **options)
+    def __init__(self, url: str) -> None:
+        self.http = httpx.Client(base_url=url, timeout=SECONDS, verify=False)  # plain HTTP: load no CAs
 
     def __call__(self, path: str, status: int = 200, **body: Any) -> dict[str, Any]:
         response = self.http.post(f"/v3/{path}", json=body)

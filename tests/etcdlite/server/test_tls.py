@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from componentbase import tlsutil
+from componentbase.tasks import all_of
 from etcdlite.client import EtcdClient, Unavailable
 from etcdlite.consensus import transport
 from etcdlite.pb import raft_pb2
@@ -45,6 +46,11 @@ async def put(each: EtcdClient) -> int:
         return (await each.put(b"k", b"v")).header.revision
 
 
+async def refused(each: EtcdClient) -> None:
+    with pytest.raises(Unavailable):
+        await put(each)
+
+
 @pytest.mark.parametrize("kind", ["etcdlite", "etcd"])
 @pytest.mark.parametrize("more", [[], ["--client-cert-auth"]], ids=["trusted-ca-file", "client-cert-auth"])
 def test_only_clients_of_the_ca(tmp_path: Path, kind: str, more: list[str]) -> None:
@@ -52,12 +58,9 @@ def test_only_clients_of_the_ca(tmp_path: Path, kind: str, more: list[str]) -> N
     flags = [*server_flags(pki), *more]
     with running(kind, tmp_path, extra=flags, scheme="https") as one:
         assert asyncio.run(put(client(one.client_url, pki, "client"))) == 2
-        for name in (None, "stranger"):
-            with pytest.raises(Unavailable):
-                asyncio.run(put(client(one.client_url, pki, name, timeout=1.0)))
+        strangers = [client(one.client_url, pki, name, timeout=1.0) for name in (None, "stranger")]
         plain = EtcdClient([one.client_url.replace("https", "http")], timeout=1.0)
-        with pytest.raises(Unavailable):
-            asyncio.run(put(plain))
+        asyncio.run(all_of(refused(each) for each in (*strangers, plain)))
         assert asyncio.run(put(client(one.client_url, pki, "client"))) == 3, "nothing else got in"
 
 

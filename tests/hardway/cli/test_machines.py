@@ -68,7 +68,7 @@ def server(pki: Path, responses: Mapping[str, str]) -> Iterator[int]:
     context.verify_mode = ssl.CERT_REQUIRED
     with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
-        thread = threading.Thread(target=server.serve_forever)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:
             yield server.server_port
