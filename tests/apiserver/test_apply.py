@@ -1,19 +1,15 @@
-"""Server-side apply and managedFields, first through the API, then with an unmodified kubectl."""
+"""Server-side apply and managedFields through the API."""
 
 from __future__ import annotations
 
 import asyncio
 import json
-import subprocess
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.devserver import Running, running
 from tests.apiserver.harness import CONFIG_MAPS, PODS, Harness, config_map, run
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -399,89 +395,3 @@ def test_a_custom_resource_is_owned_by_its_schema() -> None:
         assert wrong["code"] == 500 and ".spec.colour: field not declared in schema" in wrong["message"]
 
     run(test)
-
-
-# -- kubectl ------------------------------------------------------------------------------------------------
-
-MANIFEST = """
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: NAME}
-spec:
-  replicas: 3
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec: {containers: [{name: c, image: busybox, ports: [{containerPort: 80}]}]}
-"""
-needs_kubectl = pytest.mark.needs("etcd", "kubectl")
-
-
-@pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
-    with running(tmp_path_factory.mktemp("dev"), quiet=True) as started:
-        yield started
-
-
-def kubectl(server: Running, *arguments: str, stdin: str = "", code: int = 0) -> str:
-    """Run kubectl and return its output. A failure shows its error text."""
-    command = ["kubectl", f"--kubeconfig={server.admin}", f"--cache-dir={_cache(server)}", *arguments]
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == code, f"{arguments}: {done.stdout}{done.stderr}"
-    return done.stdout if not code or not done.stderr else done.stderr
-
-
-def _cache(server: Running) -> Path:
-    return server.directory / "cache"
-
-
-def server_side(server: Running, manifest: str, *more: str, code: int = 0) -> str:
-    return kubectl(server, "apply", "--server-side", "-f", "-", *more, stdin=manifest, code=code)
-
-
-@needs_kubectl
-def test_kubectl_applies_conflicts_and_forces(server: Running) -> None:
-    manifest = MANIFEST.replace("NAME", "one")
-    assert server_side(server, manifest) == "deployment.apps/one serverside-applied\n"
-    kubectl(server, "scale", "deploy/one", "--replicas=2")
-    refused = server_side(server, manifest, code=1)
-    assert 'Apply failed with 1 conflict: conflict with "kubectl" with subresource "scale"' in refused
-    assert ".spec.replicas" in refused and "--force-conflicts" in refused
-    server_side(server, manifest, "--force-conflicts")
-    assert kubectl(server, "get", "deploy", "one", "-o", "jsonpath={.spec.replicas}") == "3"
-    other = server_side(server, manifest.replace("busybox", "b:2"), "--field-manager=other", code=1)
-    assert 'conflict with "kubectl": .spec.template.spec.containers[name="c"].image' in other
-    wrong = server_side(server, manifest.replace("replicas", "replica"), code=1)
-    assert ".spec.replica: field not declared in schema" in wrong
-
-
-@needs_kubectl
-def test_kubectl_diff_shows_what_an_apply_would_change(server: Running) -> None:
-    manifest = MANIFEST.replace("NAME", "two")
-    server_side(server, manifest)
-    assert kubectl(server, "diff", "--server-side", "-f", "-", stdin=manifest) == ""
-    changed = manifest.replace("busybox", "busybox:2")
-    shown = kubectl(server, "diff", "--server-side", "-f", "-", stdin=changed, code=1)
-    assert "-      - image: busybox\n" in shown and "+      - image: busybox:2\n" in shown
-    assert kubectl(server, "get", "deploy", "two", "-o", "jsonpath={..image}") == "busybox"
-
-
-@needs_kubectl
-def test_kubectl_shows_managed_fields_on_request(server: Running) -> None:
-    kubectl(server, "create", "configmap", "c", "--from-literal=a=b")
-    assert "managedFields" not in kubectl(server, "get", "cm", "c", "-o", "yaml")
-    shown = json.loads(kubectl(server, "get", "cm", "c", "-o", "json", "--show-managed-fields"))
-    assert owned(shown) == {("kubectl-create", "Update", ""): {"f:data": {".": {}, "f:a": {}}}}
-
-
-@needs_kubectl
-def test_kubectl_moves_from_client_side_to_server_side_and_back(server: Running) -> None:
-    manifest = MANIFEST.replace("NAME", "three")
-    kubectl(server, "apply", "-f", "-", stdin=manifest)
-    server_side(server, manifest.replace("replicas: 3", "replicas: 4"))
-    shown = json.loads(kubectl(server, "get", "deploy", "three", "-o", "json", "--show-managed-fields"))
-    assert shown["spec"]["replicas"] == 4
-    assert ("kubectl", "Apply", "") in owned(shown)
-    assert ("kubectl-client-side-apply", "Update", "") not in owned(shown)
-    assert "configured" in kubectl(server, "apply", "-f", "-", stdin=manifest)
-    assert kubectl(server, "get", "deploy", "three", "-o", "jsonpath={.spec.replicas}") == "3"

@@ -14,6 +14,7 @@ import pytest
 
 from componentbase import tlsutil
 from tests.apiserver.devserver import Running, running
+from tests.apiserver.test_apply import owned
 
 pytestmark = pytest.mark.needs("etcd", "kubectl")
 
@@ -41,7 +42,10 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
         yield started
 
 
-def kubectl(server: Running, *arguments: str, stdin: str = "", config: Path | None = None) -> str:
+def kubectl(
+    server: Running, *arguments: str, stdin: str = "", config: Path | None = None, code: int = 0
+) -> str:
+    """Run kubectl and return its output, or the error text of an expected failure."""
     command = [
         "kubectl",
         f"--kubeconfig={config or server.admin}",
@@ -49,8 +53,8 @@ def kubectl(server: Running, *arguments: str, stdin: str = "", config: Path | No
         *arguments,
     ]
     done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, f"{arguments}: {done.stderr}"
-    return done.stdout
+    assert done.returncode == code, f"{arguments}: {done.stdout}{done.stderr}"
+    return done.stderr if code and done.stderr else done.stdout
 
 
 def test_apply_is_idempotent_and_get_describe_delete_work(server: Running) -> None:
@@ -67,6 +71,58 @@ def test_apply_is_idempotent_and_get_describe_delete_work(server: Running) -> No
     found = json.loads(kubectl(server, "get", "deploy", "web", "-o", "json"))
     assert found["spec"]["replicas"] == 2 and found["metadata"]["generation"] == 4
     assert "deleted" in kubectl(server, "delete", "-f", "-", stdin=MANIFEST)
+
+
+def deployment(name: str) -> str:
+    return MANIFEST.partition("---")[0].replace("name: web", f"name: {name}")
+
+
+def server_side(server: Running, manifest: str, *more: str, code: int = 0) -> str:
+    return kubectl(server, "apply", "--server-side", "-f", "-", *more, stdin=manifest, code=code)
+
+
+def test_kubectl_applies_conflicts_and_forces(server: Running) -> None:
+    manifest = deployment("one")
+    assert server_side(server, manifest) == "deployment.apps/one serverside-applied\n"
+    kubectl(server, "scale", "deploy/one", "--replicas=2")
+    refused = server_side(server, manifest, code=1)
+    assert 'Apply failed with 1 conflict: conflict with "kubectl" with subresource "scale"' in refused
+    assert ".spec.replicas" in refused and "--force-conflicts" in refused
+    server_side(server, manifest, "--force-conflicts")
+    assert kubectl(server, "get", "deploy", "one", "-o", "jsonpath={.spec.replicas}") == "3"
+    other = server_side(server, manifest.replace("busybox", "b:2"), "--field-manager=other", code=1)
+    assert 'conflict with "kubectl": .spec.template.spec.containers[name="c"].image' in other
+    wrong = server_side(server, manifest.replace("replicas", "replica"), code=1)
+    assert ".spec.replica: field not declared in schema" in wrong
+
+
+def test_kubectl_diff_shows_what_an_apply_would_change(server: Running) -> None:
+    manifest = deployment("two")
+    server_side(server, manifest)
+    assert kubectl(server, "diff", "--server-side", "-f", "-", stdin=manifest) == ""
+    changed = manifest.replace("busybox", "busybox:2")
+    shown = kubectl(server, "diff", "--server-side", "-f", "-", stdin=changed, code=1)
+    assert "-      - image: busybox\n" in shown and "+      - image: busybox:2\n" in shown
+    assert kubectl(server, "get", "deploy", "two", "-o", "jsonpath={..image}") == "busybox"
+
+
+def test_kubectl_shows_managed_fields_on_request(server: Running) -> None:
+    kubectl(server, "create", "configmap", "owned", "--from-literal=a=b")
+    assert "managedFields" not in kubectl(server, "get", "cm", "owned", "-o", "yaml")
+    shown = json.loads(kubectl(server, "get", "cm", "owned", "-o", "json", "--show-managed-fields"))
+    assert owned(shown) == {("kubectl-create", "Update", ""): {"f:data": {".": {}, "f:a": {}}}}
+
+
+def test_kubectl_moves_from_client_side_to_server_side_and_back(server: Running) -> None:
+    manifest = deployment("three")
+    kubectl(server, "apply", "-f", "-", stdin=manifest)
+    server_side(server, manifest.replace("replicas: 3", "replicas: 4"))
+    shown = json.loads(kubectl(server, "get", "deploy", "three", "-o", "json", "--show-managed-fields"))
+    assert shown["spec"]["replicas"] == 4
+    assert ("kubectl", "Apply", "") in owned(shown)
+    assert ("kubectl-client-side-apply", "Update", "") not in owned(shown)
+    assert "configured" in kubectl(server, "apply", "-f", "-", stdin=manifest)
+    assert kubectl(server, "get", "deploy", "three", "-o", "jsonpath={.spec.replicas}") == "3"
 
 
 def test_discovery_and_schemas(server: Running) -> None:

@@ -109,20 +109,13 @@ def test_decisions_see_the_pods_whose_binding_is_on_its_way() -> None:
     assert sorted(each["target"]["name"] for each in api.bound) == ["n1", "n1", "n2", "n2"]
 
 
-def test_a_refused_binding_backs_off_and_frees_the_node() -> None:
-    api, made = Api(conflict), cluster("n1")
-    made.pod_added(pod("p", cpu="1"))
-    queued = made.queue.get("default/p")
-    assert queued is not None
-    asyncio.run(drive(api, made, lambda: queued.place is Place.BACKOFF))
-    assert not made.columns.pods
+def nonsense(_: Request) -> Response:
+    return Response(200, content=b"<html>no JSON</html>")
 
 
-def test_a_binding_that_fails_as_nobody_foresaw_backs_off_like_any_other() -> None:
-    def nonsense(_: Request) -> Response:
-        return Response(200, content=b"<html>no JSON</html>")
-
-    api, made = Api(nonsense), cluster("n1")
+@pytest.mark.parametrize("bind", [conflict, nonsense])
+def test_a_failed_binding_backs_off_and_frees_the_node(bind: Bind) -> None:
+    api, made = Api(bind), cluster("n1")
     made.pod_added(pod("p", cpu="1"))
     queued = made.queue.get("default/p")
     assert queued is not None

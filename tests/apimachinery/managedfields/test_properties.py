@@ -120,18 +120,6 @@ def test_any_sequence_of_writes_agrees_with_the_model(
         assert owned_keys(live) == model.owned
 
 
-@given(STEPS, NAMES, DATA)
-def test_an_apply_twice_is_an_apply_once(
-    steps: list[tuple[str, str, dict[str, str], bool]], name: str, data: dict[str, str]
-) -> None:
-    live = start()
-    for taken in steps:
-        live = step(live, *taken)
-    once = manager.apply(write(name), live, config_map(data), force=True)
-    twice = manager.apply(write(name), once, config_map(data), force=False)
-    assert twice == once
-
-
 @given(DATA, DATA)
 def test_appliers_of_disjoint_fields_never_conflict(one: dict[str, str], other: dict[str, str]) -> None:
     disjoint = {f"other-{key}": value for key, value in other.items()}
@@ -143,7 +131,7 @@ def test_appliers_of_disjoint_fields_never_conflict(one: dict[str, str], other: 
 
 
 @given(STEPS, NAMES, DATA)
-def test_a_forced_apply_sets_its_fields_and_owns_them(
+def test_a_forced_apply_sets_and_owns_its_fields_and_is_idempotent(
     steps: list[tuple[str, str, dict[str, str], bool]], name: str, data: dict[str, str]
 ) -> None:
     live = start()
@@ -155,6 +143,7 @@ def test_a_forced_apply_sets_its_fields_and_owns_them(
     mine = [own.fields for who, own in known.items() if (who.name, who.operation) == (name, "Apply")]
     claimed = fieldset.difference(walk.fields_of(CONFIG_MAP, config_map(data)), manager.STRIPPED)
     assert mine == ([claimed] if claimed else [])
+    assert manager.apply(write(name), new, config_map(data), force=False) == new
 
 
 VALUES = st.recursive(

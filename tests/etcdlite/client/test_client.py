@@ -107,22 +107,13 @@ def test_nobody_there() -> None:
     asyncio.run(main())
 
 
-def test_a_write_whose_response_is_lost_is_not_repeated() -> None:
-    async def story(client: EtcdClient, member: Member) -> None:
-        member.failures["Put"] = [(grpc.StatusCode.UNAVAILABLE, "etcdserver: request timed out")]
-        with pytest.raises(OutcomeUnknown, match="request timed out"):
-            await client.put(b"k", b"v")
-        assert member.calls == ["Put"]
-
-    play(story)
-
-
-def test_a_member_that_stops_may_have_begun_the_write() -> None:
-    """A stopping member gives this error for every pending write, even if other members already have it."""
+@pytest.mark.parametrize("error", ["request timed out", "server stopped"])
+def test_a_write_that_may_have_begun_is_not_repeated(error: str) -> None:
+    """A stopping member fails every pending write, even if other members already have it."""
 
     async def story(client: EtcdClient, member: Member) -> None:
-        member.failures["Put"] = [(grpc.StatusCode.UNAVAILABLE, "etcdserver: server stopped")]
-        with pytest.raises(OutcomeUnknown):
+        member.failures["Put"] = [(grpc.StatusCode.UNAVAILABLE, f"etcdserver: {error}")]
+        with pytest.raises(OutcomeUnknown, match=error):
             await client.put(b"k", b"v")
         assert member.calls == ["Put"]
 

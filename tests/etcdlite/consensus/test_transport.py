@@ -103,14 +103,6 @@ async def up(pair: Pair) -> AsyncIterator[Pair]:
 ME, YOU = Identity(5, NodeId(1)), Identity(5, NodeId(2))
 
 
-def test_messages_arrive() -> None:
-    async def test() -> None:
-        async with up(Pair(ME, YOU)) as pair:
-            await pair.deliver()
-
-    run(test)
-
-
 @pytest.mark.parametrize(
     "other", [Identity(6, NodeId(2)), Identity(5, NodeId(3))], ids=["another cluster", "another member"]
 )

@@ -123,23 +123,14 @@ def test_an_older_segment_may_go_while_its_entries_were_replaced(disk: Disk) -> 
     assert reopen(disk, 400)[1].entries == [entry(6, 2)]
 
 
-def test_a_missing_segment_is_named(disk: Disk) -> None:
+@pytest.mark.parametrize(("segment", "message"), [(0, "are missing"), (1, "segment 1 is missing")])
+def test_a_missing_segment_is_named(disk: Disk, segment: int, message: str) -> None:
     wal = make(disk, segment_bytes=200)
     for i in range(1, 20):
         wal.append([entry(i)], hard(), None)
     wal.close()
-    disk.remove(f"{FOLDER}/{disk.list(FOLDER)[1]}")
-    with pytest.raises(WalCorrupt, match="segment 1 is missing"):
-        reopen(disk)
-
-
-def test_the_first_segment_gone_too_early_is_damage(disk: Disk) -> None:
-    wal = make(disk, segment_bytes=200)
-    for i in range(1, 20):
-        wal.append([entry(i)], hard(), None)
-    wal.close()
-    disk.remove(f"{FOLDER}/{disk.list(FOLDER)[0]}")
-    with pytest.raises(WalCorrupt, match="are missing"):
+    disk.remove(f"{FOLDER}/{disk.list(FOLDER)[segment]}")
+    with pytest.raises(WalCorrupt, match=message):
         reopen(disk)
 
 

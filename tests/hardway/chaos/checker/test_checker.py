@@ -28,23 +28,12 @@ EXAMPLES = settings(max_examples=60)
 
 @EXAMPLES
 @given(SEEDS)
-def test_right_histories_are_accepted(seed: int) -> None:
-    assert check_history(etcd.simulate(seed)) == []
-
-
-@EXAMPLES
-@given(SEEDS)
-def test_a_history_survives_its_file(seed: int) -> None:
+def test_a_right_history_survives_its_file_and_is_accepted(seed: int) -> None:
     history = etcd.simulate(seed)
     assert histories.from_json(json.loads(json.dumps(histories.to_json(history)))) == history
-
-
-@EXAMPLES
-@given(SEEDS)
-def test_a_log_of_bare_values_will_do(seed: int) -> None:
-    history = etcd.simulate(seed)
-    history.log = [_bare(event) for event in history.log]
     assert check_history(history) == []
+    history.log = [_bare(event) for event in history.log]
+    assert check_history(history) == [], "a log of bare values will do"
 
 
 def _bare(event: Event) -> Event:
