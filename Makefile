@@ -55,13 +55,14 @@ LISTED := $(if $(SKIPS),--skips=$(SKIPS))
 PYTEST := $(BIN)/pytest -q $(LISTED)
 TWO    := -n 2 --dist loadfile
 
-test: verify $(TESTS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
-	@echo "The quick tests and those on a cluster run side by side. Each reports when it is done."
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target test-quick test-core
+# The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
+test: $(TESTS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
+	@echo "The static checks and the quick tests run beside those on a cluster. Each reports when it is done."
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target verify test-core test-quick
 
-# The tests on the cluster mostly wait, so the quick ones run meanwhile.
+# Many quick tests wait for a daemon or a timeout, so it takes three workers to fill two cores.
 test-quick: $(TESTS)
-	@$(PYTEST) $(TWO) --part quick
+	@$(PYTEST) -n 3 --dist loadfile --part quick
 
 test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
