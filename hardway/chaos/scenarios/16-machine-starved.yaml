@@ -1,7 +1,7 @@
 name: machine-starved
 title: The machine has almost no CPU for the cluster, and then a little
 why: |
-  With a fiftieth of a core, checks fail, connections time out and leaders lose their leases. Each of these makes
+  With a fiftieth of a core, checks fail, connections time out and leases run out. Each of these makes
   more work. The cluster must come back all the same, on the quarter of a core that it has from then on.
 length: 41s
 workload: {storeClients: 1, apiWriters: 1, replicas: 2, toleration: 30s, pause: 1s}
