@@ -28,7 +28,10 @@ class World:
 
     def __init__(self, tmp_path: Path) -> None:
         self.root = tmp_path
-        self.config = KubeletConfig(static_pod_path=str(tmp_path / "manifests"))
+        # The machine's disk may be nearly full. That must neither evict a pod nor remove an image.
+        self.config = KubeletConfig(
+            static_pod_path=str(tmp_path / "manifests"), eviction_hard={}, image_gc_high=100
+        )
         self.api = MemoryApi()
         self.runtime = FakeRuntime(RealClock().now, pullable={"pullable:1"})
         self.runtime.add_images(["busybox:1.36"])
