@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Container
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
@@ -21,6 +22,7 @@ from tests.kubelet.api import MemoryApi
 
 NODE = "/api/v1/nodes/worker-0"
 DEADLINE = 30.0  # seconds for a scenario
+DISK = SimpleNamespace(total=100 << 30, used=50 << 30, free=50 << 30)  # the machine's may be nearly full
 
 
 class World:
@@ -28,10 +30,7 @@ class World:
 
     def __init__(self, tmp_path: Path) -> None:
         self.root = tmp_path
-        # The machine's disk may be nearly full. That must neither evict a pod nor remove an image.
-        self.config = KubeletConfig(
-            static_pod_path=str(tmp_path / "manifests"), eviction_hard={}, image_gc_high=100
-        )
+        self.config = KubeletConfig(static_pod_path=str(tmp_path / "manifests"))
         self.api = MemoryApi()
         self.runtime = FakeRuntime(RealClock().now, pullable={"pullable:1"})
         self.runtime.add_images(["busybox:1.36"])
@@ -81,8 +80,9 @@ class World:
 
     async def play(self, scenario: Callable[[World], Awaitable[None]]) -> None:
         """Run a scenario. The kubelet neither makes nor removes cgroups of the machine."""
-        with mock.patch.multiple(
-            cgroups, apply=lambda *_: None, sweep=lambda _, keep: self.sweeps.append(keep)
+        with (
+            mock.patch.multiple(cgroups, apply=lambda *_: None, sweep=lambda _, keep: self.sweeps.append(keep)),
+            mock.patch("shutil.disk_usage", lambda _: DISK),
         ):
             await self._play(scenario)
 
