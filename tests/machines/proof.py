@@ -23,6 +23,7 @@ from typing import Any
 
 import yaml
 
+from deploy.plan.configs import SHARED_DISK
 from hardway.chaos.checker.checks import check_history, explain
 from hardway.chaos.checker.history import from_json
 from tests.machines.world import World, machines
@@ -181,7 +182,7 @@ def main() -> int:
         {"name": name, "role": name.partition("-")[0], "machine": f"ssh://root@{address}"}
         for name, address in ADDRESSES.items()
     ]
-    topology: dict[str, Any] = {"name": "far", "network": NETWORK, "hosts": hosts}
+    topology: dict[str, Any] = {"name": "far", "network": NETWORK, "hosts": hosts, "kubelet": SHARED_DISK}
     if options.etcd:
         topology["units"] = {"etcdlite": {"exec": "etcd"}}
     with tempfile.TemporaryDirectory() as folder, machines(ADDRESSES) as world:
