@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import platform
+import shutil
 import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -35,6 +36,7 @@ from pki.certs import Profile, Usage
 BOOT_TIMEOUT = 120.0
 FAILURES = 3  # in a row; then a host will not boot
 COPY_TIMEOUT = 600.0
+FREE_PERCENT = 16  # the kubelet's default for imagefs.available, and room for what the hosts will write
 
 
 def topology_of(state: State) -> Topology:
@@ -63,6 +65,9 @@ def run(state: State, programs: Sequence[Path], say: Callable[[str], None]) -> N
     described = topology_of(state)
     trees = _preflight(state, described)
     state.make()
+    disk = shutil.disk_usage(state.root)
+    if warning := disk_warning(disk.free, disk.total):
+        say(warning)
     shared = state.root / layout.SHARED
     shared.mkdir(exist_ok=True)
     (shared / "format").write_text(layout.FORMAT)
@@ -78,6 +83,16 @@ def run(state: State, programs: Sequence[Path], say: Callable[[str], None]) -> N
     deadline = time.monotonic() + BOOT_TIMEOUT
     for host in described.hosts:
         _wait(BareHost(state, host.name), deadline)
+
+
+def disk_warning(free: int, total: int) -> str:
+    """The hosts share the machine's disk, and the guides leave the eviction thresholds at their defaults."""
+    if free * 100 >= FREE_PERCENT * total:
+        return ""
+    return (
+        f"warning: only {free * 100 // total} % of the disk are free. A kubelet may report DiskPressure, "
+        "and then it runs no pod. docs/bare.md has the flags that prevent this."
+    )
 
 
 def _preflight(state: State, described: Topology) -> dict[str, Path]:

@@ -32,6 +32,9 @@ class OnJumpbox(clients.Kubectl):
 
 
 def follow_the_page(hosts: Hosts) -> None:
+    (for_a_full_disk,) = re.findall(r"--eviction-hard.*", (ROOT / "docs/bare.md").read_text())
+    for host in ("server", *WORKERS):
+        hosts.sh(host, f"echo 'KUBELET_EXTRA_ARGS={for_a_full_disk}' > /etc/default/kubelet")
     (commands,) = re.findall(r"```bash\n(.*?)```", (ROOT / "docs/kubeadm.md").read_text(), re.S)
     hosts.sh("jumpbox", commands + SETTLED, timeout=1200)
 

@@ -18,6 +18,7 @@ END
  cgroupDriver: systemd, containerRuntimeEndpoint: "unix:///var/run/containerd/containerd.sock",
  tlsCertFile: /var/lib/kubelet/kubelet.crt, tlsPrivateKeyFile: /var/lib/kubelet/kubelet.key,
  authentication: {x509: {clientCAFile: /var/lib/kubelet/ca.crt}},
+ evictionHard: {memory.available: 100Mi}, imageGCHighThresholdPercent: 100,
  maxPods: 16, runtimeRequestTimeout: 15m, memorySwap: {swapBehavior: NoSwap}}
 END
     service "$node" kubelet 'Type=notify\n[Unit]\nRequires=containerd.service\nAfter=containerd.service' \
