@@ -81,7 +81,9 @@ class World:
     async def play(self, scenario: Callable[[World], Awaitable[None]]) -> None:
         """Run a scenario. The kubelet neither makes nor removes cgroups of the machine."""
         with (
-            mock.patch.multiple(cgroups, apply=lambda *_: None, sweep=lambda _, keep: self.sweeps.append(keep)),
+            mock.patch.multiple(
+                cgroups, apply=lambda *_: None, sweep=lambda _, keep: self.sweeps.append(keep)
+            ),
             mock.patch("shutil.disk_usage", lambda _: DISK),
         ):
             await self._play(scenario)
