@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from apimachinery import errors
+from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.discovery import Surface, discover
 from kubeclient.resources import DEPLOYMENTS, GVR, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS
-from kubeclient.rest import RestClient
+from kubeclient.rest import RestClient, retry_on_conflict
 
 _KNOWN = {
     (gvr.group, gvr.kind): gvr for gvr in (DEPLOYMENTS, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS)
@@ -45,7 +46,12 @@ class ScaleTargets:
                 raise NoScale(f"{gvr.qualified} has no scale") from error
             raise
 
-    async def set(self, gvr: GVR, scale: Object, replicas: int) -> Object:
-        """Write the wanted number with the resourceVersion that was read."""
-        wanted = {**scale, "spec": {**(scale.get("spec") or {}), "replicas": replicas}}
-        return await self._client.update(gvr, wanted, subresource="scale")
+    async def set(self, gvr: GVR, scale: Object, replicas: int) -> None:
+        """Write the wanted number. A conflict is retried, since the target's status changes all the time."""
+
+        async def attempt() -> None:
+            latest = await self._client.get(gvr, o.name(scale), o.namespace(scale), subresource="scale")
+            wanted = {**latest, "spec": {**o.spec(latest), "replicas": replicas}}
+            await self._client.update(gvr, wanted, subresource="scale")
+
+        await retry_on_conflict(attempt)

@@ -210,7 +210,7 @@ class HorizontalPodAutoscalerController(Controller):
     async def _rescale(
         self, hpa: Object, gvr: GVR, scale: Object, wanted: int, reason: str, status: Object
     ) -> Object:
-        """Set the size if it differs. The update carries the resourceVersion that was read."""
+        """Set the size if it differs."""
         current = int(o.spec(scale).get("replicas") or 0)
         if wanted == current:
             return {**status, "desiredReplicas": wanted}
