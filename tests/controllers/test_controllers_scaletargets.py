@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
+from apimachinery import errors
 from controllers.scaletargets import ScaleTargets
 from kubeclient.resources import DEPLOYMENTS
 from kubeclient.rest import RestClient
@@ -22,3 +25,12 @@ def test_a_target_that_has_changed_since_it_was_read_is_scaled() -> None:
             assert (await client.get(gvr, "web", namespace))["spec"]["replicas"] == 3
 
     run(scenario())
+
+
+def test_a_conflict_is_retried_with_the_latest_version() -> None:
+    scales = [{"metadata": {"name": "web", "resourceVersion": version}} for version in ("1", "2")]
+    client = AsyncMock(RestClient)
+    client.get.side_effect = scales
+    client.update.side_effect = [errors.conflict("apps", "deployments", "web", "modified"), {}]
+    run(ScaleTargets(client).set(DEPLOYMENTS, scales[0], 3))
+    client.update.assert_awaited_with(DEPLOYMENTS, scales[1] | {"spec": {"replicas": 3}}, subresource="scale")
