@@ -1,4 +1,4 @@
-"""What `hardway bare up` says about the machine."""
+"""`hardway bare up` warns of a nearly full disk."""
 
 from __future__ import annotations
 
