@@ -17,6 +17,7 @@ from typing import Any
 from apimachinery import errors
 from apimachinery.scheme import Scheme
 from apiserver import options
+from apiserver.addresses import external_address
 from apiserver.admission import plugins
 from apiserver.admission.podsecurity import configuration as podsecurity
 from apiserver.admission.podsecurity.policy import NO_DEFAULTS
@@ -302,7 +303,7 @@ class Server:
         found = discovery.Discovery(
             self.scheme,
             reviews.EXTRAS,
-            f"{values.advertise_address or values.bind_address}:{values.secure_port}",
+            external_address(values),
             options.unlisted(values.runtime_config),
         )
         openapi = OpenApi(self.scheme, found.group_versions, reviews.EXTRAS)
@@ -367,11 +368,12 @@ class Server:
 
     def _key_documents(self) -> tuple[Any, Any, int]:
         issuer = self.values.service_account_issuer[0]
+        own_url = f"https://{external_address(self.values)}/openid/v1/jwks"
         keys = tokens.key_set(self.token_keys.all())
         return (
             {
                 "issuer": issuer,
-                "jwks_uri": self.values.service_account_jwks_uri or f"{issuer}/openid/v1/jwks",
+                "jwks_uri": self.values.service_account_jwks_uri or own_url,
                 "response_types_supported": ["id_token"],
                 "subject_types_supported": ["public"],
                 "id_token_signing_alg_values_supported": sorted({key["alg"] for key in keys["keys"]}),
@@ -570,6 +572,7 @@ def main(argv: Sequence[str]) -> int:
             print(f"kube-apiserver: {text}", file=sys.stderr)
         return 2
     log.setup("apiserver", values.v)
+    options.complete(values)
     for note in options.warnings(values):
         logger.warning("%s", note)
     started = time.monotonic()

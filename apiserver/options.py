@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
+from apiserver import addresses
 from componentbase import ciphers, commonflags, gates, wellknown
 from componentbase.flags import Flags
 from componentbase.version import VERSION_LINE
@@ -98,7 +99,6 @@ def _not_implemented(out: Flags) -> None:
     out.ignore("the API servers find each other by leases", "apiserver-count=1")
     out.ignore("extension API servers are reached at their endpoints", "enable-aggregator-routing=true|true")
     out.ignore("objects are stored as JSON", "storage-media-type=application/json|application/json")
-    out.ignore("no URL is made from it", "external-hostname=")
     out.refuse(
         """admission-control= aggregator-reject-forwarding-redirect=true authorization-policy-file=
         coordinated-leadership-lease-duration=15s coordinated-leadership-renew-deadline=10s
@@ -194,7 +194,12 @@ def _apis(out: Flags) -> None:
 
 
 def _serving(out: Flags) -> None:
-    out.string("advertise-address", "", "The address at which other hosts reach this server.")
+    out.string(
+        "advertise-address",
+        "",
+        "Where other hosts reach this server (default: --bind-address, or the default route's).",
+    )
+    out.string("external-hostname", "", "The host in URLs of this server (default: --advertise-address).")
     out.string("bind-address", "0.0.0.0", "Address to listen on.")
     out.integer("secure-port", wellknown.API_PORT, "Port to listen on.")
     out.integer("http2-max-streams-per-connection", 0, "Maximum of requests on one connection; 0 means 1000.")
@@ -266,7 +271,7 @@ def _tokens(out: Flags) -> None:
         True,
         "Issue pod tokens for a year, for programs that read them only once.",
     )
-    out.string("service-account-jwks-uri", "", "URL of the public keys (default: below the issuer).")
+    out.string("service-account-jwks-uri", "", "URL of the public keys (default: at --external-hostname).")
     out.boolean("enable-bootstrap-token-auth", False, "Accept bootstrap tokens, with which new nodes join.")
     out.string("token-auth-file", "", 'File of bearer tokens, with lines token,user,uid,"group1,group2".')
     out.string("authentication-config", "", "AuthenticationConfiguration file, for tokens of other issuers.")
@@ -360,9 +365,21 @@ def check(values: Any) -> list[str]:
     return [*wrong, *_gate_flaws(values.feature_gates), *_api_flaws(values.runtime_config)]
 
 
+def complete(values: Any) -> None:
+    """Fill in the defaults that depend on the machine or on other flags. The flags must be valid."""
+    values.advertise_address = addresses.choose_advertise_address(
+        values.advertise_address, values.bind_address
+    )
+
+
 def warnings(values: Any) -> list[str]:
     """Lines for the log about settings that are accepted, but may not do what was meant."""
     found = gates.notes(gates.parse(values.feature_gates))
+    if not values.advertise_address:
+        found.append(
+            "Unable to find suitable network address: there is no default route. "
+            "Without --advertise-address the Service kubernetes has no endpoint"
+        )
     if not (values.service_account_signing_key_file or values.service_account_signing_endpoint):
         found.append(
             "--service-account-signing-key-file and --service-account-issuer are required flags: "
