@@ -36,16 +36,21 @@ class LogOptions:
 
 
 class Filter:
-    """Selects and formats log lines for one request. `done` is true when the byte limit is reached."""
+    """Selects and formats log lines for one request. `done` is true at the limit of bytes or lines."""
 
     def __init__(self, options: LogOptions) -> None:
         self._options = options
         self._left = options.limit
         self._fresh = True
-        self.done = False
+        # The file may have grown since its tail was found. Only a follower gets the new lines.
+        self._lines_left = None if options.follow else options.tail
+        self.done = self._lines_left == 0
 
     def feed(self, line: bytes) -> bytes:
         """The bytes to send for one line, which is given without its newline."""
+        if self._lines_left is not None:
+            self._lines_left -= 1
+            self.done = self._lines_left == 0
         parts = line.split(b" ", 3)
         if len(parts) < 4 or parts[2][:1] not in (b"F", b"P"):
             return b""
@@ -65,7 +70,7 @@ class Filter:
             return out
         out = out[: self._left]
         self._left -= len(out)
-        self.done = self._left <= 0
+        self.done = self.done or self._left <= 0
         return out
 
 
@@ -91,25 +96,20 @@ def parse_time(text: str) -> float:
     return seconds
 
 
-def tail_offset(path: Path, lines: int) -> int:
-    """The offset at which the last `lines` lines begin. Blocking."""
-    with path.open("rb") as file:
-        end = position = file.seek(0, os.SEEK_END)
-        if lines <= 0:
-            return end
-        found = 0
-        while position > 0:
-            size = min(BLOCK, position)
-            position -= size
-            file.seek(position)
-            block = file.read(size)
-            at = len(block)
-            while (at := block.rfind(b"\n", 0, at)) >= 0:
-                # The newline at the end of the file belongs to the last line, so it is not counted.
-                if position + at + 1 < end:
-                    found += 1
-                    if found == lines:
-                        return position + at + 1
+def tail_offset(descriptor: int, lines: int, end: int | None = None) -> int:
+    """The offset at which the last `lines` complete lines before `end` begin. Blocking."""
+    position = os.fstat(descriptor).st_size if end is None else end
+    newlines = 0
+    while position > 0:
+        size = min(BLOCK, position)
+        position -= size
+        block = os.pread(descriptor, size, position)
+        at = len(block)
+        while (at := block.rfind(b"\n", 0, at)) >= 0:
+            # Each line of the tail ends in a newline. One more ends the line before the tail.
+            newlines += 1
+            if newlines > lines:
+                return position + at + 1
     return 0
 
 
@@ -119,13 +119,13 @@ async def read_log(path: Path, options: LogOptions, running: Callable[[], bool])
     With `follow`, continue until `running` returns false and everything has been read.
     """
     try:
-        offset = 0 if options.tail is None else await asyncio.to_thread(tail_offset, path, options.tail)
         file = await asyncio.to_thread(path.open, "rb", 0)
     except OSError as error:
         raise LogError(f"failed to try resolving symlinks in path {str(path)!r}: {error.strerror}") from error
     selected, rest = Filter(options), b""
     try:
-        file.seek(offset)
+        if options.tail is not None:
+            file.seek(await asyncio.to_thread(tail_offset, file.fileno(), options.tail))
         if options.follow:
             yield b""  # the client gets the headers although the container is silent
         while not selected.done:

@@ -195,13 +195,22 @@ def _open(directory: int, path: str) -> int | None:
         os.close(descriptor)
 
 
+async def _blocks(file: int, tail: int | None) -> AsyncIterator[bytes]:
+    """The present content of a file, or its last `tail` lines. What is written meanwhile is left out."""
+    if tail == 0:
+        return
+    end = (await asyncio.to_thread(os.fstat, file)).st_size
+    # The last byte belongs to the last line, whether it is a newline or not.
+    position = 0 if tail is None else await asyncio.to_thread(tail_offset, file, tail - 1, end - 1)
+    while block := await asyncio.to_thread(os.pread, file, min(BLOCK, end - position), position):
+        position += len(block)
+        yield block
+
+
 async def _lines(file: int, query: Query) -> AsyncIterator[bytes]:
     """The lines of a file in the requested time range. Lines without a time belong to the line before."""
-    path = Path(safepaths.by_descriptor(file))
-    if query.tail is not None:
-        os.lseek(file, await asyncio.to_thread(tail_offset, path, query.tail), os.SEEK_SET)
     rest, wanted = b"", query.since is None
-    while block := await asyncio.to_thread(os.read, file, BLOCK):
+    async for block in _blocks(file, query.tail):
         if query.since is None and query.until is None:
             yield block
             continue

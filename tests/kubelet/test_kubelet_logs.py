@@ -100,3 +100,24 @@ def test_following_a_silent_container_begins_at_once(tmp_path: Path) -> None:
             return await anext(read_log(tmp_path / "0.log", LogOptions(follow=True), lambda: True))
 
     assert asyncio.run(first()) == b""
+
+
+@pytest.mark.parametrize(("tail", "expected"), [(0, b""), (1, b"four\n"), (3, b"three\nfour\n")])
+def test_the_tail_of_a_growing_log_has_no_further_lines(path: Path, tail: int, expected: bytes) -> None:
+    later = [b"2026-01-01T00:00:05Z stdout F five\n"] * 3
+
+    def write_more() -> bool:
+        with path.open("ab") as file:
+            file.write(later.pop() if later else b"")
+        return True
+
+    async def collect() -> bytes:
+        return b"".join([piece async for piece in read_log(path, LogOptions(tail=tail), write_more)])
+
+    assert asyncio.run(collect()) == expected
+
+
+def test_a_line_that_is_still_being_written_is_not_in_the_tail(path: Path) -> None:
+    path.write_bytes(path.read_bytes() + b"2026-01-01T00:00:05Z stdout F fi")
+    assert read(path, tail=1) == b"four\n"
+    assert read(path, tail=0) == b""
