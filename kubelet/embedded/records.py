@@ -10,6 +10,7 @@ here block only briefly.
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import shutil
 from dataclasses import dataclass
@@ -123,6 +124,17 @@ class Container(Record):
     @property
     def log(self) -> str:
         return str(self.about["log"])
+
+    @functools.cached_property
+    def user(self) -> pb.ContainerUser | None:
+        """The identity of the first process of a started container. None if the runtime could not set it."""
+        process = self.read(detach.SPEC).get("process", {})
+        if process.get("uid") is None:
+            return None
+        linux = pb.LinuxContainerUser(
+            uid=process["uid"], gid=process["gid"], supplemental_groups=process["groups"]
+        )
+        return pb.ContainerUser(linux=linux)
 
     @property
     def started_at(self) -> int:

@@ -310,6 +310,7 @@ class EmbeddedRuntime:
             annotations=container.config.annotations,
             mounts=container.config.mounts,
             log_path=container.log,
+            user=container.user if container.started else None,
         )
         if (exited := container.exited) is not None:
             status.exit_code, status.finished_at = exited.code, exited.at

@@ -224,6 +224,8 @@ def _annotations(
         observed.POD_GRACE: str(grace_period(pod)),
         observed.RESOURCES: orjson.dumps(container.get("resources") or {}).decode(),
     }
+    if pod["spec"].get("resources"):
+        annotations[observed.POD_LIMITS] = orjson.dumps(resources.of_pod(pod["spec"], "limits")).decode()
     if round:
         annotations[observed.ROUND] = str(round)
     pre_stop = (container.get("lifecycle") or {}).get("preStop")

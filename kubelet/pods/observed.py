@@ -26,6 +26,7 @@ MESSAGE_POLICY = "io.kubernetes.container.terminationMessagePolicy"
 POD_GRACE = "io.kubernetes.pod.terminationGracePeriod"
 PRE_STOP = "io.kubernetes.container.preStopHandler"
 RESOURCES = "io.kubernetes.container.resources"
+POD_LIMITS = "hardway.dev/pod-limits"  # the pod-level limits when the container was created
 ROUND = "hardway.dev/round"  # how often the pod had restarted all its containers before this one
 
 CREATED, RUNNING, EXITED, UNKNOWN = "created", "running", "exited", "unknown"
@@ -35,6 +36,15 @@ _STATES = {
     pb.CONTAINER_EXITED: EXITED,
     pb.CONTAINER_UNKNOWN: UNKNOWN,
 }
+
+
+@dataclass(frozen=True, slots=True)
+class User:
+    """The identity with which the runtime started a container's first process."""
+
+    uid: int
+    gid: int
+    groups: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +67,8 @@ class ContainerView:
     image_ref: str = ""
     log_path: str = ""
     annotations: Mapping[str, str] = field(default_factory=dict)
+    user: User | None = None
+    """None if the runtime does not report it, like containerd before 2.0."""
     unhealthy: bool = False
     """True if a probe had it killed. This and `outdated` are set by `restarts.marked`."""
     outdated: bool = False
@@ -144,7 +156,15 @@ def container_view(sandbox_id: str, status: pb.ContainerStatus) -> ContainerView
         image_ref=status.image_ref,
         log_path=status.log_path,
         annotations=annotations,
+        user=_reported_user(status),
     )
+
+
+def _reported_user(status: pb.ContainerStatus) -> User | None:
+    if not status.user.HasField("linux"):
+        return None
+    linux = status.user.linux
+    return User(linux.uid, linux.gid, tuple(linux.supplemental_groups))
 
 
 def sandbox_view(status: pb.PodSandboxStatus) -> SandboxView:

@@ -13,9 +13,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+import orjson
+
 from apimachinery import quota
-from kubelet.pods.observed import RUNNING, PodView
-from kubelet.pods.resources import every_container, milli, pod_limit
+from kubelet.pods.observed import POD_LIMITS, RUNNING, ContainerView, PodView
+from kubelet.pods.resources import every_container, milli, of_pod, pod_limit
 from kubelet.pods.spec import Container
 
 PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
@@ -46,14 +48,27 @@ def amounts(resources: Resources) -> dict[tuple[str, str], int]:
     }
 
 
-def _restarts(container: Container, given: Resources) -> bool:
-    """True if a changed resource has the resize policy RestartContainer."""
-    policies = {
-        policy["resourceName"]: policy["restartPolicy"] for policy in container.get("resizePolicy") or []
-    }
-    old, new = amounts(given), amounts(container.get("resources") or {})
-    changed = {key[1] for key in {*old, *new} if old.get(key) != new.get(key)}
-    return any(policies.get(name) == "RestartContainer" for name in changed)
+def _effective_amounts(own: Resources, pod_limits: Mapping[str, str]) -> dict[tuple[str, str], int]:
+    """The `amounts` that hold for a container. Where it has no limit of its own, it has that of its pod."""
+    inherited = {("limits", name): milli(value) for name, value in pod_limits.items()}
+    return inherited | {key: amount for key, amount in amounts(own).items() if amount}
+
+
+def _needs_restart(
+    spec: Mapping[str, Any], container: Container, current: ContainerView, given: Actuated
+) -> bool:
+    """True if a resource with the resize policy RestartContainer differs from what the container has."""
+    policies = container.get("resizePolicy") or ()
+    fixed = {policy["resourceName"] for policy in policies if policy["restartPolicy"] == "RestartContainer"}
+    if not fixed:
+        return False
+    # `given.pod` changes only when the whole resize is done. By it alone, a container that has just been
+    # restarted would be restarted again.
+    annotation = current.annotations.get(POD_LIMITS)
+    pod_limits = orjson.loads(annotation) if annotation else given.pod.get("limits") or {}
+    old = _effective_amounts(given.containers[current.id], pod_limits)
+    new = _effective_amounts(container.get("resources") or {}, of_pod(spec, "limits"))
+    return any(old.get(key) != new.get(key) for key in {*old, *new} if key[1] in fixed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +99,9 @@ def compute_resizes(spec: Mapping[str, Any], view: PodView, given: Actuated) -> 
         if current is None or current.state != RUNNING or current.id not in given.containers:
             continue
         wanted, held = container.get("resources") or {}, given.containers[current.id]
-        if all_of_them or amounts(wanted) != amounts(held):
-            out.append(Resize(current.id, current.name, wanted, _restarts(container, held)))
+        restart = _needs_restart(spec, container, current, given)
+        if all_of_them or restart or amounts(wanted) != amounts(held):
+            out.append(Resize(current.id, current.name, wanted, restart))
     return out
 
 

@@ -211,6 +211,9 @@ def _container_status(
     status["resources"] = dict(facts.given.containers.get(current.id, container.get("resources") or {}))
     if requests := (container.get("resources") or {}).get("requests"):
         status["allocatedResources"] = requests
+    if user := current.user:
+        groups = {"supplementalGroups": list(user.groups)} if user.groups else {}
+        status["user"] = {"linux": {"uid": user.uid, "gid": user.gid, **groups}}
     if current.state == RUNNING:
         _while_running(status, container, current, facts, init=init)
     elif current.state == EXITED:

@@ -338,3 +338,21 @@ def test_a_container_reads_its_own_limits_and_cannot_change_them(tmp_path: Path)
         assert {line.rpartition(":")[2] for line in lines.splitlines()} == {"/"}
 
     embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
+
+
+@pytest.mark.needs("root")
+def test_the_reported_user_is_that_of_the_process(live: Callable[[Scenario], None], tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        config = alone("sleep", "1000")
+        config.linux.security_context.run_as_user.value = 1234
+        config.linux.security_context.supplemental_groups.append(77)
+        _, container = await running(runtime, tmp_path, config)
+        status = await runtime.container_status(container)
+        assert status.HasField("user") == runtime.privileges.identities
+        if runtime.privileges.identities:
+            user = status.user.linux
+            seen = await said(runtime, container, "cat", "/proc/1/status")
+            assert (user.uid, user.gid, user.supplemental_groups) == (1234, 0, [0, 77])
+            assert all(line in seen for line in ("Uid:\t1234\t", "Gid:\t0\t", "Groups:\t0 77"))
+
+    live(scenario)

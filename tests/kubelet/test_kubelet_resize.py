@@ -137,3 +137,26 @@ def test_a_memory_limit_is_not_lowered_below_the_usage(play: Play, monkeypatch: 
         assert limit(world) == 20
 
     play(scenario)
+
+
+def test_a_pod_level_limit_restarts_the_containers_that_inherit_it_and_ask_for_that(play: Play) -> None:
+    def restart_for(resource: str) -> list[dict[str, str]]:
+        return [{"resourceName": resource, "restartPolicy": "RestartContainer"}]
+
+    async def scenario(world: World) -> None:
+        containers = [
+            container("inherits", resizePolicy=restart_for("memory")),
+            container("in-place", resizePolicy=restart_for("cpu")),
+            sized(10, "own", resizePolicy=restart_for("memory")),
+        ]
+        await world.pod("p", containers=containers, resources=sized(50)["resources"])
+        await world.until_ready("p")
+        for generation, memory in ((2, 80), (3, 50)):
+            await world.change("p", resources=sized(memory)["resources"])
+            await world.api.until(lambda generation=generation: looks_done(world.status("p"), generation))  # type: ignore[misc]
+            await world.restart()
+            counts = [status["restartCount"] for status in world.status("p")["containerStatuses"]]
+            assert counts == [generation - 1, 0, 0]
+            assert [limit(world, spec["name"]) for spec in containers] == [memory, memory, 10]
+
+    play(scenario)

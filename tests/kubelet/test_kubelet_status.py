@@ -8,7 +8,8 @@ import pytest
 
 from apimachinery import objects as o
 from apimachinery.patch import strategic
-from kubelet.pods.observed import ContainerView, SandboxView
+from kubelet.cri.pb import api_pb2 as pb
+from kubelet.pods.observed import ContainerView, SandboxView, container_view
 from kubelet.pods.status import Facts, Status, Waiting, pod_status
 from kubelet.sync.statuses import differs, status_patch
 from tests.kubelet.builders import EXITED, NOW, container, pod, sandbox, seen, view
@@ -209,3 +210,22 @@ def test_the_patch_removes_what_is_no_more_and_leaves_the_conditions_of_others()
         "metadata": {"uid": "uid-1"},
         "status": {"podIPs": [{"ip": "b"}], "conditions": [condition("Ready", "True"), *others]},
     }
+
+
+@pytest.mark.parametrize(
+    ("user", "expected"),
+    [
+        (None, None),
+        (pb.LinuxContainerUser(), {"linux": {"uid": 0, "gid": 0}}),
+        (
+            pb.LinuxContainerUser(uid=5, gid=6, supplemental_groups=[6, 9]),
+            {"linux": {"uid": 5, "gid": 6, "supplementalGroups": [6, 9]}},
+        ),
+    ],
+)
+def test_the_user_is_that_of_the_runtime(user: pb.LinuxContainerUser | None, expected: object) -> None:
+    reported = pb.ContainerStatus(
+        metadata=pb.ContainerMetadata(name="c"), state=pb.CONTAINER_RUNNING, user=pb.ContainerUser(linux=user)
+    )
+    made = status(pod(), sandbox(), container_view("s0", reported))
+    assert made["containerStatuses"][0].get("user") == expected
