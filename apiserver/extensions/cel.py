@@ -18,9 +18,8 @@ from apiserver.cel.values import NOTHING, Optional
 from apiserver.extensions.declarations import Convert, converter
 from apiserver.extensions.programs import compiled
 from apiserver.extensions.rules import field_path
-from apiserver.extensions.structural import EMBEDDED, RULES, Schema, correlated
+from apiserver.extensions.structural import EMBEDDED, MISSING, RULES, Schema, correlated
 
-MISSING: Any = object()
 BUDGET = 10 * LIMIT  # the cost limit of all rules together, for one object
 MAX_MESSAGE = 5 * 1024
 _OUT_OF_BUDGET = "running out of cost budget, no further validation rules will be run"

@@ -175,10 +175,10 @@ def _strategy(
     rules = cel.compile_rules(schema)
     paths = {path.lstrip("."): simple_path(path) for path in selectable}
 
-    def validate(obj: Object, old: Any = validation.MISSING) -> Iterator[Cause]:
+    def validate(obj: Object, old: Any = structural.MISSING) -> Iterator[Cause]:
         causes = [*validation.validate(obj, schema, "", old), *_counted(obj, scale)]
         causes += embedded.resources(obj, schema)
-        if old is validation.MISSING or not any(embedded.repeated(old, schema)):
+        if old is structural.MISSING or not any(embedded.repeated(old, schema)):
             causes += embedded.repeated(obj, schema)
         yield from causes
         if rules and any(cause.reason in _BLOCKING for cause in causes):

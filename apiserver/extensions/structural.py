@@ -25,6 +25,8 @@ ENVELOPE = ("apiVersion", "kind", "metadata")
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
 LIST_TYPES, MAP_TYPES = ("atomic", "set", "map"), ("atomic", "granular")
 JUNCTORS = ("allOf", "anyOf", "oneOf")
+MISSING: Any = object()
+"""Stands for the old value where there is none. None cannot, since a stored value may be null."""
 
 
 # -- pruning ------------------------------------------------------------------------------------------------

@@ -475,3 +475,23 @@ def test_rules_are_evaluated() -> None:
         assert "undeclared reference" in status["message"]
 
     run(body)
+
+
+@pytest.mark.parametrize(
+    ("rule", "code"),
+    [
+        ({"rule": "self.metadata.name == 'w'"}, 201),
+        ({"rule": "self.metadata.name == 'other'"}, 422),
+        ({"rule": "self.spec.size == oldSelf.spec.size"}, 201),
+        ({"rule": "oldSelf.hasValue()", "optionalOldSelf": True}, 422),
+        ({"rule": "!oldSelf.hasValue()", "optionalOldSelf": True}, 201),
+    ],
+)
+def test_a_new_object_has_no_old_value_for_a_rule_at_the_root(rule: Object, code: int) -> None:
+    async def scenario(api: Harness) -> None:
+        schema = {"openAPIV3Schema": {**SCHEMA, "x-kubernetes-validations": [rule]}}
+        await api.ok("POST", CRDS, new_crd(schema=schema))
+        await until(api, 200, "GET", WIDGETS)
+        assert (await api.call("POST", WIDGETS, widget())).status_code == code
+
+    run(scenario)
