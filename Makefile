@@ -152,7 +152,7 @@ clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## Stop the cluster, an
 		echo "kept $(VENV), since .state still has:" $$(ls -A .state); \
 		echo "\`$(BIN)/hardway --state .state/NAME clean\` removes another cluster"; \
 	else \
-		rm -rf $(VENV) apimachinery/schema/table.json; \
+		rm -rf $(VENV) apimachinery/schema/table.json apimachinery/api.pyi; \
 		for name in $(patsubst proto/%.proto,%,$(shell find proto -name '*.proto')); do \
 			rm -f $${name}_pb2.py $${name}_pb2.pyi $${name}_pb2_grpc.py; \
 		done; \

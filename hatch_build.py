@@ -3,7 +3,7 @@
 - Python modules for the messages in `proto/`. protoc writes those of `proto/a/b/x.proto` to `a/b/x_pb2.py`,
   so each is inside the package that uses it.
 - The API schema table for `apimachinery.schema`, from the OpenAPI document in the package
-  kubernetes-validate.
+  kubernetes-validate, and the types of `apimachinery.api` from that table.
 - The commit, for `hardway version`. It is written only into the sdist and the wheel.
 
 hatchling calls this for wheels and editable installs. In a source checkout, run `python hatch_build.py`. It
@@ -52,14 +52,14 @@ def generate_protobuf(root: Path) -> list[Path]:
 
 
 def generate_schema(root: Path) -> list[Path]:
-    """Write the API schema table, if the generator is in this tree."""
+    """Write the API schema table and the API's types, if the generator is in this tree."""
     generator = root / "apimachinery" / "schema" / "generate.py"
     if not generator.exists():
         return []
     sys.path.insert(0, str(root))
-    from apimachinery.schema.generate import write_table
+    from apimachinery.schema.generate import write_table, write_types
 
-    return [write_table(root / "apimachinery" / "schema")]
+    return [write_table(root / "apimachinery" / "schema"), write_types(root / "apimachinery")]
 
 
 def generate_commit(root: Path, scratch: Path) -> dict[str, str]:

@@ -2,78 +2,117 @@
 
 Objects in informer stores are shared. So no function changes its argument. Functions that "change" something
 return a copy of the path that they touch, and share the rest.
+
+The overloads keep the types of `apimachinery.api`: `spec` of a Pod is a PodSpec, and of an Object an Object.
 """
+
+# A Pod is an AnyObject too, so the overloads overlap. Both return the same dict.
+# mypy: disable-error-code="overload-overlap"
 
 from __future__ import annotations
 
 import datetime
 import functools
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-Object = dict[str, Any]  # in the form of its JSON
+from apimachinery.api import HasConditions, HasMetadata, HasSpec, HasStatus, ObjectMeta, OwnerReference
+
+Object = dict[str, Any]
+"""An object of any kind, or a part of one, in the form of its JSON."""
+AnyObject = Mapping[str, Any]
+"""The type for a parameter that is only read. It accepts an Object as well as a Pod or a Node."""
+
+# For code that serves every kind. A plain `Informer` holds Objects, and an `Informer[Pod]` holds Pods.
+if TYPE_CHECKING:
+    import typing_extensions  # Python's own TypeVar has no default before 3.13
+
+    ObjectT = typing_extensions.TypeVar("ObjectT", bound=AnyObject, default=Object)
+    Decoded = typing_extensions.TypeVar("Decoded", default=Object)
+    """A response has the type that the caller declares: `pod: Pod = await client.get(...)`."""
+else:
+    ObjectT = TypeVar("ObjectT")
+    Decoded = TypeVar("Decoded")
+_Part = TypeVar("_Part")
+
 MAX_DEPTH = 200
 """The deepest nesting of a JSON or YAML document."""
 
 
-def meta(obj: Mapping[str, Any]) -> Object:
+@overload
+def meta(obj: HasMetadata) -> ObjectMeta: ...
+@overload
+def meta(obj: AnyObject) -> Object: ...
+def meta(obj: AnyObject) -> Any:
     """`metadata`, or an empty mapping."""
     return obj.get("metadata") or {}
 
 
-def spec(obj: Mapping[str, Any]) -> Object:
+@overload
+def spec(obj: HasSpec[_Part]) -> _Part: ...
+@overload
+def spec(obj: AnyObject) -> Object: ...
+def spec(obj: AnyObject) -> Any:
     """`spec`, or an empty mapping."""
     return obj.get("spec") or {}
 
 
-def status(obj: Mapping[str, Any]) -> Object:
+@overload
+def status(obj: HasStatus[_Part]) -> _Part: ...
+@overload
+def status(obj: AnyObject) -> Object: ...
+def status(obj: AnyObject) -> Any:
     """`status`, or an empty mapping."""
     return obj.get("status") or {}
 
 
-def name(obj: Mapping[str, Any]) -> str:
+def name(obj: AnyObject) -> str:
     return str(meta(obj).get("name", ""))
 
 
-def namespace(obj: Mapping[str, Any]) -> str:
+def namespace(obj: AnyObject) -> str:
     return str(meta(obj).get("namespace", ""))
 
 
-def uid(obj: Mapping[str, Any]) -> str:
+def uid(obj: AnyObject) -> str:
     return str(meta(obj).get("uid", ""))
 
 
-def labels(obj: Mapping[str, Any]) -> Mapping[str, str]:
+def labels(obj: AnyObject) -> Mapping[str, str]:
     return meta(obj).get("labels") or {}
 
 
-def annotations_of(obj: Mapping[str, Any]) -> Mapping[str, str]:
+def annotations_of(obj: AnyObject) -> Mapping[str, str]:
     return meta(obj).get("annotations") or {}
 
 
-def finalizers(obj: Mapping[str, Any]) -> Sequence[str]:
+def finalizers(obj: AnyObject) -> Sequence[str]:
     return meta(obj).get("finalizers") or ()
 
 
-def owner_references(obj: Mapping[str, Any]) -> Sequence[Object]:
+@overload
+def owner_references(obj: HasMetadata) -> Sequence[OwnerReference]: ...
+@overload
+def owner_references(obj: AnyObject) -> Sequence[Object]: ...
+def owner_references(obj: AnyObject) -> Any:
     return meta(obj).get("ownerReferences") or ()
 
 
-def generation(obj: Mapping[str, Any]) -> int:
+def generation(obj: AnyObject) -> int:
     return int(meta(obj).get("generation") or 0)
 
 
-def revision_of(obj: Mapping[str, Any]) -> int:
+def revision_of(obj: AnyObject) -> int:
     """`metadata.resourceVersion` as etcd's revision; 0 when it is absent."""
     return int(meta(obj).get("resourceVersion") or 0)
 
 
-def is_terminating(obj: Mapping[str, Any]) -> bool:
+def is_terminating(obj: AnyObject) -> bool:
     """True once deletion was requested."""
     return bool(meta(obj).get("deletionTimestamp"))
 
 
-def key(obj: Mapping[str, Any]) -> str:
+def key(obj: AnyObject) -> str:
     """The key in stores and work queues: `namespace/name`, or `name` for a cluster-scoped object."""
     fields = meta(obj)  # read once, because informers call this for every event
     within, own = fields.get("namespace"), fields.get("name", "")
@@ -95,13 +134,13 @@ def dig(obj: Any, *path: str) -> Any:
     return obj
 
 
-def replicas(obj: Mapping[str, Any]) -> int:
+def replicas(obj: AnyObject) -> int:
     """`spec.replicas`; 1 when absent, like the API's default."""
     value = spec(obj).get("replicas")
     return 1 if value is None else int(value)
 
 
-def pod_cidrs(node: Mapping[str, Any]) -> list[str]:
+def pod_cidrs(node: AnyObject) -> list[str]:
     """`spec.podCIDRs` of a Node, or the single `spec.podCIDR`."""
     found = spec(node)
     return found.get("podCIDRs") or ([found["podCIDR"]] if found.get("podCIDR") else [])
@@ -136,24 +175,32 @@ def format_micro_time(seconds: float) -> str:
     return moment.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
-def created_at(obj: Mapping[str, Any]) -> float:
+def created_at(obj: AnyObject) -> float:
     return parse_time(meta(obj).get("creationTimestamp"))
 
 
 # -- owners --------------------------------------------------------------------------------------------------
 
 
-def controller_of(obj: Mapping[str, Any]) -> Object | None:
+@overload
+def controller_of(obj: HasMetadata) -> OwnerReference | None: ...
+@overload
+def controller_of(obj: AnyObject) -> Object | None: ...
+def controller_of(obj: AnyObject) -> Any:
     """The reference to the owner that controls this object, if any. At most one has `controller: true`."""
     return next((ref for ref in owner_references(obj) if ref.get("controller")), None)
 
 
-def is_controlled_by(obj: Mapping[str, Any], owner: Mapping[str, Any]) -> bool:
+def is_controlled_by(obj: AnyObject, owner: AnyObject) -> bool:
     ref = controller_of(obj)
     return ref is not None and ref.get("uid") == uid(owner)
 
 
-def owner_reference(owner: Mapping[str, Any], api_version: str, kind: str) -> Object:
+@overload
+def owner_reference(owner: HasMetadata, api_version: str, kind: str) -> OwnerReference: ...
+@overload
+def owner_reference(owner: AnyObject, api_version: str, kind: str) -> Object: ...
+def owner_reference(owner: AnyObject, api_version: str, kind: str) -> Any:
     """A controlling reference to `owner`. `kind` is a parameter because items of a list have none."""
     return {
         "apiVersion": api_version,
@@ -168,28 +215,32 @@ def owner_reference(owner: Mapping[str, Any], api_version: str, kind: str) -> Ob
 # -- conditions ----------------------------------------------------------------------------------------------
 
 
-def condition(obj: Mapping[str, Any], kind: str) -> Object | None:
+@overload
+def condition(obj: HasStatus[HasConditions[_Part]], kind: str) -> _Part | None: ...
+@overload
+def condition(obj: AnyObject, kind: str) -> Object | None: ...
+def condition(obj: AnyObject, kind: str) -> Any:
     """The condition of that type in `status.conditions`."""
     return find_condition(status(obj).get("conditions") or (), kind)
 
 
-def find_condition(conditions: Iterable[Object], kind: str) -> Object | None:
+def find_condition(conditions: Iterable[ObjectT], kind: str) -> ObjectT | None:
     return next((c for c in conditions if c.get("type") == kind), None)
 
 
-def condition_status(obj: Mapping[str, Any], kind: str) -> str:
+def condition_status(obj: AnyObject, kind: str) -> str:
     """ "True", "False", "Unknown", or "" when the condition is absent."""
     found = condition(obj, kind)
     return str(found.get("status", "")) if found else ""
 
 
-def set_condition(conditions: Sequence[Object], new: Object) -> list[Object]:
+def set_condition(conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
     """The conditions with `new` in place of the one of its type, or with `new` added."""
     out = [new if c.get("type") == new["type"] else c for c in conditions]
     return out if find_condition(conditions, new["type"]) else [*out, new]
 
 
-def set_condition_once(conditions: Sequence[Object], new: Object) -> list[Object]:
+def set_condition_once(conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
     """`conditions` with `new`.
 
     If one has the same type and status already, it stays and keeps its times.
@@ -200,20 +251,20 @@ def set_condition_once(conditions: Sequence[Object], new: Object) -> list[Object
     return set_condition(conditions, new)
 
 
-def drop_condition(conditions: Sequence[Object], kind: str) -> list[Object]:
+def drop_condition(conditions: Sequence[ObjectT], kind: str) -> list[ObjectT]:
     return [c for c in conditions if c.get("type") != kind]
 
 
 # -- copies --------------------------------------------------------------------------------------------------
 
 
-def edited(obj: Object, **parts: Any) -> Object:
+def edited(obj: ObjectT, **parts: Any) -> ObjectT:
     """A shallow copy with top-level parts replaced."""
-    return {**obj, **parts}
+    return cast("ObjectT", {**obj, **parts})
 
 
-def with_status(obj: Object, new_status: Object) -> Object:
-    return {**obj, "status": new_status}
+def with_status(obj: ObjectT, new_status: AnyObject) -> ObjectT:
+    return edited(obj, status=new_status)
 
 
 def scaled_value(value: int | str | None, total: int, *, round_up: bool) -> int:

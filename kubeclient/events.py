@@ -19,7 +19,7 @@ from typing import Any, Protocol
 
 from apimachinery import objects as o
 from apimachinery.errors import StatusError, is_not_found
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from componentbase import metrics
 from componentbase.clock import Clock, RealClock
 from kubeclient.ratelimit import TokenBucket
@@ -50,7 +50,7 @@ _COMBINED = "(combined from similar events): "
 _discarded = metrics.counter("event_recorder_discarded_total", "Events not sent, by reason.", ["reason"])
 
 
-def reference(obj: Object) -> Object:
+def reference(obj: AnyObject) -> Object:
     """The ObjectReference that an event about `obj` carries."""
     metadata = obj.get("metadata", {})
     parts = {
@@ -249,7 +249,7 @@ class EventRecorder(Outbox):
         self._component = component
         self._instance = host
 
-    def event(self, obj: Object, type: str, reason: str, message: str) -> None:
+    def event(self, obj: AnyObject, type: str, reason: str, message: str) -> None:
         """Record `message` about `obj`.
 
         `type` is Normal or Warning. With a full queue the event is dropped.

@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from componentbase.clock import Clock
 from kubeclient import events
 from kubeclient.events import Outbox, Outcome, reference, remember
@@ -54,7 +54,7 @@ class SeriesCorrelator:
         return Outcome(event, patch) if bucket.try_take(now) else None
 
 
-def _fixed(obj: Object) -> Identity:
+def _fixed(obj: AnyObject) -> Identity:
     return tuple(sorted(obj.items()))
 
 
@@ -74,14 +74,14 @@ class SeriesRecorder(Outbox):
 
     def event(
         self,
-        obj: Object,
+        obj: AnyObject,
         type: str,
         reason: str,
         note: str,
         *,
         action: str,
         controller: str,
-        related: Object | None = None,
+        related: AnyObject | None = None,
     ) -> None:
         """Record `note` about `obj`: what `controller` did (`action`), and why.
 

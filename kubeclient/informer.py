@@ -25,10 +25,10 @@ import logging
 import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any, Generic, NamedTuple
 
 from apimachinery.errors import StatusError, is_gone
-from apimachinery.objects import Object, key
+from apimachinery.objects import AnyObject, Object, ObjectT, key
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
 from componentbase.tasks import deadline
@@ -46,7 +46,7 @@ _WARN_EVERY = 60.0  # seconds between warnings about first lists that are still 
 _DETECTOR_PERIOD = 1.0
 
 
-def _nothing(*_: Object) -> None:
+def _nothing(*_: AnyObject) -> None:
     return None
 
 
@@ -54,23 +54,23 @@ def _nothing(*_: Object) -> None:
 class Handler:
     """Functions to call after a change. They must not block."""
 
-    on_add: Callable[[Object], None] = _nothing
-    on_update: Callable[[Object, Object], None] = _nothing
-    on_delete: Callable[[Object], None] = _nothing
+    on_add: Callable[[Any], None] = _nothing
+    on_update: Callable[[Any, Any], None] = _nothing
+    on_delete: Callable[[Any], None] = _nothing
 
 
 class Change(NamedTuple):
     """One change of the store: `old` is None for an addition, `new` is None for a deletion."""
 
-    old: Object | None
-    new: Object | None
+    old: AnyObject | None
+    new: AnyObject | None
 
 
 class _Expired(Exception):
     """The resourceVersion of the watch is compacted: list again."""
 
 
-class Informer:
+class Informer(Generic[ObjectT]):
     """Lists and watches one resource: all of it, one namespace, or what the selectors match."""
 
     def __init__(
@@ -85,7 +85,7 @@ class Informer:
         rng: Callable[[], float] = random.random,
     ) -> None:
         self.gvr = gvr
-        self.store = Store()
+        self.store: Store[ObjectT] = Store()
         self._client = client
         self._namespace = namespace
         self._label_selector = label_selector
@@ -96,14 +96,14 @@ class Informer:
         self._resource_version = ""
         self._synced = asyncio.Event()
 
-    def add_index(self, name: str, func: IndexFunc) -> None:
+    def add_index(self, name: str, func: IndexFunc[ObjectT]) -> None:
         self.store.add_index(name, func)
 
     def add_handler(
         self,
-        on_add: Callable[[Object], None] = _nothing,
-        on_update: Callable[[Object, Object], None] = _nothing,
-        on_delete: Callable[[Object], None] = _nothing,
+        on_add: Callable[[ObjectT], None] = _nothing,
+        on_update: Callable[[ObjectT, ObjectT], None] = _nothing,
+        on_delete: Callable[[ObjectT], None] = _nothing,
     ) -> None:
         """Call these functions on changes.
 
@@ -226,7 +226,7 @@ class Informer:
                 raise _Expired from error
             raise
 
-    def _apply(self, kind: str, obj: Object) -> None:
+    def _apply(self, kind: str, obj: Any) -> None:
         if kind == "ADDED" or kind == "MODIFIED":
             self._notify(Change(self.store.put(obj), obj))
         elif kind == "DELETED":
@@ -260,7 +260,7 @@ class Informer:
             await self._clock.sleep(_DETECTOR_PERIOD)
 
 
-def replace(store: Store, items: Iterable[Object]) -> list[Change]:
+def replace(store: Store[Any], items: Iterable[Object]) -> list[Change]:
     """Replace the content of the store with `items`. Returns the changes, deletions first."""
     incoming = {key(item): item for item in items}
     changes: list[Change] = []
@@ -290,7 +290,7 @@ class InformerFactory:
 
     def __init__(self, client: RestClient) -> None:
         self._client = client
-        self._informers: dict[tuple[Any, ...], Informer] = {}
+        self._informers: dict[tuple[Any, ...], Informer[Any]] = {}
         self._group: asyncio.TaskGroup | None = None
         self._whole: InformerFactory | None = None
 
@@ -307,7 +307,7 @@ class InformerFactory:
         namespace: str | None = None,
         label_selector: str | None = None,
         field_selector: str | None = None,
-    ) -> Informer:
+    ) -> Informer[ObjectT]:
         """The shared informer. If `run` has already begun, a new one starts at once."""
         identity = (gvr, namespace, label_selector, field_selector)
         informer = self._informers.get(identity)

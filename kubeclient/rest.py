@@ -18,13 +18,14 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, M
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
-from typing import Any, NamedTuple, Self
+from typing import Any, NamedTuple, Self, cast
 from urllib.parse import urlencode, urlsplit
 
 import orjson
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
+from apimachinery.objects import AnyObject, Decoded
 from componentbase import metrics, version
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
@@ -174,7 +175,7 @@ class RestClient:
         *,
         subresource: str | None = None,
         params: Params | None = None,
-    ) -> dict[str, Any]:
+    ) -> Decoded:
         return await self._call("GET", gvr.path(namespace, name, subresource), params)
 
     async def list(
@@ -187,7 +188,7 @@ class RestClient:
         resource_version: str | None = None,
         limit: int = 0,
         continue_: str | None = None,
-    ) -> dict[str, Any]:
+    ) -> Decoded:
         """One page: the raw List object. `metadata.continue` is the token for the next page."""
         params = _selection(label_selector, field_selector)
         params |= {"resourceVersion": resource_version, "limit": limit or None, "continue": continue_}
@@ -196,13 +197,13 @@ class RestClient:
     async def create(
         self,
         gvr: GVR,
-        obj: dict[str, Any],
+        obj: AnyObject,
         namespace: str | None = None,
         *,
         name: str | None = None,
         subresource: str | None = None,
         params: Params | None = None,
-    ) -> dict[str, Any]:
+    ) -> Decoded:
         """POST `obj`, or with `name` and `subresource` to a subresource (`binding`, `eviction`, `token`)."""
         namespace = namespace or obj.get("metadata", {}).get("namespace")
         if gvr.namespaced and not namespace:
@@ -210,8 +211,8 @@ class RestClient:
         return await self._call("POST", gvr.path(namespace, name, subresource), params, obj)
 
     async def update(
-        self, gvr: GVR, obj: dict[str, Any], *, subresource: str | None = None, params: Params | None = None
-    ) -> dict[str, Any]:
+        self, gvr: GVR, obj: AnyObject, *, subresource: str | None = None, params: Params | None = None
+    ) -> Decoded:
         """PUT `obj` in place of the stored object.
 
         If it has a resourceVersion, that must still be current.
@@ -230,12 +231,12 @@ class RestClient:
         content_type: str = MERGE,
         subresource: str | None = None,
         params: Params | None = None,
-    ) -> dict[str, Any]:
+    ) -> Decoded:
         path = gvr.path(namespace, name, subresource)
         return await self._call("PATCH", path, params, patch, content_type)
 
     async def delete(
-        self, gvr: GVR, name: str, namespace: str | None = None, *, options: dict[str, Any] | None = None
+        self, gvr: GVR, name: str, namespace: str | None = None, *, options: AnyObject | None = None
     ) -> dict[str, Any]:
         """Delete by name; `options` is a DeleteOptions.
 
@@ -250,7 +251,7 @@ class RestClient:
         *,
         label_selector: str | None = None,
         field_selector: str | None = None,
-        options: dict[str, Any] | None = None,
+        options: AnyObject | None = None,
     ) -> dict[str, Any]:
         params = _selection(label_selector, field_selector)
         return await self._call("DELETE", gvr.path(namespace), params, _delete_options(options))
@@ -316,7 +317,7 @@ class RestClient:
         params: Params | None,
         body: Any = None,
         content_type: str = "application/json",
-    ) -> dict[str, Any]:
+    ) -> Decoded:
         content = orjson.dumps(body) if body is not None else None
         backoff: Backoff | None = None
         attempt = 0
@@ -334,7 +335,7 @@ class RestClient:
                 await self._clock.sleep(backoff.next())
                 continue
             if status < 400:
-                return _decode(response)
+                return cast("Decoded", _decode(response))
             delay = _retry_delay(method, status, headers, attempt)
             if delay is None:
                 raise _failure(status, headers, response)
@@ -417,7 +418,7 @@ def _selection(label_selector: str | None, field_selector: str | None) -> dict[s
     return {"labelSelector": label_selector or None, "fieldSelector": field_selector or None}
 
 
-def _delete_options(options: dict[str, Any] | None) -> dict[str, Any] | None:
+def _delete_options(options: AnyObject | None) -> dict[str, Any] | None:
     return None if options is None else {"kind": "DeleteOptions", "apiVersion": "v1", **options}
 
 

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator
+from typing import Generic
 
 import orjson
 
-from apimachinery.objects import Object
+from apimachinery.objects import ObjectT
 from apimachinery.objects import key as key_of
 
 # Needed because inside Store the name `list` is the method.
-Objects = list[Object]
+Objects = list[ObjectT]
 Keys = list[str]
-IndexFunc = Callable[[Object], Iterable[str]]
+IndexFunc = Callable[[ObjectT], Iterable[str]]
 
 DETECTOR_VARIABLE = "HARDWAY_CACHE_MUTATION_DETECTOR"
 
@@ -26,12 +27,12 @@ class CacheMutatedError(Exception):
     """A reader changed an object of the cache. That is a bug of the reader, not of the cache."""
 
 
-class Store:
+class Store(Generic[ObjectT]):
     """Objects by key. Only the informer that owns the store writes to it."""
 
     def __init__(self) -> None:
-        self._objects: dict[str, Object] = {}
-        self._indexers: dict[str, IndexFunc] = {}
+        self._objects: dict[str, ObjectT] = {}
+        self._indexers: dict[str, IndexFunc[ObjectT]] = {}
         self._indexes: dict[str, dict[str, dict[str, None]]] = {}
         self._encoded: dict[str, bytes] | None = {} if os.environ.get(DETECTOR_VARIABLE) else None
 
@@ -41,21 +42,21 @@ class Store:
     def __contains__(self, key: str) -> bool:
         return key in self._objects
 
-    def __iter__(self) -> Iterator[Object]:
+    def __iter__(self) -> Iterator[ObjectT]:
         return iter(self.list())
 
-    def get(self, key: str) -> Object | None:
+    def get(self, key: str) -> ObjectT | None:
         """The object with this key (`namespace/name` or `name`). Do not change it."""
         return self._objects.get(key)
 
-    def list(self) -> Objects:
+    def list(self) -> Objects[ObjectT]:
         """All objects, in no particular order. Do not change them."""
         return list(self._objects.values())
 
     def keys(self) -> Keys:
         return list(self._objects)
 
-    def by_index(self, name: str, value: str) -> Objects:
+    def by_index(self, name: str, value: str) -> Objects[ObjectT]:
         """The objects for which the index function returned `value`. Raises KeyError for an unknown index."""
         return [self._objects[key] for key in self._indexes[name].get(value, ())]
 
@@ -69,7 +70,7 @@ class Store:
     def has_index(self, name: str) -> bool:
         return name in self._indexers
 
-    def add_index(self, name: str, func: IndexFunc) -> None:
+    def add_index(self, name: str, func: IndexFunc[ObjectT]) -> None:
         """Add an index, also for the objects already stored. The same name cannot be used twice."""
         if name in self._indexers:
             raise ValueError(f"index {name!r} exists already")
@@ -78,7 +79,7 @@ class Store:
         for key, obj in self._objects.items():
             self._insert(name, key, obj)
 
-    def put(self, obj: Object) -> Object | None:
+    def put(self, obj: ObjectT) -> ObjectT | None:
         """Store `obj` and return the object that it replaced."""
         key = key_of(obj)
         old = self._forget(key)
@@ -89,7 +90,7 @@ class Store:
             self._encoded[key] = orjson.dumps(obj)
         return old
 
-    def remove(self, key: str) -> Object | None:
+    def remove(self, key: str) -> ObjectT | None:
         """Remove the object and return it."""
         return self._forget(key)
 
@@ -103,7 +104,7 @@ class Store:
         for key in list(self._encoded or ()):
             self._check(key)
 
-    def _forget(self, key: str) -> Object | None:
+    def _forget(self, key: str) -> ObjectT | None:
         obj = self._objects.get(key)
         if obj is None:
             return None
@@ -115,12 +116,12 @@ class Store:
             del self._encoded[key]
         return obj
 
-    def _insert(self, name: str, key: str, obj: Object) -> None:
+    def _insert(self, name: str, key: str, obj: ObjectT) -> None:
         index = self._indexes[name]
         for value in self._indexers[name](obj):
             index.setdefault(value, {})[key] = None
 
-    def _withdraw(self, name: str, key: str, obj: Object) -> None:
+    def _withdraw(self, name: str, key: str, obj: ObjectT) -> None:
         index = self._indexes[name]
         for value in self._indexers[name](obj):
             keys = index.get(value)

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from apimachinery.schema import TABLE_NAME, facts, fieldnumbers
+from apimachinery.schema import TABLE_NAME, facts, fieldnumbers, typestub
 
 LEVEL = "v1.36.0"
 DOCUMENT = f"kubernetes-json-schema/{LEVEL}-local/_definitions.json"  # its path in the package
@@ -82,12 +82,18 @@ def read_document() -> Document:
 
 
 def write_table(directory: Path) -> Path:
-    """Write `table.json` into `directory`, unless it is there. Returns its path.
-
-    A new start of an API server may be reading it.
-    """
-    path = directory / TABLE_NAME
+    """Write `table.json` into `directory`. Returns its path."""
     text = json.dumps(build_table(), sort_keys=True, separators=(",", ":"))
+    return _write_if_changed(directory / TABLE_NAME, text)
+
+
+def write_types(directory: Path) -> Path:
+    """Write `api.pyi` into `directory`. Returns its path."""
+    return _write_if_changed(directory / "api.pyi", typestub.render(build_table()))
+
+
+def _write_if_changed(path: Path, text: str) -> Path:
+    """A file that is the same stays untouched, because a starting API server may be reading it."""
     if not path.exists() or path.read_text(encoding="utf-8") != text:
         path.write_text(text, encoding="utf-8")
     return path
