@@ -15,7 +15,7 @@ from typing import Any
 
 import uvloop
 
-from componentbase import timeouts
+from componentbase import timeouts, tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
 
@@ -39,7 +39,9 @@ def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = SHUTDOWN
     """
     timeouts.correct()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        return runner.run(_supervise(main, shutdown_grace))
+        status = runner.run(_supervise(main, shutdown_grace))
+    tracing.shut_down()
+    return status
 
 
 async def _supervise(main: Callable[[], Awaitable[None]], grace: float) -> int:

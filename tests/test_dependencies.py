@@ -19,7 +19,10 @@ DECLARED = {
 }
 NOT_NEEDED = {"pytest", "kopf"}  # the user brings these: one loads our plugin, one fixture runs the other
 OPTIONAL = {"sniffio"}  # a library imports these, and does not declare them
-NAMESPACES = {"google": "protobuf"}
+NAMESPACES = {
+    "google": ["protobuf"],
+    "opentelemetry": ["opentelemetry-api", "opentelemetry-exporter-otlp-proto-grpc", "opentelemetry-sdk"],
+}
 IMPORT = re.compile(
     r"^ *(?:import (\w+)[\w.]*(?: as \w+)?(?: +#.*)?$|from (\w+)[\w.]* import )", re.MULTILINE
 )
@@ -31,7 +34,8 @@ def imported() -> set[str]:
     names = {plain or dotted for file in files for plain, dotted in IMPORT.findall(file.read_text())}
     owners = metadata.packages_distributions()
     foreign = names - set(PACKAGES) - sys.stdlib_module_names
-    return {canonicalize_name(NAMESPACES.get(name) or owners.get(name, [name])[0]) for name in foreign}
+    distributions = (NAMESPACES.get(name) or owners.get(name, [name])[:1] for name in foreign)
+    return {canonicalize_name(name) for group in distributions for name in group}
 
 
 def locked() -> dict[str, str]:

@@ -1,0 +1,46 @@
+"""How a trace passes from a write to those who watch the object (the idea of KEP-5915).
+
+A watch event has no headers. So the API server stores the traceparent of a traced write in an annotation,
+with the time of the write. The time ends the trace: an object is synced again and again while it lives, and
+only what follows a write closely is its consequence.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from componentbase.tracing import spans
+
+TRACEPARENT = "tracing.k8s.io/traceparent"
+TRACESTATE = "tracing.k8s.io/tracestate"
+ANNOTATIONS = (TRACEPARENT, TRACESTATE)
+LIFETIME = 30.0  # seconds
+_WRITTEN = re.compile(r"written=([0-9]{1,12}\.[0-9]{6})")
+
+
+def annotations(traceparent: str, now: float) -> dict[str, str]:
+    """The annotations of an object that is written now, in this span."""
+    return {TRACEPARENT: traceparent, TRACESTATE: f"written={now:.6f}"}
+
+
+def last_write(obj: Mapping[str, Any]) -> tuple[str, float]:
+    """The traceparent and the time of the object's last traced write; ("", 0) if there was none."""
+    metadata = obj.get("metadata") or {}
+    stored = metadata.get("annotations") or {}
+    written = _WRITTEN.fullmatch(stored.get(TRACESTATE, ""))
+    if written is None:
+        return "", 0.0
+    return stored.get(TRACEPARENT, ""), float(written[1])
+
+
+def of(obj: Mapping[str, Any]) -> str:
+    """The traceparent of the write that has just changed this object, or ""."""
+    if not spans.enabled():
+        return ""
+    traceparent, written = last_write(obj)
+    if time.time() - written > LIFETIME:
+        return ""
+    return traceparent
