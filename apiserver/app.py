@@ -571,7 +571,7 @@ def main(argv: Sequence[str]) -> int:
         for text in wrong:
             print(f"kube-apiserver: {text}", file=sys.stderr)
         return 2
-    log.setup("apiserver", values.v)
+    log.setup("apiserver", values.v, format=values.logging_format)
     options.complete(values)
     for note in options.warnings(values):
         logger.warning("%s", note)

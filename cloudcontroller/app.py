@@ -108,7 +108,7 @@ class Manager(process.Manager):
 def main(argv: Sequence[str]) -> int:
     """Run until SIGTERM. Returns 2 for unusable flags, 1 when the lease or a loop is lost."""
     values = declare_flags().parse(argv)
-    logs.setup("cloudcontroller", values.v)
+    logs.setup("cloudcontroller", values.v, format=values.logging_format)
     try:
         options = to_options(values)
         entries = usable(select(values.controllers, CONTROLLERS), options)

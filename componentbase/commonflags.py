@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from componentbase import gates
+from componentbase import gates, log
 from componentbase.flags import Flags
 
 GO_TUNING = "it tunes the Go program"
@@ -12,13 +12,13 @@ SENDS_JSON = "requests are sent as JSON"
 
 def add_logging(flags: Flags) -> None:
     flags.integer("v", 0, "Log verbosity.", short="v")
+    flags.string("logging-format", "text", "text or json.", choices=log.FORMATS)
     flags.ignore(
         "each line of the log is written at once, to stderr",
         """log-flush-frequency=5s log-json-info-buffer-size= log-json-split-stream=false
         log-text-info-buffer-size= log-text-split-stream=false""",
     )
     flags.ignore("it names Go files; use -v", "vmodule=")
-    flags.refuse("logging-format=text")
 
 
 def add_serving(flags: Flags) -> None:

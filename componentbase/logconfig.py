@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from componentbase.flags import Values
+from componentbase.log import FORMATS
+
 
 def verbosity(section: Mapping[str, Any]) -> int:
-    """Check the section, and return its one setting. Raises ValueError, which names the field."""
+    """Check the section, and return its verbosity. Raises ValueError, which names the field."""
     for name, value in section.items():
-        if name == "format" and value not in (None, "", "text"):
-            raise ValueError(f"logging.format: {value!r} is not supported, only text")
+        if name == "format" and value not in (None, "", *FORMATS):
+            raise ValueError(f"logging.format: {value!r} is not supported, only text and json")
         if name == "vmodule" and value:
             raise ValueError("logging.vmodule is not supported")
         if name not in ("format", "vmodule", "flushFrequency", "options", "verbosity"):
@@ -19,6 +22,15 @@ def verbosity(section: Mapping[str, Any]) -> int:
     if type(level) is not int or level < 0:
         raise ValueError(f"logging.verbosity: expected int of at least 0, got {level!r}")
     return level
+
+
+def log_format(section: Mapping[str, Any]) -> str:
+    return section.get("format") or "text"
+
+
+def chosen_format(flags: Values, configured: str) -> str:
+    """The flag counts more than the file."""
+    return str(flags.logging_format) if flags.changed("logging-format") else configured
 
 
 def notes(section: Mapping[str, Any]) -> list[str]:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from componentbase import version
+from componentbase import debugflags, version
 from componentbase.health import Receive, Scope, Send, respond
 
 STATUSZ, FLAGZ = "/statusz", "/flagz"
@@ -117,8 +117,12 @@ class WithPages:
 
     app: Callable[[Scope, Receive, Send], Awaitable[None]]
     pages: Pages
+    sets_verbosity: bool = False  # also serve /debug/flags/v
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if self.sets_verbosity and scope.get("path") == debugflags.PATH:
+            await debugflags.serve(scope, receive, send)
+            return
         if scope["type"] != "http" or scope["path"] not in KINDS:
             await self.app(scope, receive, send)
             return

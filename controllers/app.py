@@ -62,7 +62,7 @@ def _check(options: Options) -> None:
 def main(argv: Sequence[str]) -> int:
     """Run until SIGTERM. Returns 2 for unusable flags, 1 when the lease or a controller is lost."""
     values = declare_flags().parse(argv)
-    logs.setup("controllers", values.v)
+    logs.setup("controllers", values.v, format=values.logging_format)
     try:
         options = to_options(values)
         _check(options)

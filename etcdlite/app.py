@@ -151,6 +151,7 @@ def _declare_behaviour(known: flags.Flags) -> None:
     known.string(
         "log-level", "info", "debug, info, warn or error.", choices=["debug", "info", "warn", "error"]
     )
+    known.string("log-format", "console", "console or json.", choices=["console", "json"])
 
 
 def _initial_cluster(given: flags.Values) -> dict[str, list[str]]:
@@ -333,7 +334,7 @@ def _leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]
 def main(argv: Sequence[str]) -> int:
     """Run one member until SIGTERM. Returns the exit status."""
     given = declare_flags().parse(argv, os.environ)
-    log.setup("etcdlite", verbosity=4 if given.log_level == "debug" else 0)
+    log.setup("etcdlite", format="etcd-json" if given.log_format == "json" else "text")
     logging.getLogger().setLevel(given.log_level.upper())
     faulthandler.enable()  # an unreadable page of the mapped database kills the process: print where
 

@@ -53,7 +53,7 @@ def _ignored(flags: Flags) -> None:
             {prefix}compaction-sleep-interval=10ms {prefix}downgrade-check-time=5s {prefix}memory-mlock=false
             {prefix}warning-apply-duration=100ms {prefix}warning-unary-request-duration=300ms""",
         )
-    flags.ignore("the log has one format", "logger=zap log-format=json log-package-levels=")
+    flags.ignore("there is one logger", "logger=zap log-package-levels=")
     flags.ignore("the same metrics are always served", "metrics=basic|basic")
     flags.ignore("writes are always synced", "unsafe-no-fsync=false|false")
     flags.ignore(

@@ -208,7 +208,7 @@ def proxied_user(headers: Mapping[str, Collection[str]], proxy: FrontProxy) -> U
 class Guarded:
     """An ASGI application with access control.
 
-    Health is open to everybody. All other paths need the right to `get` them (as non-resource URLs).
+    Health is open to everybody. All other paths need a right to the non-resource URL, such as `get`.
     """
 
     app: App
@@ -219,19 +219,20 @@ class Guarded:
         if path.strip("/").partition("/")[0] in OPEN:
             await self.app(scope, receive, send)
             return
+        verb = "get" if scope["method"] == "HEAD" else scope["method"].lower()
         try:
             user = await self.delegated.authenticate(scope)
-            allowed = user is not None and await self._may_get(user, path)
+            allowed = user is not None and await self._may(user, verb, path)
         except (StatusError, ConnectionFailed) as error:
             await respond(send, 503, f"the API server is not available: {error}\n".encode())
             return
         if user is None:
             await respond(send, 401, b"Unauthorized\n")
         elif not allowed:
-            await respond(send, 403, f'forbidden: User "{user.name}" cannot get path "{path}"\n'.encode())
+            await respond(send, 403, f'forbidden: User "{user.name}" cannot {verb} path "{path}"\n'.encode())
         else:
             await self.app(scope, receive, send)
 
-    async def _may_get(self, user: User, path: str) -> bool:
-        allowed, _ = await self.delegated.allowed(user, path={"path": path, "verb": "get"})
+    async def _may(self, user: User, verb: str, path: str) -> bool:
+        allowed, _ = await self.delegated.allowed(user, path={"path": path, "verb": verb})
         return allowed

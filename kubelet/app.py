@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import meta
-from componentbase import commonflags, sdnotify, wellknown
+from componentbase import commonflags, logconfig, sdnotify, wellknown
 from componentbase import log as logs
 from componentbase.clock import RealClock
 from componentbase.flags import Flags
@@ -250,7 +250,7 @@ async def serve(settings: Settings, kubeconfig: str) -> None:
 def main(argv: Sequence[str]) -> int:
     """Run the kubelet. The exit status is 0 after SIGTERM, 1 after a failure, 2 for a bad command line."""
     values = declare_flags().parse(argv)
-    logs.setup("kubelet", values.v)
+    logs.setup("kubelet", values.v, format=values.logging_format)
     try:
         if values.hollow:
             hollow_nodes = hollow_nodes_from(values)
@@ -260,7 +260,8 @@ def main(argv: Sequence[str]) -> int:
     except ConfigurationError as error:
         print(f"kubelet: {error}", file=sys.stderr)
         return 2
-    logs.setup("kubelet", max(values.v, settings.config.verbosity))
+    log_format = logconfig.chosen_format(values, settings.config.log_format)
+    logs.setup("kubelet", max(values.v, settings.config.verbosity), format=log_format)
     for note in settings.config.notes:
         log.info("configuration: %s", note)
     preflight.settle(settings.config)

@@ -17,7 +17,7 @@ from typing import Any
 import orjson
 
 from apimachinery.objects import format_time
-from componentbase import log, tasks
+from componentbase import log, logconfig, tasks
 from componentbase.clock import RealClock
 from componentbase.health import Health, respond
 from componentbase.http import server
@@ -42,7 +42,7 @@ _FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 def main(argv: Sequence[str]) -> int:
     """Run the proxy; returns the exit status."""
     values = declare_flags().parse(argv)
-    log.setup("kubeproxy", values.v)
+    log.setup("kubeproxy", values.v, format=values.logging_format)
     if values.cleanup:
         return tasks.run(backends.clean_up)
     try:
@@ -50,7 +50,8 @@ def main(argv: Sequence[str]) -> int:
     except (ConfigError, OSError) as error:
         logger.error("configuration: %s", error)
         return 1
-    log.setup("kubeproxy", max(values.v, config.verbosity))
+    log_format = logconfig.chosen_format(values, config.log_format)
+    log.setup("kubeproxy", max(values.v, config.verbosity), format=log_format)
     for note in config.notes:
         logger.info("configuration: %s", note)
     node = values.hostname_override or config.hostname_override or socket.gethostname()
@@ -119,9 +120,10 @@ async def _serve(
                 agent = PolicyAgent(client, node, ipvs=config.mode == "ipvs")
                 group.create_task(agent.run(), name="policies")
             group.create_task(_after_first_sync(proxy, config), name="after-first-sync")
+            metrics_app = WithPages(Metrics(config.mode, proxy), pages, config.enable_profiling)
             for address, app in (
                 (config.healthz_bind_address, Healthz(proxy)),
-                (config.metrics_bind_address, WithPages(Metrics(config.mode, proxy), pages)),
+                (config.metrics_bind_address, metrics_app),
             ):
                 if address:
                     host, _, port = address.rpartition(":")

@@ -63,6 +63,8 @@ class Config:
     ipvs: IpvsOptions = IpvsOptions()  # noqa: RUF009 - a tuple
     conntrack: ConntrackOptions = ConntrackOptions()  # noqa: RUF009 - a tuple
     verbosity: int = 0
+    log_format: str = "text"
+    enable_profiling: bool = False  # there is no profiler, but it also opens /debug/flags/v
     notes: tuple[str, ...] = ()  # one for each field that is set and has no effect
 
 
@@ -93,7 +95,6 @@ _NO_EFFECT = {
     "clientConnection.contentType": commonflags.SENDS_JSON,
     "configSyncPeriod": commonflags.GO_TUNING,
     "detectLocal": "detectLocalMode is ClusterCIDR",
-    "enableProfiling": commonflags.NO_PROFILER,
     "ipvs.excludeCIDRs": "the virtual servers of other programs are never deleted",
     "oomScoreAdj": "the proxy keeps the score that it was started with",
     "portRange": "Kubernetes does not use it any more",
@@ -166,6 +167,8 @@ def parse(document: Any) -> Config:
         ipvs=_ipvs(ipvs),
         conntrack=_conntrack(document),
         verbosity=_verbosity(document),
+        log_format=logconfig.log_format(document.get("logging") or {}),
+        enable_profiling=bool(document.get("enableProfiling")),
         notes=_notes(document),
     )
 

@@ -174,7 +174,7 @@ def _need(condition: bool) -> None:
 def main(argv: Sequence[str]) -> int:
     """Run until SIGTERM. Returns 2 for unusable flags."""
     values = declare_flags().parse(argv)
-    logs.setup("metricsserver", values.v)
+    logs.setup("metricsserver", values.v, format=values.logging_format)
     if wrong := complaint(values):
         print(f"{AGENT}: {wrong}", file=sys.stderr)
         return 2

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 
-from componentbase import secureport, wellknown
+from componentbase import commonflags, secureport, wellknown
 from componentbase.flags import Flags, Values
 from kubeclient.leaderelection import LeaderElector
 from metricsserver.storage import RESOLUTION
@@ -32,7 +32,7 @@ def declare_flags() -> Flags:
     flags.duration("kubelet-request-timeout", "10s", "Time limit for the response of a kubelet.")
     # The real metrics-server has no leader election. The Service of the leader has the name of the lease.
     LeaderElector.add_flags(flags, AGENT, default=False)
-    flags.integer("v", 0, "Log verbosity.", short="v")
+    commonflags.add_logging(flags)
     return flags
 
 

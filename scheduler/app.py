@@ -97,7 +97,7 @@ def configuration(values: Values) -> Configuration:
 def main(argv: Sequence[str]) -> int:
     """Run the scheduler; returns the exit code."""
     values = declare_flags().parse(argv)
-    logs.setup("scheduler", values.v)
+    logs.setup("scheduler", values.v, format=values.logging_format)
     try:
         config = configuration(values)
     except ConfigError as error:
@@ -141,7 +141,7 @@ async def _run(values: Values, config: Configuration) -> None:
             if values.secure_port:
                 # Without --client-ca-file, the CA of the kubeconfig verifies client certificates.
                 client_ca = load_kubeconfig(kubeconfig).ca_pem
-                app = WithPages(why, Pages(COMPONENT, values.texts()))
+                app = WithPages(why, Pages(COMPONENT, values.texts()), sets_verbosity=True)
                 serving = secureserving.serve(app, values, socket.gethostname(), client, client_ca)
                 group.create_task(serving, name="secure-port")
             group.create_task(recorder.run(), name="events")

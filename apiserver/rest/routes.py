@@ -21,7 +21,7 @@ from apiserver.rest.openapi import OpenApi
 from apiserver.rest.resources import OWN_GROUPS, no_page, not_allowed
 from apiserver.rest.responsewriters import write_response
 from apiserver.rest.verbs import unknown_resource
-from componentbase import zpages
+from componentbase import debugflags, zpages
 from componentbase.health import Health
 
 READS = ["GET", "HEAD"]
@@ -176,6 +176,11 @@ def _add_pages(app: FastAPI, pages: zpages.Pages) -> None:
 
     for path in zpages.KINDS:
         app.add_api_route(path, show, methods=METHODS)
+
+    @app.api_route(debugflags.PATH, methods=METHODS)
+    async def verbosity(http: HttpRequest) -> HttpResponse:
+        status, text = debugflags.set_verbosity(http.method, await http.scope[STATE].body())
+        return HttpResponse(text, status, NO_SNIFFING, "text/plain")
 
 
 def _add_index(app: FastAPI, health: Health, found: discovery.Discovery) -> None:

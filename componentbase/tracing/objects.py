@@ -21,7 +21,7 @@ LIFETIME = 30.0  # seconds
 _WRITTEN = re.compile(r"written=([0-9]{1,12}\.[0-9]{6})")
 
 
-def annotations(traceparent: str, now: float) -> dict[str, str]:
+def stamp(traceparent: str, now: float) -> dict[str, str]:
     """The annotations of an object that is written now, in this span."""
     return {TRACEPARENT: traceparent, TRACESTATE: f"written={now:.6f}"}
 

@@ -41,7 +41,7 @@ class Manager(process.Manager):
 def main(argv: Sequence[str]) -> int:
     """Run until SIGTERM. Returns 2 for unusable flags, 1 when the lease is lost."""
     values = declare_flags().parse(argv)
-    logs.setup("addons", values.v)
+    logs.setup("addons", values.v, format=values.logging_format)
     try:
         process.check_flags(values)
     except process.BadFlags as error:

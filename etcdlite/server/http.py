@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 from urllib.parse import parse_qs, urlsplit
 
+from componentbase import debugflags
 from componentbase.http import server
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import rpc_pb2 as rpc
@@ -36,6 +37,9 @@ class Probes:
             return
         if self._v2 is not None and scope["path"].startswith("/v2/"):
             await self._v2(scope, receive, send)
+            return
+        if self._gateway is not None and scope["path"] == debugflags.ETCD_PATH:  # not on metrics URLs
+            await debugflags.serve(scope, receive, send, debugflags.set_etcd_level)
             return
         if scope["method"] not in ("GET", "HEAD"):
             status, kind, body = 405, "text/plain", "Method Not Allowed\n"

@@ -69,7 +69,7 @@ class Manager(abc.ABC):
             asyncio.TaskGroup() as group,
         ):
             if values.secure_port:
-                app = WithPages(Health(), Pages(self._agent, values.texts()))
+                app = WithPages(Health(), Pages(self._agent, values.texts()), sets_verbosity=True)
                 serving = secureserving.serve(app, values, self._agent, lease_client)
                 group.create_task(serving, name="secure-port")
             if elector:

@@ -23,7 +23,7 @@ def document(config: KubeletConfig) -> dict[str, Any]:
         "crashLoopBackOff": {"maxContainerRestartPeriod": format_duration(config.crash_max)},
         "enforceNodeAllocatable": ["pods"] if config.cgroups_per_qos else [],
         "evictionHard": dict(config.eviction_hard),
-        "logging": {"format": "text", "verbosity": config.verbosity},
+        "logging": {"format": config.log_format, "verbosity": config.verbosity},
         "shutdownGracePeriodByPodPriority": [
             {"priority": each.priority, "shutdownGracePeriodSeconds": int(each.seconds)}
             for each in config.shutdown_periods

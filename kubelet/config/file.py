@@ -112,6 +112,7 @@ class KubeletConfig:
     """
     fail_cgroup_v1: bool = False
     verbosity: int = 0
+    log_format: str = "text"
     notes: tuple[str, ...] = ()
     """One message for each field of the file that has no effect here."""
 
@@ -292,6 +293,7 @@ def _authorization(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
 def _logging(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     try:
         values["verbosity"] = logconfig.verbosity(tree)
+        values["log_format"] = logconfig.log_format(tree)
     except ValueError as error:
         raise ConfigurationError(str(error)) from None
 

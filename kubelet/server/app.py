@@ -17,8 +17,7 @@ from urllib.parse import parse_qs
 import orjson
 
 from apimachinery import errors
-from componentbase import ciphers, metrics, tlsutil
-from componentbase import log as logs
+from componentbase import ciphers, debugflags, metrics, tlsutil
 from componentbase.health import Health
 from componentbase.http.server import serve
 from componentbase.tasks import Background
@@ -143,7 +142,7 @@ class Server:
         elif first == "logs" and config.system_log_handler:
             await self._node_logs(request, receive, send)
         elif request.segments == ["debug", "flags", "v"] and config.debug_flags_handler:
-            await self._set_verbosity(request, receive, send)
+            await debugflags.serve(request.scope, receive, send)
         elif first == "pods":
             items = [self._with_status(uid) for uid in sorted(self._kubelet.workers.uids())]
             await respond_json(send, {"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items})
@@ -205,19 +204,6 @@ class Server:
                 await respond(send, 200, found.listing, "text/html; charset=utf-8")
             else:
                 await send_stream(send, receive, nodelogs.content(found.file))
-
-    async def _set_verbosity(self, request: Request, receive: Receive, send: Send) -> None:
-        """Set the log verbosity from the body of a PUT, as klog does."""
-        body = (await receive()).get("body", b"").strip() if request.method == "PUT" else b""
-        if request.method != "PUT":
-            await respond(send, 406, "unrecognized http method\n")
-        elif not body.isdigit():
-            await respond(
-                send, 400, f"failed to set klog.logging.verbosity {body.decode(errors='replace')}\n"
-            )
-        else:
-            logs.setup("kubelet", int(body))
-            await respond(send, 200, f"successfully set klog.logging.verbosity to {int(body)}\n")
 
     def _with_status(self, uid: str) -> dict[str, Any]:
         pod = self._kubelet.workers.pod(uid)

@@ -66,8 +66,8 @@ def test_a_task_that_outlives_a_span_leaves_its_trace() -> None:
 
 
 def test_an_object_carries_a_trace_only_shortly_after_its_write() -> None:
-    fresh = {"metadata": {"annotations": objects.annotations(PARENT, time.time())}}
-    old = {"metadata": {"annotations": objects.annotations(PARENT, time.time() - 2 * objects.LIFETIME)}}
+    fresh = {"metadata": {"annotations": objects.stamp(PARENT, time.time())}}
+    old = {"metadata": {"annotations": objects.stamp(PARENT, time.time() - 2 * objects.LIFETIME)}}
     assert tracing.of(fresh) == ""
     with traced():
         assert [tracing.of(obj) for obj in (fresh, old, {})] == [PARENT, "", ""]
