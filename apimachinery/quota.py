@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from apimachinery import objects as o
-from apimachinery import quantity
+from apimachinery import podresources, qos, quantity
 from apimachinery.objects import Object
 from apimachinery.quantity import ZERO, Quantity
 
@@ -53,7 +53,9 @@ def pod_usage(pod: Object, now: float) -> Usage:
     if not is_charged(pod, now):
         return out
     out["pods"] = ONE
-    requests, limits = (pod_total({"spec": as_held(pod, part)}, part) for part in ("requests", "limits"))
+    held = podresources.spec_as_held(pod, with_pod_level=False)
+    requests = podresources.pod_requests(held)
+    limits = podresources.pod_limits(held)
     for name, amount in requests.items():
         out[f"requests.{name}"] = amount
         if name in _PLAIN or name.startswith("hugepages-"):
@@ -124,16 +126,6 @@ def pod_total(pod: Object, part: str) -> Usage:
     return add(total, {n: v for n, v in overhead.items() if part == "requests" or n in total})
 
 
-def is_best_effort(pod: Object) -> bool:
-    spec = o.spec(pod)
-    for holder in (spec, *(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
-        resources = holder.get("resources") or {}
-        stated = {**(resources.get("requests") or {}), **(resources.get("limits") or {})}
-        if any(name in ("cpu", "memory") and quantity.parse(v) > ZERO for name, v in stated.items()):
-            return False
-    return True
-
-
 def _crosses_namespaces(pod: Object) -> bool:
     affinity = o.spec(pod).get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):
@@ -178,8 +170,8 @@ def _matches_attributes(claim: Object, requirement: Object) -> bool:
 _POD_SCOPES: Mapping[str, Scope] = {
     "Terminating": lambda pod, _: o.spec(pod).get("activeDeadlineSeconds") is not None,
     "NotTerminating": lambda pod, _: o.spec(pod).get("activeDeadlineSeconds") is None,
-    "BestEffort": lambda pod, _: is_best_effort(pod),
-    "NotBestEffort": lambda pod, _: not is_best_effort(pod),
+    "BestEffort": lambda pod, _: qos.qos_class(pod) == qos.BEST_EFFORT,
+    "NotBestEffort": lambda pod, _: qos.qos_class(pod) != qos.BEST_EFFORT,
     "PriorityClass": _matches_priority,
     "CrossNamespacePodAffinity": lambda pod, _: _crosses_namespaces(pod),
 }

@@ -39,7 +39,7 @@ class Requirement(NamedTuple):
         return self._compares(value)
 
     def _compares(self, value: str | None) -> bool:
-        bound, found = _integer(next(iter(self.values))), _integer(value or "")
+        bound, found = parse_integer(next(iter(self.values))), parse_integer(value or "")
         if bound is None or found is None:
             return False
         return found > bound if self.operator == GREATER else found < bound
@@ -92,7 +92,7 @@ _TOKEN = re.compile(r"\s*(?:(==|!=|[=!(),<>])|([^\s=!(),<>]+)|$)")
 _MARKS = frozenset({"==", "!=", "=", "!", "(", ")", ",", "<", ">"})
 
 
-def _integer(text: str) -> int | None:
+def parse_integer(text: str) -> int | None:
     """The value of a label as a 64-bit integer; None if it is not one."""
     if len(text) > MAX_VALUE or not _INTEGER.fullmatch(text):
         return None
@@ -151,7 +151,7 @@ class _Parser:
             return Requirement(key, NOT_IN, frozenset(self._checked(key, [self._exact()])))
         if operator in ("<", ">"):
             value = self._exact()
-            if _integer(value) is None:
+            if parse_integer(value) is None:
                 why = "for 'Gt', 'Lt' operators, the value must be an integer"
                 raise self._error(f"values[0][{key}]: Invalid value: {field.quote(value)}: {why}")
             return Requirement(key, GREATER if operator == ">" else LESS, frozenset({value}))
@@ -204,7 +204,7 @@ def parse_label_selector(text: str) -> LabelSelector:
     return _Parser(text).parse()
 
 
-_OPERATORS = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": NOT_EXISTS}
+OPERATORS = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": NOT_EXISTS}
 
 
 def label_selector_from(selector: Mapping[str, Any] | None) -> LabelSelector:
@@ -217,7 +217,7 @@ def label_selector_from(selector: Mapping[str, Any] | None) -> LabelSelector:
         Requirement(key, IN, frozenset({value})) for key, value in (selector.get("matchLabels") or {}).items()
     ]
     for expression in selector.get("matchExpressions") or ():
-        operator = _OPERATORS.get(expression.get("operator", ""))
+        operator = OPERATORS.get(expression.get("operator", ""))
         if operator is None:
             raise bad_request(
                 f"{field.quote(expression.get('operator', ''))} is not a valid label selector operator"
@@ -236,6 +236,22 @@ def from_set(labels: Mapping[str, str]) -> LabelSelector:
 
 
 from_label_selector = label_selector_from
+
+
+def format_as_go(selector: Mapping[str, Any] | None) -> str:
+    """A `metav1.LabelSelector` as Go prints the struct. Kubernetes has this text in conditions and events."""
+    if selector is None:
+        return "nil"
+    labels = "".join(f"{key}: {value}," for key, value in sorted((selector.get("matchLabels") or {}).items()))
+    expressions = "".join(
+        f"LabelSelectorRequirement{{Key:{expression['key']},Operator:{expression['operator']},"
+        f"Values:[{' '.join(expression.get('values') or ())}],}},"
+        for expression in selector.get("matchExpressions") or ()
+    )
+    return (
+        f"&LabelSelector{{MatchLabels:map[string]string{{{labels}}},"
+        f"MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
+    )
 
 
 def validate_label_selector(selector: Mapping[str, Any], path: str) -> Iterator[Cause]:

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, ObjectT
 
 
-def tolerates(toleration: Object, taint: Object) -> bool:
-    """True if the toleration covers the taint (core/v1 `Toleration.ToleratesTaint`)."""
+def tolerates(toleration: AnyObject, taint: AnyObject) -> bool:
+    """True if the toleration covers the taint (`ToleratesTaint`). An empty key or effect covers all."""
     if toleration.get("effect") and toleration["effect"] != taint.get("effect"):
         return False
     if toleration.get("key") and toleration["key"] != taint.get("key"):
         return False
-    if toleration.get("operator", "Equal") == "Exists":
-        return True
-    # An empty key matches every taint, but only with the operator Exists.
-    return bool(toleration.get("key")) and (toleration.get("value") or "") == (taint.get("value") or "")
+    operator = toleration.get("operator") or "Equal"
+    if operator == "Equal":
+        return (toleration.get("value") or "") == (taint.get("value") or "")
+    # `Gt` and `Lt` tolerate nothing, because their feature gate is off in 1.36.
+    return operator == "Exists"
 
 
 def untolerated(
-    node_taints: Iterable[Object], tolerations: Sequence[Object], effects: Collection[str]
-) -> list[Object]:
+    node_taints: Iterable[ObjectT], tolerations: Sequence[AnyObject], effects: Collection[str]
+) -> list[ObjectT]:
     """Taints with one of the effects that no toleration covers."""
     return [
         taint

@@ -146,20 +146,6 @@ def stale_target_in(pod: Object, now: float) -> float | None:
     return o.parse_time(found.get("lastTransitionTime")) + STALE_TARGET - now
 
 
-def selector_text(selector: Object) -> str:
-    """A label selector as Go prints it."""
-    labels = "".join(f"{k}: {v}," for k, v in sorted((selector.get("matchLabels") or {}).items()))
-    expressions = "".join(
-        f"LabelSelectorRequirement{{Key:{each['key']},Operator:{each['operator']},"
-        f"Values:[{' '.join(each.get('values') or ())}],}},"
-        for each in selector.get("matchExpressions") or ()
-    )
-    return (
-        f"&LabelSelector{{MatchLabels:map[string]string{{{labels}}},"
-        f"MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
-    )
-
-
 class DisruptionController(Controller):
     name: ClassVar[str] = "disruption-controller"
     account: ClassVar[str] = "disruption-controller"
@@ -237,7 +223,7 @@ class DisruptionController(Controller):
                 uid, size = await self._scale_of(pod, reference)
                 sizes[uid] = size
         if unmanaged:
-            text = UNMANAGED.format(selector=selector_text(o.spec(pdb)["selector"]))
+            text = UNMANAGED.format(selector=selectors.format_as_go(o.spec(pdb)["selector"]))
             self.warn(pdb, PODDISRUPTIONBUDGETS, "UnmanagedPods", text)
         return sum(sizes.values())
 

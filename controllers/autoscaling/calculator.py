@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from apimachinery import objects as o
-from apimachinery import quantity
+from apimachinery import podresources, quantity
 from apimachinery.objects import Object
 from controllers import pods
 from controllers.options import Options
@@ -117,9 +117,12 @@ def requests_of(mine: Sequence[Object], resource: str, container: str = "") -> d
 
 def _request(pod: Object, resource: str, container: str) -> int:
     spec, total = o.spec(pod), 0
-    if not container and (whole := o.dig(spec, "resources", "requests", resource)) is not None:
-        return quantity.parse(whole).milli()
-    sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
+    if not container and podresources.pod_level(spec, "requests"):
+        whole = podresources.pod_requests(spec).get(resource)
+        if whole is None:
+            raise NoMetric(f"missing pod-level request for {resource} in Pod {o.name(pod)}")
+        return whole.milli()
+    sidecars = [c for c in spec.get("initContainers") or () if podresources.is_sidecar(c)]
     counted = [c for c in (*(spec.get("containers") or ()), *sidecars) if container in ("", c["name"])]
     if container and not counted:
         raise NoMetric(f"container {container} not found in Pod {o.name(pod)}")

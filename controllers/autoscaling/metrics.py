@@ -69,7 +69,8 @@ class MetricsClient:
 
     async def external(self, namespace: str, metric: Object) -> int:
         """The sum over all series that the metric's selector matches."""
-        context = f"unable to get external metric {namespace}/{metric['name']}/{selector_text(metric)}"
+        selector_text = selectors.format_as_go(metric.get("selector"))
+        context = f"unable to get external metric {namespace}/{metric['name']}/{selector_text}"
         path = f"{EXTERNAL}/namespaces/{namespace}/{_segment(metric['name'])}"
         items = await self._items(context, "external", path, {"labelSelector": _selector(metric)})
         return sum(map(_value, items))
@@ -96,23 +97,6 @@ class MetricsClient:
         if not items:
             raise NoMetric(f"{context}: no metrics returned from {api} metrics API")
         return items
-
-
-def selector_text(metric: Object) -> str:
-    """A metric's selector as Kubernetes prints it in conditions and events."""
-    selector = metric.get("selector")
-    if selector is None:
-        return "nil"
-    labels = "".join(f"{key}: {value}," for key, value in sorted((selector.get("matchLabels") or {}).items()))
-    expressions = "".join(
-        f"LabelSelectorRequirement{{Key:{each['key']},Operator:{each['operator']},"
-        f"Values:[{' '.join(each.get('values') or ())}],}},"
-        for each in selector.get("matchExpressions") or ()
-    )
-    return (
-        f"&LabelSelector{{MatchLabels:map[string]string{{{labels}}},"
-        f"MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
-    )
 
 
 def _selector(metric: Object) -> str:

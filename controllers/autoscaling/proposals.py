@@ -6,9 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apimachinery import objects as o
+from apimachinery import selectors
 from apimachinery.objects import Object
 from controllers.autoscaling.calculator import NoMetric, Proposal, Tuning, in_total, per_pod
-from controllers.autoscaling.metrics import MetricsClient, selector_text
+from controllers.autoscaling.metrics import MetricsClient
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,4 +99,4 @@ async def _external(client: MetricsClient, target: Target, source: Object) -> tu
 
 def _external_name(metric: Object) -> str:
     """Kubernetes also gives this name to an Object metric with an average value."""
-    return f"external metric {metric['name']}({selector_text(metric)})"
+    return f"external metric {metric['name']}({selectors.format_as_go(metric.get('selector'))})"

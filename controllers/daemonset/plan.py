@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from apimachinery import nodeaffinity
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.tolerations import untolerated
-from controllers import nodeselector, pods, taints
+from controllers import pods, taints
 from controllers.history import HASH_LABEL
 
 BURST = 250
@@ -123,7 +124,9 @@ def fit(ds: Object, node: Object) -> Fit:
     """Decides from node name, node selector, affinity and taints."""
     spec = o.spec(ds)["template"]["spec"]
     pinned = spec.get("nodeName")
-    if (pinned and pinned != o.name(node)) or not nodeselector.matches(spec, node):
+    if (pinned and pinned != o.name(node)) or not nodeaffinity.pod_matches_node(
+        spec, o.labels(node), o.name(node)
+    ):
         return Fit(run=False, stay=False)
     tolerations = daemon_tolerations(spec)
     if not untolerated(taints.taints(node), tolerations, (taints.NO_SCHEDULE, taints.NO_EXECUTE)):

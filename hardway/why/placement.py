@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
+from apimachinery import nodeaffinity, selectors
 from apimachinery import objects as o
-from apimachinery import selectors
 from apimachinery.objects import Object
 from apimachinery.tolerations import untolerated
 from hardway.why import components as by
@@ -112,9 +112,7 @@ def _is_closed(node: Object) -> bool:
 
 def _pinned(pod: Object) -> set[str]:
     """The nodes that a pod asks for by name, as those of a DaemonSet do."""
-    required = o.dig(
-        pod, "spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"
-    )
+    required = nodeaffinity.required_selector(o.spec(pod))
     fields = (
         f for term in (required or {}).get("nodeSelectorTerms", ()) for f in term.get("matchFields", ())
     )

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from apimachinery.nodeaffinity import pod_matches_node
 from apimachinery.objects import Object
 from controllers import (
     history,
-    nodeselector,
 )
 from controllers import taints as tt
 from controllers.daemonset import plan as dp
@@ -54,9 +54,7 @@ def test_a_daemon_pod_is_pinned_and_found_again() -> None:
     }
     made = dp.template_for(ds(affinity=affinity), "n7", "abc")
     assert dp.target_node({"spec": made["spec"]}) == "n7"
-    assert nodeselector.matches(made["spec"], make.node("n7")) and not nodeselector.matches(
-        made["spec"], make.node("n6")
-    )
+    assert pod_matches_node(made["spec"], {}, "n7") and not pod_matches_node(made["spec"], {}, "n6")
     assert made["metadata"]["labels"][history.HASH_LABEL] == "abc"
 
 
@@ -80,7 +78,7 @@ def test_node_affinity_operators(operator: str, values: list[str], label: str | 
             "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
         }
     }
-    assert nodeselector.matches(spec, make.node("n1", labels={"k": label} if label else {})) is wanted
+    assert pod_matches_node(spec, {"k": label} if label else {}, "n1") is wanted
 
 
 def test_its_own_toleration_replaces_one_with_a_limit() -> None:

@@ -29,7 +29,7 @@ NOW = o.parse_time("2026-01-01T01:00:00Z")
         ({"key": "k", "value": "v"}, True),
         ({"key": "k", "value": "w"}, False),
         ({"key": "k", "value": "v", "effect": "NoSchedule"}, False),
-        ({"value": "v"}, False),
+        ({"value": "v"}, True),  # as `ToleratesTaint`; validation refuses this toleration
     ],
 )
 def test_tolerations(toleration: Object, wanted: bool) -> None:

@@ -7,12 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
-from apimachinery.kinds.pod.context import Context, Spec, is_sidecar
+from apimachinery.kinds.pod.context import Context, Spec
 from apimachinery.kinds.pod.environment import validate_env, validate_env_from
 from apimachinery.kinds.pod.handlers import PROBES, validate_lifecycle, validate_probes
 from apimachinery.kinds.pod.mounts import validate_devices, validate_mounts
 from apimachinery.kinds.pod.resources import validate_requirements, validate_resize_policy
 from apimachinery.kinds.pod.security import validate_container_context
+from apimachinery.podresources import is_sidecar
 
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 MESSAGE_POLICIES = ("File", "FallbackToLogsOnError")

@@ -26,8 +26,3 @@ def containers(spec: Spec, path: str) -> Iterator[tuple[Spec, str]]:
     for kind in ("initContainers", "containers", "ephemeralContainers"):
         for at, container in enumerate(spec.get(kind) or ()):
             yield container, f"{path}.{kind}[{at}]"
-
-
-def is_sidecar(container: Spec) -> bool:
-    """True for a sidecar: an init container that keeps running."""
-    return container.get("restartPolicy") == "Always"

@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 
-from apimachinery import quantity
-from apimachinery.kinds.pod import amounts
-from apimachinery.kinds.pod.amounts import HUGE_PAGES, supported_for_pods
+from apimachinery import podresources, quantity
 from apimachinery.kinds.pod.handlers import PROBES
 from apimachinery.kinds.pod.placement import PREFERRED
 from apimachinery.objects import Object
+from apimachinery.podresources import HUGE_PAGES, supported_for_pods
 
 CONFIG_MODE = 0o644
 TOKEN_SECONDS = 3600
@@ -172,15 +171,17 @@ def _default_pod_resources(spec: Object) -> None:
         return
     _fill(resources, "limits", _of_containers(spec, "limits", lambda name: name.startswith(HUGE_PAGES)))
     if limits := resources.get("limits"):
-        requested = _of_containers(spec, "requests", lambda name: name in amounts.COMPUTE)
+        requested = _of_containers(spec, "requests", lambda name: name in podresources.COMPUTE)
         _fill(resources, "requests", requested)
         _fill(
             resources, "requests", {name: text for name, text in limits.items() if supported_for_pods(name)}
         )
 
 
-def _of_containers(spec: Object, part: str, wanted: Callable[[str], bool]) -> dict[str, str]:
-    return {name: str(sum_) for name, sum_ in amounts.sum_of_containers(spec, part).items() if wanted(name)}
+def _of_containers(spec: Object, part: podresources.Part, wanted: Callable[[str], bool]) -> dict[str, str]:
+    return {
+        name: str(sum_) for name, sum_ in podresources.sum_of_containers(spec, part).items() if wanted(name)
+    }
 
 
 def _fill(resources: Object, part: str, found: dict[str, str]) -> None:

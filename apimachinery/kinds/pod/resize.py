@@ -13,11 +13,12 @@ from apimachinery import field, quantity
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of, status_of
-from apimachinery.kinds.pod.amounts import COMPUTE, qos_class
 from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.objects import Object
+from apimachinery.podresources import COMPUTE
+from apimachinery.qos import compute_qos_class, qos_class
 
 _PARTS = ("requests", "limits")
 
@@ -91,8 +92,8 @@ def validate_resize(new: Spec, old: Spec) -> Iterator[Cause]:
 
 def _resize_causes(new: Spec, old: Spec) -> Iterator[Cause]:
     yield from validate_pod(new)
-    before = status_of(old).get("qosClass") or qos_class(old)
-    if before != qos_class(new):
+    before = qos_class(old)
+    if before != compute_qos_class(new):
         yield field.invalid("spec", before, "Pod QOS Class may not change as a result of resizing")
     if not _node_resizes(old):
         yield field.forbidden("spec", "Pod running on node without support for resize")

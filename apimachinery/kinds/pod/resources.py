@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from apimachinery import field, meta, quantity
+from apimachinery import field, meta, podresources, quantity
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common, resourcenames
-from apimachinery.kinds.pod import amounts
-from apimachinery.kinds.pod.amounts import HUGE_PAGES
 from apimachinery.kinds.pod.context import Context, Spec
+from apimachinery.podresources import HUGE_PAGES
 from apimachinery.quantity import Quantity
 
 NameRule = Callable[[str, str], Iterable[Cause]]
@@ -19,7 +18,7 @@ NameRule = Callable[[str, str], Iterable[Cause]]
 def _pod_resource_name(path: str, name: str) -> Iterator[Cause]:
     problems = list(resourcenames.known(path, name))
     yield from problems
-    if not problems and not amounts.supported_for_pods(name):
+    if not problems and not podresources.supported_for_pods(name):
         yield field.not_supported(path, name, ("cpu", HUGE_PAGES, "memory"))
 
 
@@ -47,7 +46,10 @@ def validate_requirements(
     name_rule: NameRule = resourcenames.of_container,
 ) -> Iterator[Cause]:
     """Validate limits, requests and used claims. A request cannot exceed its limit."""
-    limits, requests = amounts.parsed(resources.get("limits")), amounts.parsed(resources.get("requests"))
+    limits, requests = (
+        podresources.parse_amounts(resources.get("limits")),
+        podresources.parse_amounts(resources.get("requests")),
+    )
     for part, listed in (("limits", limits), ("requests", requests)):
         for name, amount in listed.items():
             here = f"{path}.{part}[{name}]"
@@ -56,7 +58,7 @@ def validate_requirements(
     for name, requested in requests.items():
         yield from _within_limit(name, requested, limits.get(name), path)
     named = {*limits, *requests}
-    if not named & set(amounts.COMPUTE) and any(name.startswith(HUGE_PAGES) for name in named):
+    if not named & set(podresources.COMPUTE) and any(name.startswith(HUGE_PAGES) for name in named):
         yield field.forbidden(path, "HugePages require cpu or memory")
     yield from _claims(resources.get("claims") or (), claims, f"{path}.claims")
 
@@ -126,17 +128,22 @@ def validate_pod_resources(spec: Spec, path: str, context: Context) -> Iterator[
 
 def _consistent(spec: Spec, resources: Spec, path: str) -> Iterator[Cause]:
     """The containers cannot request more than the pod, and their limits cannot exceed the pod's."""
-    requests, limits = amounts.parsed(resources.get("requests")), amounts.parsed(resources.get("limits"))
-    for name, needed in amounts.sum_of_containers(spec, "requests").items():
+    requests, limits = (
+        podresources.parse_amounts(resources.get("requests")),
+        podresources.parse_amounts(resources.get("limits")),
+    )
+    for name, needed in podresources.sum_of_containers(spec, "requests").items():
         if name in requests and needed > requests[name]:
             detail = f"must be greater than or equal to aggregate container requests of {needed}"
             yield field.invalid(f"{path}.requests[{name}]", str(requests[name]), detail)
-    for name, needed in amounts.sum_of_containers(spec, "limits").items():
+    for name, needed in podresources.sum_of_containers(spec, "limits").items():
         if name.startswith(HUGE_PAGES) and name in limits and needed > limits[name]:
             detail = f"must be greater than or equal to aggregate container limits of {needed}"
             yield field.invalid(f"{path}.limits[{name}]", str(limits[name]), detail)
     for at, container in enumerate(spec.get("containers") or ()):
-        for name, limit in amounts.parsed((container.get("resources") or {}).get("limits")).items():
+        for name, limit in podresources.parse_amounts(
+            (container.get("resources") or {}).get("limits")
+        ).items():
             if name in limits and limit > limits[name]:
                 detail = f"must be less than or equal to pod limits of {limits[name]}"
                 yield field.invalid(f"{path}.containers[{at}][{name}].limits", str(limit), detail)

@@ -11,9 +11,9 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod import annotations as marks
-from apimachinery.kinds.pod.amounts import qos_class
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.objects import Object
+from apimachinery.qos import compute_qos_class
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _GATED = {
@@ -25,7 +25,7 @@ _GATED = {
 
 
 def new_status(pod: Object) -> Object:
-    status: Object = {"phase": "Pending", "qosClass": qos_class(pod)}
+    status: Object = {"phase": "Pending", "qosClass": compute_qos_class(pod)}
     if spec_of(pod).get("schedulingGates"):
         status["conditions"] = [{**_GATED, "lastTransitionTime": pod["metadata"].get("creationTimestamp")}]
     return status

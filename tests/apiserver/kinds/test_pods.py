@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from apimachinery.kinds.pod.amounts import qos_class
 from apimachinery.kinds.pod.defaults import image_tag
+from apimachinery.qos import qos_class
 from tests.apiserver.kinds.helpers import accepted, causes, cells, kind_of, made, update_causes
 
 POD = kind_of("", "pods")
