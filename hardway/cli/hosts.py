@@ -15,11 +15,12 @@ from deploy.access.goals import tail
 from deploy.hosts import staticpods
 from deploy.machines import plan
 from deploy.machines.ssh import Remote, command_line
-from deploy.plan.units import ETC, unit_names
+from deploy.plan.units import ETC
 from deploy.system import namespaces
 from deploy.systemd import services
 from deploy.topology import ROUTER, Host
 from hardway.cli.context import Context
+from hardway.observe import logfiles
 
 ADMIN = f"{ETC}/admin.kubeconfig"
 
@@ -36,12 +37,6 @@ def exec_options(parser: argparse.ArgumentParser) -> None:
 def _unit_options(parser: argparse.ArgumentParser) -> None:
     host_options(parser)
     parser.add_argument("unit")
-
-
-def logs_options(parser: argparse.ArgumentParser) -> None:
-    _unit_options(parser)
-    parser.add_argument("-n", "--lines", type=int, default=50, help="how many lines (%(default)s)")
-    parser.add_argument("-f", "--follow", action="store_true", help="also print lines that come later")
 
 
 def kill_options(parser: argparse.ArgumentParser) -> None:
@@ -139,28 +134,20 @@ def _local_unit(context: Context) -> str:
     return services.resolve(context.arguments.unit, context.state.host(context.host().name) / "systemd")
 
 
-def _local_log(context: Context, host: Host, unit: str) -> Path:
-    is_static = unit in staticpods.names(context.topology, host)
-    return (staticpods.log_of(context.state, host, unit) if is_static else None) or context.state.log(
-        host.name, unit
-    )
-
-
 def last_lines(context: Context, host: Host, unit: str, lines: int) -> list[str]:
     """The end of a unit's log, in a local cluster or on a machine. Raises OSError, MachineError."""
     if context.topology.on_machines:
         return Remote(host).run(f"tail -n {lines} /var/log/{unit}.log")[1].splitlines()
-    return list(tail(_local_log(context, host, unit), lines))
+    return list(tail(logfiles.path_of(context.topology, context.state, host, unit), lines))
 
 
 def logs(context: Context) -> int:
     host = context.host()
-    static = staticpods.names(context.topology, host)
-    path = _local_log(context, host, _local_unit(context))
+    path = logfiles.path_of(context.topology, context.state, host, _local_unit(context))
     if context.arguments.follow:
         os.execvp("tail", ["tail", "-n", str(context.arguments.lines), "-F", str(path)])
     if not path.exists():
-        known = ", ".join(("supervisor", *unit_names(context.topology, host), *static))
+        known = ", ".join(logfiles.units_of(context.topology, host))
         raise ValueError(f"no log {path} (units of {host.name}: {known})")
     print("\n".join(tail(path, context.arguments.lines)))
     return 0

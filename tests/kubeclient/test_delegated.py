@@ -131,7 +131,7 @@ def test_health_is_open_and_the_rest_is_reviewed() -> None:
         async with client(Reviews()) as rest:
             guarded = Guarded(Health(), Delegated(rest, lambda: 0.0))
 
-            async def status(path: str, **headers: str) -> int:
+            async def status(path: str, method: str = "GET", **headers: str) -> int:
                 sent: list[Any] = []
 
                 async def receive() -> dict[str, Any]:
@@ -140,12 +140,13 @@ def test_health_is_open_and_the_rest_is_reviewed() -> None:
                 async def send(message: Any) -> None:
                     sent.append(message)
 
-                await guarded(scope(path, **headers), receive, send)
+                await guarded({**scope(path, **headers), "method": method}, receive, send)
                 return int(sent[0]["status"])
 
             assert await status("/healthz") == 200
             assert await status("/metrics") == 403
             assert await status("/metrics", authorization="Bearer bad") == 401
             assert await status("/metrics", authorization="Bearer good") == 200
+            assert await status("/metrics", "DELETE", authorization="Bearer good") == 403
 
     asyncio.run(scenario())

@@ -1,0 +1,1 @@
+"""The logs, metrics and traces of a whole cluster (docs/observability.md)."""

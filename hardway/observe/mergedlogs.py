@@ -1,0 +1,153 @@
+"""The logs of many daemons as one, in the order of time.
+
+One `tail` on each host prints all its logs, and names the file whenever it turns to another. So simulated
+hosts and machines are read in the same way. The past is read to its end and sorted. Later lines are sorted
+within a short window, since nobody can know whether an earlier one is still on its way.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import selectors
+import subprocess
+import time
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Generator, Iterator, Sequence
+from operator import attrgetter
+from typing import NamedTuple
+
+from deploy.systemd.journalctl import time_of
+from hardway.observe.logfiles import HostLogs
+
+WINDOW = 0.25  # seconds
+OVERLAP = 200  # lines that following reads again, so that none is lost between the past and the present
+MAX_LINE = 1 << 20
+SSH_FAILED = 255
+# The runtime puts this before each line of a static pod.
+CONTAINER_PREFIX = re.compile(r"\S+ std(?:out|err) [FP] ")
+# What controllers append to an owner's name: random letters without vowels, an ordinal or a schedule's time.
+GENERATED_SUFFIX = r"-(?:[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9]+)"
+
+Filter = Callable[[str], bool]
+
+
+class Line(NamedTuple):
+    time: float
+    host: str
+    unit: str
+    text: str
+
+
+def naming(name: str, namespace: str = "") -> Filter:
+    """A filter for the lines that name an object, or one that was generated from it."""
+    whole_name = rf"{re.escape(name)}(?:{GENERATED_SUFFIX}){{0,3}}(?![A-Za-z0-9-])"
+    before = rf"{re.escape(namespace)}/(?:[a-z]+/)?" if namespace else ""  # a URL has the resource between
+    pattern = re.compile(rf"(?<![A-Za-z0-9.-]){before}{whole_name}")
+    return lambda text: name in text and pattern.search(text) is not None
+
+
+class _Parser:
+    """Turns the output of one host's `tail` into lines."""
+
+    def __init__(self, logs: HostLogs, wanted: Filter | None) -> None:
+        self._host = logs.host.name
+        self._wanted = wanted
+        self._unit_by_title = {
+            f"==> {path}{rotated} <==": unit for unit, path in logs.paths.items() for rotated in ("", ".1")
+        }
+        self._unit = ""
+        self._unfinished = b""
+        self._last_time: dict[str, float] = {}
+        self._in_wanted_record = wanted is None
+
+    def feed(self, data: bytes) -> Iterator[Line]:
+        *complete, unfinished = (self._unfinished + data).split(b"\n")
+        self._unfinished = unfinished[:MAX_LINE]
+        for raw in complete:
+            text = raw.decode(errors="replace")
+            if text in self._unit_by_title:
+                self._unit = self._unit_by_title[text]
+            elif text and (line := self._parse(text)):
+                yield line
+
+    def _parse(self, text: str) -> Line | None:
+        if prefix := CONTAINER_PREFIX.match(text):
+            text = text[prefix.end() :]
+        continues_record = text.startswith((" ", "\t"))  # as a traceback does
+        if self._wanted is not None and not continues_record:
+            self._in_wanted_record = self._wanted(text)
+        if not self._in_wanted_record:
+            return None
+        # A line without a time stays behind the one before it.
+        moment = time_of(text) or self._last_time.get(self._unit, 0.0)
+        self._last_time[self._unit] = moment
+        return Line(moment, self._host, self._unit, text)
+
+
+class MergedLogs:
+    """Reads the logs of these hosts. `warn` is told about each host that cannot be reached."""
+
+    def __init__(self, hosts: Sequence[HostLogs], wanted: Filter | None, warn: Callable[[str], None]) -> None:
+        self._hosts = hosts
+        self._wanted = wanted
+        self._warn = warn
+        self._already_read: Counter[tuple[str, str, str]] = Counter()
+
+    def past(self, count: int) -> list[Line]:
+        """The last `count` lines. A filter is applied to the whole of each log."""
+        kept = max(count, OVERLAP)
+        ends: dict[tuple[str, str], deque[Line]] = defaultdict(lambda: deque(maxlen=kept))
+        for batch in self._tail(["-n", "+1" if self._wanted else str(kept)], suffixes=(".1", "")):
+            for line in batch:
+                ends[line.host, line.unit].append(line)
+        for end in ends.values():
+            self._already_read.update(line[1:] for line in list(end)[-OVERLAP:])
+        lines = sorted((line for end in ends.values() for line in end), key=attrgetter("time"))
+        return lines[-count:] if count else []
+
+    def follow(self) -> Generator[Line, None, None]:
+        """The lines after those of `past`, as they are written."""
+        with contextlib.closing(self._tail(["-n", str(OVERLAP), "-F"], suffixes=("",))) as batches:
+            for batch in batches:
+                for line in sorted(batch, key=attrgetter("time")):
+                    if self._already_read[line[1:]]:
+                        self._already_read[line[1:]] -= 1
+                    else:
+                        yield line
+
+    def _tail(self, options: list[str], suffixes: tuple[str, ...]) -> Generator[list[Line], None, None]:
+        """Run `tail` on all hosts at once. Each batch has the lines of one window."""
+        with contextlib.ExitStack() as stack:
+            selector = stack.enter_context(selectors.DefaultSelector())
+            for logs in self._hosts:
+                files = [path + suffix for path in logs.paths.values() for suffix in suffixes]
+                # `tail` complains about each absent file, and most logs were never rotated.
+                process = subprocess.Popen(
+                    logs.command("tail", "-v", *options, *files),
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.DEVNULL,
+                )
+                stack.enter_context(process)
+                stack.callback(process.kill)
+                assert process.stdout is not None
+                reader = (logs.host.name, process, _Parser(logs, self._wanted))
+                selector.register(process.stdout, selectors.EVENT_READ, reader)
+            while selector.get_map():
+                yield self._read_window(selector)
+
+    def _read_window(self, selector: selectors.BaseSelector) -> list[Line]:
+        lines: list[Line] = []
+        end = time.monotonic() + WINDOW
+        while selector.get_map() and (left := end - time.monotonic()) > 0:
+            for key, _ in selector.select(left):
+                host, process, parser = key.data
+                data = os.read(key.fd, 1 << 16)
+                lines += parser.feed(data or b"\n")
+                if not data:
+                    selector.unregister(key.fd)
+                    if process.wait() == SSH_FAILED:
+                        self._warn(f"ssh does not reach {host}, so its logs are missing")
+        return lines
