@@ -26,8 +26,6 @@ ROUTER_NETNS = "/run/hardway/router.netns"
 OUTSIDE_FD_VARIABLE = "HARDWAY_OUTSIDE_FD"
 AUDIT_POLICY = f"{ETC}/audit-policy.yaml"
 TRACE_COLLECTOR = "tracecollector"
-# These run with `--v=2`, which shows what they decide and is quiet at rest.
-DECIDING = frozenset({"apiserver", "controllers", "scheduler", "cloudcontroller", "kubelet", "kubeproxy"})
 ETCDCTL = (
     *("env", "ETCDCTL_API=3", "etcdctl", f"--endpoints=https://127.0.0.1:{wellknown.ETCD_PORT}"),
     "--cacert=/etc/etcd/ca.pem",
@@ -356,14 +354,8 @@ def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: st
         "overlay": _overlay,
         "haproxy": _haproxy,
     }
-    planned = (_with_verbosity(builders[name](topology, host)) for name in names)
+    planned = (builders[name](topology, host) for name in names)
     return tuple(_override(unit, topology.change_of(host, unit.name)) for unit in planned)
-
-
-def _with_verbosity(unit: Unit) -> Unit:
-    if unit.name not in DECIDING:
-        return unit
-    return replace(unit, flags={**unit.flags, "v": "2"})
 
 
 def packages_of(units: Iterable[Unit]) -> tuple[str, ...]:
