@@ -161,7 +161,7 @@ clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## Stop the cluster, an
 generate: $(READY) ## Generate code again (protobuf, API schema)
 	@$(AS_OWNER) $(BIN)/python hatch_build.py
 
-$(READY): pyproject.toml requirements.lock hatch_build.py componentbase/version.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
+$(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py componentbase/version.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
 	@# The second of two at once waits, and finds nothing to do.
 	@flock Makefile sh -c '[ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
 

@@ -1,1 +1,1 @@
-"""The web page that shows and changes the cluster's objects, and the two servers that deliver it."""
+"""The command `python -m webui`. The code is in `hardway/webui`, beside the rules of `why` that it runs."""

@@ -2,7 +2,7 @@
 
 import sys
 
-from webui.app import main
+from hardway.webui.app import main
 
 if __name__ == "__main__":
     sys.exit(main(sys.argv[1:]))

@@ -23,9 +23,9 @@ BUSYBOX_REFERENCES = ("docker.io/library/busybox:latest", "docker.io/library/bus
 # image, because a second one would cost every worker a second import.
 DNS_PACKAGES = (
     *("apimachinery", "clusterdns", "componentbase", "controllers", "kubeclient", "pki"),
-    *("webui", "hardway/why"),
+    *("webui", "hardway/webui", "hardway/why"),
 )
-DNS_MODULES = ("controllers.ingress.app", "controllers.localpath.app", "webui.app")
+DNS_MODULES = ("controllers.ingress.app", "controllers.localpath.app", "hardway.webui.app")
 DNS_REPOSITORY = "docker.io/hardway/clusterdns"
 DAEMONS_REPOSITORY = "docker.io/hardway/daemons"
 DAEMONS_PACKAGES = (

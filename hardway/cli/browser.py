@@ -26,7 +26,7 @@ def open_options(parser: argparse.ArgumentParser) -> None:
 def open_page(context: Context) -> int:
     arguments = context.arguments
     if arguments.service is None:
-        from webui.app import page
+        from hardway.webui.app import page
 
         shown = None if arguments.url else urls.show
         return page(arguments.kubeconfig or context.admin_kubeconfig, arguments.port, shown)

@@ -16,9 +16,9 @@ from hardway.console.faults import FaultInjector
 from hardway.console.server import Console
 from hardway.console.sources import Sources
 from hardway.console.watcher import Watcher
+from hardway.webui.server import Relay, run
 from kubeclient import transport
 from kubeclient.rest import RestClient
-from webui.server import Relay, run
 
 
 def console(topology: Topology, admin: Path, watcher: Watcher, injector: FaultInjector, port: int) -> int:

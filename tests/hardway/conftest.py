@@ -76,4 +76,8 @@ def make_environment(place: Path) -> None:
     subprocess.run(install, check=True)
     with zipfile.ZipFile(wheel) as archive:
         tops = {name.partition("/")[0] for name in archive.namelist()}
-    assert {top for top in tops if not top.endswith(".dist-info")} == {"hardway", "zz-hardway.pth"}
+    assert {top for top in tops if not top.endswith(".dist-info")} == {
+        "hardway",
+        "zz-hardway.pth",
+        "_hardway_importhook.py",
+    }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from webui.headers import MARK, Head, Malformed, forwarded, guarded, parse, refusal
+from hardway.webui.headers import MARK, Head, Malformed, forwarded, guarded, parse, refusal
 
 OLD = {"User-Agent": "Mozilla/5.0"}
 

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import httpx
 
+from hardway.webui import files
+from hardway.webui.server import Relay, Static, run
 from kubeclient.transport import Target
 from tests import guards
 from tests.ports import free_port
-from webui import files
-from webui.server import Relay, Static, run
 
 Respond = Callable[[bytes], bytes]
 

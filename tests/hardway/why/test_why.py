@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError
+from hardway.webui import explain
 from hardway.why import components as by
 from hardway.why import rules, story
 from hardway.why.chain import Explanation
@@ -35,7 +36,6 @@ from tests.hardway.why.cluster import (
     reader,
     workload,
 )
-from webui import explain
 
 ROOT = Path(__file__).parents[3]
 C = "spec.containers{c}"

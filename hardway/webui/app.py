@@ -10,9 +10,9 @@ from componentbase import log, tasks, version
 from componentbase.accounts import Accounts, new_socket
 from componentbase.flags import Flags
 from componentbase.portguard import Guard, own_users
+from hardway.webui.headers import PAGE
+from hardway.webui.server import Relay, Static, run
 from kubeclient import transport
-from webui.headers import PAGE
-from webui.server import Relay, Static, run
 
 LOOPBACK = "127.0.0.1"
 

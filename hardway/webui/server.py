@@ -18,9 +18,9 @@ from urllib.parse import urlsplit
 from componentbase.http.stream import RawStream
 from componentbase.portguard import Guard
 from componentbase.tasks import Background, deadline
+from hardway.webui import explain, files, headers
+from hardway.webui.headers import PAGE, Head, Malformed
 from kubeclient.transport import Target
-from webui import explain, files, headers
-from webui.headers import PAGE, Head, Malformed
 
 CONSOLE_PORT = 8443  # unless it is started with another one
 MAX_HEAD = 64 * 1024

@@ -1,0 +1,74 @@
+"""A user's modules win over ours, and ours still work: in the checkout's environment, and from the wheel."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+
+@pytest.fixture(
+    params=[
+        "checkout",
+        pytest.param("wheel", marks=[pytest.mark.slow, pytest.mark.timeout(300), pytest.mark.needs("git")]),
+    ]
+)
+def interpreter(request: pytest.FixtureRequest) -> str:
+    return sys.executable if request.param == "checkout" else str(request.getfixturevalue("python"))
+
+
+def run_in_project(interpreter: str, project: Path, files: list[str], *arguments: str) -> str:
+    for name in files:
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).write_text("print('the user has', __name__)\n")
+    done = subprocess.run([interpreter, *arguments], cwd=project, env={}, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+@pytest.mark.parametrize(
+    ("files", "module"),
+    [
+        (["controllers/greeting.py"], "controllers.greeting"),
+        (["controllers/__init__.py", "controllers/greeting.py"], "controllers.greeting"),
+        (["controllers/pods.py"], "controllers.pods"),  # we have this module too
+        (["controllers/objects.py"], "controllers.objects"),  # an old name of ours
+        (["controllers/job/plan.py"], "controllers.job.plan"),  # ours is a package
+        (["controllers/pods/web.py"], "controllers.pods.web"),  # ours is a file
+        (["scheduler.py"], "scheduler"),
+    ],
+)
+def test_the_users_module_is_imported(
+    interpreter: str, tmp_path: Path, files: list[str], module: str
+) -> None:
+    assert f"the user has {module}\n" in run_in_project(
+        interpreter, tmp_path, files, "-c", f"import {module}"
+    )
+
+
+def test_it_wins_from_the_end_of_the_search_path(interpreter: str, tmp_path: Path) -> None:
+    program = "import sys; sys.path.append('src'); import deploy.build"
+    assert "deploy.build" in run_in_project(interpreter, tmp_path, ["src/deploy/build.py"], "-c", program)
+
+
+def test_ours_are_found_beside_scripts_and_data(interpreter: str, tmp_path: Path) -> None:
+    files = ["deploy/build.py", "deploy/topology/lab.yaml", "pki/files/ca.crt"]
+    program = "from deploy.topology import load; from pki.files import PRIVATE; import deploy.build"
+    assert run_in_project(interpreter, tmp_path, files, "-c", program) == "the user has deploy.build\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("daemon", ["etcdlite", "controllers"])
+def test_our_daemons_run_our_code(interpreter: str, tmp_path: Path, daemon: str) -> None:
+    files = ["controllers/app.py", "etcdlite/member/db", "pki/kubeconfig.py"]
+    output = run_in_project(interpreter, tmp_path, files, "-m", daemon, "--help")
+    assert "Usage:" in output
+    assert "the user has" not in output
+
+
+@pytest.mark.slow
+def test_old_names_are_found(interpreter: str, tmp_path: Path) -> None:
+    program = "from deploy.chaos.lab import Lab; print(Lab.__name__)"
+    assert run_in_project(interpreter, tmp_path, [], "-c", program) == "Cluster\n"
