@@ -1,1 +1,5 @@
 """Controllers: one file each, one manager."""
+
+from componentbase import deprecated
+
+deprecated.install()

@@ -2,6 +2,10 @@
 
 from pathlib import Path
 
+from componentbase import deprecated
+
+deprecated.install()
+
 ROOT = Path(__file__).resolve().parent.parent
 """The folder that has all our packages: a checkout, or a part of the installed package."""
 UMASK = 0o022

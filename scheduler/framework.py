@@ -11,12 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Flag, auto
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 from numpy.typing import NDArray
 
 from apimachinery.objects import Object
+from componentbase import deprecated
 from scheduler.columns import Columns, Rows
 from scheduler.labelcolumn import Mask
 from scheduler.podinfo import PodInfo
@@ -66,9 +67,6 @@ class FilterResult:
 
     def is_final(self, position: int) -> bool:
         return self.final if isinstance(self.final, bool) else self.final(position)
-
-
-Verdict = FilterResult  # the name under which released recipes for plugins import it
 
 
 @dataclass(frozen=True, slots=True)
@@ -324,3 +322,7 @@ def fit_error(total: int, counts: Mapping[str, int], refusal: str = "") -> str:
     listed = refusal or ", ".join(sorted(f"{count} {reason}" for reason, count in counts.items()))
     head = f"0/{total} nodes are available"
     return f"{head}: {listed}." if listed else f"{head}:"
+
+
+if not TYPE_CHECKING:  # mypy would accept any name from a module with `__getattr__`
+    __getattr__ = deprecated.renamed_in(__name__)

@@ -11,6 +11,46 @@ from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
 FUTURE = "from __future__ import annotations\n"
+RUN_CONTROLLER = """
+import asyncio
+from controllers.registry import select
+from kubeclient import resources as r
+from tests.controllers import make
+from tests.controllers.world import World
+
+async def scenario():
+    [entry] = [each for each in select(["*"]) if each.name == "colour-controller"]
+    assert select(["colour"]) == [entry] and entry not in select(["*", "-colour"])
+    world = World()
+    world.api.put(r.NAMESPACES, {"metadata": make.meta("plain", "")})
+    async with world.running(entry.build):
+        await world.settle()
+        print(world.api.get(r.NAMESPACES, "plain")["metadata"]["labels"])
+
+asyncio.run(scenario())
+"""
+RUN_PLUGIN = """
+import random
+from scheduler import config, core
+from scheduler.columns import Columns
+from scheduler.podinfo import compile_pod
+from tests.scheduler.objects import node, pod
+
+nodes = Columns()
+nodes.set_node(node("n1", labels={"rest": ""}))
+nodes.set_node(node("n2"))
+
+def decided(**plugins):
+    body = {"apiVersion": config.API_VERSION, "kind": "KubeSchedulerConfiguration"}
+    body["profiles"] = [{"schedulerName": "default-scheduler", "plugins": plugins}]
+    [profile] = config.parse(body).profiles
+    return core.decide(profile, compile_pod(pod("p")), nodes, random.Random(1))
+
+print(decided().node)
+nodes.set_node(node("n2", labels={"rest": "yes"}))
+print(decided().message, decided().rejected_by)
+print(decided(filter={"disabled": [{"name": "NodeRest"}]}).node is not None)
+"""
 
 
 def blocks(document: Path, heading: str) -> list[str]:
@@ -27,13 +67,13 @@ def blocks(document: Path, heading: str) -> list[str]:
     return found
 
 
-def added(package: str, heading: str, file: str, table: str, above: str, to: Path) -> None:
+def added(package: str, heading: str, file: str, table: str, above: str, to: Path, manual: Path) -> None:
     """Copy the package to `to` and add the new file, its line in `table`, and the import of its class.
 
-    The line goes above the one that begins with `above`.
+    The line goes above the one that begins with `above`. The recipe is that of the tree `manual`.
     """
     shutil.copytree(ROOT / package, to / package, ignore=shutil.ignore_patterns("__pycache__"))
-    source, line = blocks(to / package / "DESIGN.md", heading)
+    source, line = blocks(manual / package / "DESIGN.md", heading)
     (to / package / file).write_text(source)
     match = re.search(r"^class (\w+)", source, re.M)
     assert match is not None and len(line.splitlines()) == 1
@@ -53,3 +93,14 @@ def run(script: str, to: Path) -> str:
     )
     assert done.returncode == 0, done.stderr
     return done.stdout
+
+
+def check_controller_recipe(to: Path, manual: Path = ROOT) -> None:
+    added("controllers", "Adding a controller", "colours.py", "registry.py", "Entry(", to, manual)
+    assert run(RUN_CONTROLLER, to) == "{'colour': 'green'}\n"
+
+
+def check_plugin_recipe(to: Path, manual: Path = ROOT) -> None:
+    added("scheduler", "Adding a plugin", "plugins/node_rest.py", "plugins/__init__.py", "(", to, manual)
+    lines = run(RUN_PLUGIN, to).splitlines()
+    assert lines == ["n2", "0/2 nodes are available: 2 node(s) were at rest. {'NodeRest'}", "True"]

@@ -20,12 +20,13 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from hardway.chaos import catalogue, disks
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import Fault
-from hardway.chaos.targets import Target
+from hardway.chaos.targets import Choice, Target, needs_leaders, resolve
 
 WATCHDOG_INTERVAL = 0.5
 WATCHDOG_GRACE = 5.0  # seconds that the watchdog has to exit when asked to
@@ -141,7 +142,10 @@ def undo(cluster: Cluster, record: Record) -> bool:
 
 @dataclass(frozen=True)
 class Handle:
-    """The result of `inject`: the injected fault, preceded by the fault that it needed, if any."""
+    """The result of `inject`: the injected fault, preceded by the fault that it needed, if any.
+
+    In a `with` statement, it undoes the fault at the end of the block, also after an exception.
+    """
 
     cluster: Cluster
     records: tuple[Record, ...]
@@ -155,11 +159,17 @@ class Handle:
         for record in reversed(self.records):
             undo(self.cluster, record)
 
+    def __enter__(self) -> Handle:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.undo()
+
 
 def inject(
     cluster: Cluster,
     fault: str,
-    target: Target | Sequence[Target],
+    target: str | Target | Sequence[Target],
     duration: float | None = None,
     *,
     detached: bool = False,
@@ -167,12 +177,14 @@ def inject(
 ) -> Handle:
     """Put a fault in force on a running cluster, for `duration` seconds or until `handle.undo()`.
 
+    A string is a target as on the command line, such as "worker-0" or "leader/etcdlite".
+
     Unless `detached`, it also ends with this process, even after a crash. Faults that are not lasting (kill,
     restart) happen once if no duration is given; the handle then has nothing to undo. Blocking. Raises
     CatalogueError, TargetError, FaultError, HostDown, OSError.
     """
     entry = catalogue.entry(fault)
-    wanted = entry.check(cluster, (target,) if isinstance(target, Target) else tuple(target))
+    wanted = entry.check(cluster, _resolve(cluster, target))
     values = entry.values(params)
     owner = 0 if detached else os.getpid()
     lasting = entry.lasting or duration is not None
@@ -192,6 +204,13 @@ def inject(
     else:
         ensure_watchdog(cluster)
     return handle
+
+
+def _resolve(cluster: Cluster, target: str | Target | Sequence[Target]) -> tuple[Target, ...]:
+    if isinstance(target, str):
+        view = cluster.view(leaders=needs_leaders([target]))
+        return resolve(target, Choice(view, Random()))
+    return (target,) if isinstance(target, Target) else tuple(target)
 
 
 def _needs(

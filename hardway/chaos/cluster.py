@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -10,9 +11,11 @@ from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown
+from deploy.bringup import clusters
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
-from deploy.topology import Topology
+from deploy.system.statedir import state_for
+from deploy.topology import DEFAULT_NAME, Topology, load
 from hardway.chaos.targets import View
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
@@ -27,6 +30,26 @@ class Cluster:
     topology: Topology
     state: State
     topology_file: Path
+
+    @classmethod
+    def open(
+        cls, name: str | None = None, *, state: str | Path | None = None, topology: str | Path | None = None
+    ) -> Cluster:
+        """The running cluster that `hardway` finds with the options `--name`, `--state` and `--topology`.
+
+        Raises TopologyError, HostDown if the cluster is not up, and PermissionError without root.
+        """
+        if os.geteuid() != 0:
+            raise PermissionError("faults from Python need root: run the program with sudo")
+        chosen_state = Path(state) if state else None
+        topology = topology or os.environ.get("HARDWAY_TOPOLOGY")
+        root = state_for(chosen_state, name or DEFAULT_NAME).root
+        topology_file = clusters.find(Path(topology).absolute() if topology else None, name, root)
+        loaded = load(topology_file)
+        cluster = cls(loaded, state_for(chosen_state, loaded.name), topology_file)
+        if not any(cluster.is_up(host.name) for host in loaded.hosts):
+            raise HostDown(f"the cluster in {cluster.state.root} is not up: `sudo hardway up` starts it")
+        return cluster
 
     @property
     def kubeconfig(self) -> Path:

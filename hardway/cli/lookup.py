@@ -12,15 +12,9 @@ from deploy.backup import restore
 from deploy.bare import layout
 from deploy.bringup import clusters, privileges
 from deploy.plan.state import State
-from deploy.system import statedir
+from deploy.system.statedir import state_for
 from deploy.topology import Topology
 from hardway.cli.command import Command
-
-
-def state_for(chosen: Path | None, name: str) -> State:
-    """The state directory: the flag, else $HARDWAY_STATE, else the usual place."""
-    root = chosen or Path(os.environ.get("HARDWAY_STATE") or statedir.state(name))
-    return State(name, root.absolute())
 
 
 def _topology_file(command: Command, arguments: argparse.Namespace, root: Path) -> Path:

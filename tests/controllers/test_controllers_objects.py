@@ -36,9 +36,3 @@ def test_times_keep_their_fraction() -> None:
 def test_slow_start_doubles() -> None:
     assert list(slow_start_batches(20)) == [1, 2, 4, 8, 5]
     assert list(slow_start_batches(0)) == []
-
-
-def test_the_older_name_of_the_module_has_the_same_functions() -> None:
-    from controllers import objects
-
-    assert objects.labels is o.labels

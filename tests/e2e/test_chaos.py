@@ -4,6 +4,7 @@ find.
 
 from __future__ import annotations
 
+import re
 import shlex
 import signal
 import subprocess
@@ -190,3 +191,21 @@ def test_the_commands_of_the_page(cluster: Cluster) -> None:
     assert "0 violations in 1 scenario" in cluster.hardway(*run_one, timeout=600)
     assert "partition" in cluster.hardway(*by_hand)
     assert "leader-killed" in cluster.hardway(*listing)
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_program_of_the_page_kills_the_leader_and_undoes_that(cluster: Cluster, fails: bool) -> None:
+    (program,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/chaos.md").read_text(), re.DOTALL)
+    if fails:
+        # The program goes on after the exception, so it is not the watchdog that undoes the fault.
+        program = "import contextlib\n" + program.replace(
+            "with ", "with contextlib.suppress(ZeroDivisionError), "
+        )
+        program = program.replace("etcd_leader))\n", "etcd_leader)); 1 / 0\n")
+        assert "1 / 0" in program
+    where = [f"HARDWAY_TOPOLOGY={cluster.topology}", f"HARDWAY_STATE={cluster.state}"]
+    output = run(["env", *where, sys.executable, "-c", program])
+    old_leader, new_leader, faults = (line.split()[-1] for line in output.splitlines())
+    assert len({old_leader, new_leader} & set(CONTROLLERS)) == 2
+    assert faults == "[]"
+    eventually("all members are healthy", lambda: cluster.hardway("status"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ import pytest
 from tests import pages
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.ports import free_port
-from tests.released.version import Version
+from tests.released.version import TODAY, Version
 
 pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl")
 UNLISTED = "admissionregistration.k8s.io/v1beta1"  # served, but not in discovery (docs/api.md)
@@ -44,6 +45,27 @@ spec:
         command: [sleep, "3600"]
         envFrom: [{secretRef: {name: kept}}]
         volumeMounts: [{name: data, mountPath: /data}]
+"""
+FAULT_PROGRAM = """
+import pathlib, subprocess, sys
+from deploy import topology
+{imports}
+
+def round_trip():
+    command = ["nsenter", "--net=" + lab.network("worker-1"), sys.executable, "-c", CONNECT]
+    return float(subprocess.check_output([*command, lab.address("worker-0")]))
+
+CONNECT = (
+    "import socket, sys, time; began = time.monotonic(); "
+    "socket.create_connection((sys.argv[1], 10250), 20); print(time.monotonic() - began)"
+)
+file = pathlib.Path(sys.argv[1])
+lab = cluster = {cluster_class}(topology.load(file), State("lab", pathlib.Path(sys.argv[2])), file)
+{inject}
+(record,) = active.active(lab)
+print(record.fault, round_trip() >= 0.2)
+{undo}
+print(active.active(lab), any(round_trip() < 0.2 for _ in range(20)))
 """
 
 
@@ -83,6 +105,25 @@ def run_its_blocks(release: Version, cluster: Cluster) -> None:
         run(["env", f"HOME={cluster.state.parent}", "bash", "-euo", "pipefail", "-c", script], timeout=400)
 
 
+def run_its_fault_from_python(release: Version, cluster: Cluster) -> None:
+    """The page shows two lines. The imports are those that a program of that release needed for them."""
+    inject, undo = re.findall(r"(?m)^    (handle\b.*)", release.page("docs/chaos.md"))
+    modules = {}
+    for name in release.python_names():
+        if (match := re.fullmatch(r"(.*\.chaos)\.(active|catalogue)\..*", name)) or (
+            match := re.fullmatch(r"(.*\.(?:chaos\.\w+|state))\.([A-Z]\w+)", name)
+        ):
+            modules[match[2]] = match[1]
+    program = FAULT_PROGRAM.format(
+        imports="\n".join(f"from {module} import {name}" for name, module in modules.items()),
+        cluster_class="Lab" if "Lab" in modules else "Cluster",
+        inject=inject,
+        undo=undo,
+    )
+    output = TODAY.output("-Wignore", "-c", program, str(cluster.topology), str(cluster.state))
+    assert output == "delay True\n[] True\n"
+
+
 def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> None:
     then, backup = release.python("-m", "deploy", *where(cluster)), cluster.state.parent / "backup.tar"
     has_backups = "hardway backup" in release.etcd_page()
@@ -107,6 +148,7 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     cluster.kubectl("get", "--raw", f"/apis/{UNLISTED}/mutatingadmissionpolicies")
     assert cluster.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
     run_its_blocks(release, cluster)
+    run_its_fault_from_python(release, cluster)
 
     if has_backups:
         cluster.hardway("clean")

@@ -11,9 +11,10 @@ import pytest
 
 from deploy import topology
 from hardway.chaos import schema
-from tests import pages
+from tests import adding, pages
 from tests.e2e.cluster import run
-from tests.released.version import TODAY, Version
+from tests.needs import RELEASES
+from tests.released.version import NAMES_SCRIPT, TODAY, Version
 
 DAEMONS = (
     *("apiserver", "cloudcontroller", "clusterdns", "controllers", "etcdlite", "kubelet", "kubeproxy"),
@@ -42,7 +43,7 @@ import importlib.util, inspect, sys
 if importlib.util.find_spec("hardway"):
     import hardway.testing as testing
 
-    for name in sys.argv[1:]:
+    for name in filter(lambda name: hasattr(testing, name), sys.argv[1:]):
         found = getattr(testing, name)
         members = inspect.getmembers(found) if inspect.isclass(found) else [("", found)]
         for member, value in [(member, value) for member, value in members if not member.startswith("_")]:
@@ -50,7 +51,6 @@ if importlib.util.find_spec("hardway"):
             for parameter in inspect.signature(value).parameters if inspect.isfunction(value) else ():
                 print(name, member, parameter)
 """
-PUBLIC = ("ApiError", "Cluster", "LeftOver", "Namespace", "NotAvailable", "eventually", "start")
 
 
 def lost(release: Version, pattern: str, *arguments: str) -> set[str]:
@@ -71,9 +71,25 @@ def test_daemons_keep_their_flags(release: Version, daemon: str) -> None:
     )
 
 
-def test_documented_python_names_stay(release: Version) -> None:
+def test_the_python_names_of_its_manual_stay(release: Version) -> None:
+    names = release.python_names()
+    assert any(name.endswith(".State") for name in names), "the search has missed what faults need"
+    assert lost(release, ".+", "-Wignore", NAMES_SCRIPT, "describe", *names) == set()
+
+
+def test_its_recipe_for_a_controller_works(release: Version, tmp_path: Path) -> None:
+    adding.check_controller_recipe(tmp_path, release.tree)
+
+
+def test_its_recipe_for_a_scheduler_plugin_works(release: Version, tmp_path: Path) -> None:
+    adding.check_plugin_recipe(tmp_path, release.tree)
+
+
+@pytest.mark.parametrize("release", RELEASES[1:], indirect=True)  # the first had no `hardway.testing`
+def test_the_documented_members_of_the_test_api_stay(release: Version) -> None:
     documented = set(re.findall(r"\w+", release.page("docs/testing.md"))) | {""}
-    gone = lost(release, ".+", "-c", NAMES, *PUBLIC)
+    exported = re.findall(r"import (\w+) as \1", release.page("hardway/testing/__init__.py"))
+    gone = lost(release, ".+", "-c", NAMES, *exported)
     assert [line for line in gone if line.split(" ")[1] in documented] == []
 
 
@@ -94,7 +110,7 @@ def test_the_command_line_takes_each_call_of_its_pages(release: Version) -> None
 
 def test_its_topology_and_scenarios_are_read(release: Version) -> None:
     assert len(topology.load(release.tree / "deploy/topologies/lab.yaml").hosts) == 7
-    names = [schema.load(path).name for path in release.tree.glob("deploy/chaos/scenarios/*.yaml")]
+    names = [schema.load(path).name for path in release.tree.glob("*/chaos/scenarios/*.yaml")]
     assert names and set(names) <= {scenario.name for scenario in schema.shipped()}
 
 
@@ -114,7 +130,10 @@ def test_the_modules_that_its_pages_and_units_run_stay(release: Version) -> None
     patterns = ("README.md", "docs/**/*.md", "deploy/**/DESIGN.md", "deploy/**/*.service", "deploy/**/*.yaml")
     texts = "".join(path.read_text() for pattern in patterns for path in release.tree.glob(pattern))
     plans = "".join(path.read_text() for path in release.tree.glob("deploy/**/*.py"))
-    named = {*re.findall(r"python3? -m (\w+(?:\.\w+)*)", texts), *re.findall(r'package="([\w.]+)"', plans)}
+    named = {
+        *re.findall(r"python3? -m ([a-z]\w*(?:\.\w+)*)", texts),
+        *re.findall(r'package="([\w.]+)"', plans),
+    }
     ours = {name for name in named if not name.startswith(("tests.", "pip", "pytest", "venv"))}
     assert "kubelet" in ours
     assert sorted(name for name in ours if not _runs_as_main(name)) == []
@@ -125,7 +144,9 @@ def test_its_units_keep_their_names(release: Version) -> None:
     assert then and then <= now
 
 
-@pytest.mark.parametrize(("release", "count"), [("aa5f57c", 1), ("a82b17a9", 3)], indirect=["release"])
+@pytest.mark.parametrize(
+    ("release", "count"), [("aa5f57c", 1), ("a82b17a9", 3), ("7acfdb7b", 3)], indirect=["release"]
+)
 def test_the_operator_test_of_its_manual_passes(release: Version, count: int, tmp_path: Path) -> None:
     files = re.findall(r"<!-- file: (\S+) -->\n```\w+\n(.*?)```", release.page("docs/testing.md"), re.S)
     for name, text in files:

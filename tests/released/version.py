@@ -9,6 +9,8 @@ from pathlib import Path
 from tests.e2e.cluster import run
 from tests.needs import ROOT
 
+NAMES_SCRIPT = str(Path(__file__).with_name("names.py"))
+
 
 @dataclass(frozen=True)
 class Version:
@@ -25,6 +27,10 @@ class Version:
     def page(self, name: str) -> str:
         """The text of a file, or nothing if this version lacks it."""
         return (self.tree / name).read_text() if (self.tree / name).exists() else ""
+
+    def python_names(self) -> list[str]:
+        """The names that its manual shows, and those that a program needs to use them."""
+        return self.output(NAMES_SCRIPT, "find", str(self.tree)).split()
 
     def etcd_page(self) -> str:
         """The page about operating etcd, under either of its names."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from componentbase import deprecated
 from hardway.testing.exploring import plan
 from hardway.testing.exploring import scenario as scenarios
 from hardway.testing.exploring.environment import NAMESPACE, Environment
@@ -71,6 +72,7 @@ class _Runner:
             environment.close()
 
 
+@deprecated.with_old_arguments
 def explore(
     command: Command,
     scenario: str | Path | Mapping[str, Any] | Scenario,

@@ -18,11 +18,11 @@ from deploy.bringup.checkresult import CheckResult
 from deploy.plan.state import State
 from deploy.system import packages
 from deploy.system.packages import Package
+from deploy.system.statedir import state_for
 from deploy.topology import TOPOLOGIES, load
 from hardway.cli import why
 from hardway.cli.app import main
 from hardway.cli.hosts import signal_number
-from hardway.cli.lookup import state_for
 from hardway.trace.packet import TraceError
 
 
