@@ -145,7 +145,7 @@ def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> No
     given = from_flags(config)
     if config.initial_cluster_state != "new" or given.identity == identity:
         return
-    members = engine.foreseen.members
+    members = engine.membership_in_log.members
     own = members.get(identity.member_id)
     mine = own is not None and (
         own.name == config.name or bool(set(own.peer_urls) & set(config.initial_cluster[config.name]))
@@ -164,7 +164,7 @@ def respond(question: pb.Hello, engine: Engine | None, identity: Identity) -> pb
     if engine is None:
         return pb.Welcome(refused="the member is not running yet")
     if question.ask_members:
-        membership = engine.membership if engine.membership.members else engine.foreseen
+        membership = engine.membership if engine.membership.members else engine.membership_in_log
         return pb.Welcome(
             cluster_id=identity.cluster_id,
             membership=pb.Membership.FromString(wire.encode_membership(membership)),

@@ -1,7 +1,10 @@
-"""Runs each write to the log on the event loop, or on a thread.
+"""Chooses where each write to the log runs: on a thread, or on the event loop itself.
 
-A thread costs two more wake-ups, and those take longer than a small write to a fast disk. So such writes run
-on the loop while the last ones were fast. A stall of the disk sends the next ones to the thread.
+An fsync blocks, so it belongs on a thread. But a thread costs two more wake-ups, and those take longer than a
+small write to a fast disk. So small writes run on the loop while the last ones were fast. A stall of the disk
+sends the next ones to the thread (ADR 008). etcd needs no such choice, because goroutines are cheap.
+
+Invariant: on both paths, the result is reported on the loop, and only after `start` has returned.
 """
 
 from __future__ import annotations
@@ -16,37 +19,51 @@ from typing import Final
 from etcdlite.consensus.engine import DiskJob
 
 FAST: Final = 0.004  # seconds that a write may take on the loop, on average
-_MEMORY: Final = 16  # writes that count in the average; older ones fade out
-_ENTRIES: Final = 2  # with more, others wait too, and the loop has better things to do
-_BYTES: Final = 16_384
+_AVERAGED_WRITES: Final = 16  # about this many count in the average; older ones fade out
+_MAX_ENTRIES_ON_LOOP: Final = 2  # more entries mean more clients, and the loop could serve them meanwhile
+_MAX_BYTES_ON_LOOP: Final = 16_384
 
+# It gets the job, and a function to call. That returns when the job is on disk, or raises its error.
 Finish = Callable[[DiskJob, Callable[[], None]], object]
 
 
 class DiskWriter:
-    """Runs the disk jobs of a member, one at a time, and measures them."""
+    """Runs the disk jobs of a member, and measures them. The engine hands out one at a time."""
 
     def __init__(self, worker: Executor, clock: Callable[[], float] = time.perf_counter) -> None:
-        self._worker, self._clock, self._loop = worker, clock, asyncio.get_running_loop()
-        self._average = 10 * FAST  # nothing is known of the disk yet
+        self._worker = worker
+        self._clock = clock
+        self._loop = asyncio.get_running_loop()
+        self._average_seconds = 10 * FAST  # a disk counts as slow until it has shown otherwise
 
     def start(self, job: DiskJob, finish: Finish, *, resting: bool = False) -> None:
-        """Run a job soon, and call `finish` on the loop with the job and a function that raises its error."""
-        if self.may_block(job, resting=resting):  # in the next turn, so the responses of this one leave first
-            self._loop.call_soon(finish, job, functools.partial(self._run, job))
+        """Run a job soon, and call `finish` on the loop."""
+        if self.may_run_on_loop(job, resting=resting):
+            # Not now: the responses that are ready should leave before the loop blocks.
+            self._loop.call_soon(finish, job, functools.partial(self._run_and_measure, job))
             return
-        done = self._loop.run_in_executor(self._worker, self._run, job)
-        done.add_done_callback(lambda future: None if future.cancelled() else finish(job, future.result))
 
-    def may_block(self, job: DiskJob, *, resting: bool = False) -> bool:
-        """True if the loop can wait for this job. A `resting` member has no clients that would wait."""
-        write = job.write
-        if self._average > FAST or job.marker is not None or write is None or write.snapshot is not None:
+        def report(outcome: asyncio.Future[None]) -> None:
+            if not outcome.cancelled():
+                finish(job, outcome.result)
+
+        on_thread = self._loop.run_in_executor(self._worker, self._run_and_measure, job)
+        on_thread.add_done_callback(report)
+
+    def may_run_on_loop(self, job: DiskJob, *, resting: bool = False) -> bool:
+        """True if the loop can afford to wait for this job. A `resting` member has no clients to delay."""
+        if self._average_seconds > FAST:
             return False
-        few = resting or len(write.entries) <= _ENTRIES
-        return few and sum(len(each.data) for each in write.entries) <= _BYTES
+        write = job.write
+        if write is None or write.snapshot is not None or job.marker is not None:
+            return False  # it also deletes old files, and the average says nothing about that
+        if len(write.entries) > _MAX_ENTRIES_ON_LOOP and not resting:
+            return False
+        return sum(len(entry.data) for entry in write.entries) <= _MAX_BYTES_ON_LOOP
 
-    def _run(self, job: DiskJob) -> None:
+    def _run_and_measure(self, job: DiskJob) -> None:
+        """Run the job, and move the average a step towards its duration."""
         began = self._clock()
         job.run()
-        self._average += (self._clock() - began - self._average) / _MEMORY
+        seconds = self._clock() - began
+        self._average_seconds += (seconds - self._average_seconds) / _AVERAGED_WRITES

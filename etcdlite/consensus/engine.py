@@ -1,27 +1,39 @@
-"""One member without an event loop: Raft core, log, membership and state machine, joined in the right order.
+"""One member without an event loop: it joins Raft with the log on disk, the membership and the state machine.
 
-All decisions of a member are made here or in the modules below. Nothing here waits or starts a thread. The
-asyncio shell (`node`) and the simulation drive the same code: they pass inputs, call `advance`, send the
-messages that it returns, run its disk job on any thread, and hand the job to `complete`.
+A write passes through here four times:
+
+    propose          queues it
+    advance          gives it to Raft; out come appends for the peers, and a job for the disk
+    complete_job     tells Raft that this member's disk has it
+    advance          applies it, once the replies of a majority have committed it
+
+Nothing here waits or starts a thread. So `readyloop` and the tests' simulation drive the very same code.
+
+Invariants:
+
+* At most one disk job exists at a time, so the log's files need no lock.
+* Committed entries are applied in order, each once. A membership change takes effect when it is applied.
+* The log is never compacted beyond what the state machine has on disk.
+
+Upstream: the handling of `Ready` in etcdserver/raft.go, and `applyAll` in etcdserver/server.go.
 """
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
 from etcdlite import defaults
-from etcdlite.consensus import wire
-from etcdlite.consensus.errors import BadChange, ConfigurationError
+from etcdlite.consensus import recovery, wire
 from etcdlite.consensus.membership import ChangeKind, MemberChange, Membership
 from etcdlite.consensus.proposals import Proposal, Proposals
 from etcdlite.consensus.statemachine import Entry as CommittedEntry
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.raft import messages as m
+from etcdlite.raft.events import Event
 from etcdlite.raft.node import ProposalRefused, RawNode, Write
 from etcdlite.raft.state import RaftConfig, ReadState
-from etcdlite.raft.types import NOBODY, Entry, EntryKind, HardState, Index, NodeId, SnapshotMeta, Term
+from etcdlite.raft.types import NOBODY, Entry, EntryKind, Index, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import Disk
 from etcdlite.wal.log import Recovered, Wal
@@ -30,349 +42,310 @@ from etcdlite.wal.snapshots import SnapshotStore
 WAL_FOLDER = "member/wal"
 SNAPSHOT_FOLDER = "member/snap"
 
+Send = Callable[[list[m.Message]], None]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EngineConfig:
-    """Settings of an engine. `bootstrap` is None for a member that joins a running cluster.
+    """The settings of an engine."""
 
-    `force_new` (`--force-new-cluster`) makes this member the only one, whatever the log says.
-    """
-
-    metadata: Metadata
+    metadata: Metadata  # the ids of cluster and member
     raft: RaftConfig
-    bootstrap: Membership | None
-    snapshot_count: int = defaults.SNAPSHOT_COUNT
-    catch_up_entries: int = defaults.CATCH_UP_ENTRIES
+    bootstrap: Membership | None  # the founders of a new cluster; None for a member that joins
+    snapshot_count: int = defaults.SNAPSHOT_COUNT  # entries between two compactions
+    catch_up_entries: int = defaults.CATCH_UP_ENTRIES  # stay, so that a slow follower needs no snapshot
     log_bytes: int = 32 << 20  # limit of the log in memory; a larger one is compacted early, to half of this
     segment_bytes: int = defaults.SEGMENT_BYTES
-    force_new: bool = False
+    force_new: bool = False  # `--force-new-cluster`: be the only member, whatever the log says
 
 
 @dataclass(slots=True)
 class DiskJob:
-    """Work for the disk. `run` may be called on another thread; nothing else touches the log meanwhile."""
+    """Work for the disk: either a write of Raft, or a compaction. It may run on any thread."""
 
     wal: Wal
     write: Write | None
-    marker: SnapshotMeta | None  # compaction: the state machine durably holds everything up to here
+    marker: SnapshotMeta | None  # a compaction: the state machine has everything up to here on disk
     has_run: bool = False
 
     def run(self) -> None:
-        """Make it durable. Does nothing the second time.
+        """Write and sync. After a success, a second call does nothing.
 
         Raises OutOfSpace: run it again later. After any other OSError the member must stop.
         """
-        write = self.write
         if self.has_run:
             return
-        if write is not None:
-            self.wal.append(write.entries, write.hard_state, write.snapshot)
+        # Old files are deleted only after the marker that replaces them is synced.
+        if self.write is not None:
+            self.wal.append(self.write.entries, self.write.hard_state, self.write.snapshot)
+            if self.write.snapshot is not None:
+                self.wal.purge()
         if self.marker is not None:
             self.wal.append((), None, self.marker)
-        if self.marker is not None or (write is not None and write.snapshot is not None):
             self.wal.purge()
         self.has_run = True
 
 
 @dataclass(slots=True)
 class Effects:
-    """Work that `advance` hands to its caller."""
+    """What `advance` leaves to its caller."""
 
-    messages: list[m.Message]
-    job: DiskJob | None
-    reads: list[ReadState]
+    messages: list[m.Message]  # to send
+    job: DiskJob | None  # to run, and then to pass to `complete_job`
+    reads: list[ReadState]  # to serve
+    events: list[Event]  # to log
 
 
 class Engine:
-    """One member, driven as the module describes. Not thread-safe."""
+    """One member. Ticks, messages and reads go straight to its `node`. It is not thread-safe."""
 
     def __init__(self, config: EngineConfig, disk: Disk, state_machine: StateMachine) -> None:
-        """Open the log, creating it if there is none.
+        """Open the log, or create it if there is none.
 
         Raises WalCorrupt, ConfigurationError, and OutOfSpace if that needs space on a full disk.
         """
-        self.config, self.state_machine = config, state_machine
+        self.config = config
+        self.state_machine = state_machine
         self.snapshots = SnapshotStore(disk, SNAPSHOT_FOLDER)
-        self.wal, recovered = _open_log(config, disk)
+        self.wal, recovered = self._open_log(disk)
+        self.on_membership: Callable[[Membership], None] = lambda membership: None
+
+        history = recovery.membership_history(recovered)
+        applied = state_machine.applied_index
+        # A snapshot has to name the members at its own index, so older memberships are kept.
+        self._membership_history = [(start, membership) for start, membership in history if start <= applied]
+        self.membership = self._membership_at(applied)
+        # At the end of the log that was read. It names the peers to contact before anything is applied.
+        _, self.membership_in_log = history[-1]
+
+        self.node = self._start_raft(recovered)
+        self._pass_membership_to_raft()
+        self._proposals = Proposals()
+        self._applied_term = 0  # of the last entry that was applied since the start
+        self._disk_job: DiskJob | None = None  # handed out, and not completed yet
+        self._compacted_index = recovered.snapshot.index
+        self._durable_index_at_last_plan = 0
+
+    def _open_log(self, disk: Disk) -> tuple[Wal, Recovered]:
+        """Read the log, and make the state machine fit it (see `recovery`)."""
+        config = self.config
+        if not Wal.exists(disk, WAL_FOLDER):
+            first = recovery.first_log(config.metadata, config.bootstrap)
+            Wal.create(disk, WAL_FOLDER, config.metadata, first=first, segment_bytes=config.segment_bytes)
+        wal, recovered = Wal.open(disk, WAL_FOLDER, segment_bytes=config.segment_bytes)
         try:
+            recovery.check_owner(recovered, config.metadata)
             if config.force_new:
-                self._leave_the_others(recovered)
-            self._recover_machine(recovered)
+                recovery.force_new_cluster(wal, recovered, config.raft.id)
+            recovery.recover_state_machine(self.state_machine, self.snapshots, recovered)
         except BaseException:
-            self.wal.close()
+            wal.close()
             raise
-        self._adopt_membership(recovered)
-        self.node = RawNode(
-            config.raft,
+        return wal, recovered
+
+    def _start_raft(self, recovered: Recovered) -> RawNode:
+        """Create the Raft core. It hands out the committed entries again that the state machine has lost."""
+        _drop_encodings(recovered.entries)
+        node = RawNode(
+            self.config.raft,
             hard_state=recovered.hard_state,
             snapshot=recovered.snapshot,
             entries=recovered.entries,
             conf=self.membership.conf_state(),
-            applied=Index(state_machine.applied_index),
+            applied=Index(self.state_machine.applied_index),
         )
-        for entry in recovered.entries:
-            entry.encoded = None  # needed again only for a follower that is behind
-        self._hand_over_conf()
-        if set(self.foreseen.members) == {config.raft.id} and not self.foreseen.removed:
-            self.node.forget_promise()  # there never was another member
-        self._proposals = Proposals()
-        self._applied_term = 0  # of the last entry applied since the start
-        self._job: DiskJob | None = None
-        self._compacted = recovered.snapshot.index
-        self._weighed = 0  # durable index at which the log in memory was last found too large
-        self.on_membership: Callable[[Membership], None] = lambda membership: None
+        is_alone = set(self.membership_in_log.members) == {self.config.raft.id}
+        if is_alone and not self.membership_in_log.removed:
+            node.forget_promise()  # there never was another leader that could rely on one
+        return node
 
-    # -- restart ---------------------------------------------------------------------------------------------
+    def close(self) -> None:
+        """Close the log. The last disk job must have finished."""
+        self.wal.close()
 
-    def _recover_machine(self, recovered: Recovered) -> None:
-        """Bring the state machine up to the log's marker. Entries after it are applied as they commit."""
-        marker, applied = recovered.snapshot, self.state_machine.applied_index
-        if applied < marker.index:
-            if not self.snapshots.has(marker.index, marker.term):
-                raise ConfigurationError(
-                    f"the state ends at index {applied}, the log begins after {marker.index}, and no snapshot"
-                    " fills the gap: the member's data was lost in part; remove the member and add it anew"
-                )
-            self._install(marker)
-        last = marker.index + len(recovered.entries)
-        if applied > last:
-            raise ConfigurationError(
-                f"the state has applied index {applied}, but the log ends at {last}: log lost or replaced"
-            )
-        self.snapshots.purge()
-
-    def _adopt_membership(self, recovered: Recovered) -> None:
-        self.membership = wire.decode_membership(recovered.snapshot.context)
-        self.foreseen = _after(self.membership, recovered.entries)
-        self._history: list[tuple[int, Membership]] = [(recovered.snapshot.index, self.membership)]
-        for entry in recovered.entries:
-            if entry.index > self.state_machine.applied_index:
-                break
-            self._apply_change(entry)
-
-    def _leave_the_others(self, recovered: Recovered) -> None:
-        """Append, as committed, the changes that make this member the only one.
-
-        The whole log counts as committed first, including its tail: a majority may have acknowledged those
-        entries, and nobody is left to ask. Raises ConfigurationError when this member was removed.
-        """
-        membership = _after(wire.decode_membership(recovered.snapshot.context), recovered.entries)
-        changes = list(_changes_to_alone(membership, self.config.raft.id))
-        index = recovered.snapshot.index + len(recovered.entries)
-        term = recovered.hard_state.term
-        entries = [
-            Entry(term, Index(index + number), EntryKind.CONF_CHANGE, wire.encode_change(change))
-            for number, change in enumerate(changes, 1)
-        ]
-        hard_state = HardState(term, recovered.hard_state.vote, Index(index + len(entries)))
-        self.wal.append(entries, hard_state, None)
-        recovered.entries += entries
-        recovered.hard_state = hard_state
-
-    # -- driving ---------------------------------------------------------------------------------------------
-
-    def advance(self, send: Callable[[list[m.Message]], None] | None = None) -> Effects:
-        """Process all inputs so far. Call it after inputs and after `complete`.
-
-        With `send`, messages are not returned. They leave before entries are applied, which takes a while.
-        """
-        effects = Effects([], None, [])
-        send = send or effects.messages.extend
-        while True:
-            self._make_proposals()
-            while self.node.has_ready(may_write=self._job is None):
-                ready = self.node.ready(may_write=self._job is None)
-                if ready.messages:
-                    send(ready.messages)
-                effects.reads += ready.reads
-                if ready.write is not None:
-                    effects.job = self._job = DiskJob(self.wal, ready.write, None)
-                if ready.committed:
-                    self._apply(ready.committed)
-            if not self._proposals.passed(self._applied_term):
-                break
-        if self._job is None and (marker := self._compaction()) is not None:
-            effects.job = self._job = DiskJob(self.wal, None, marker)
-        return effects
-
-    def complete(self, job: DiskJob) -> None:
-        """Take note that `job` has run.
-
-        Raises OutOfSpace if it brought a snapshot that the state machine cannot install on a full disk. Then
-        nothing has changed, and this must be called again later.
-        """
-        assert job is self._job, "jobs complete in order"
-        if job.write is not None and job.write.snapshot is not None:
-            self._install(job.write.snapshot)
-        self._job = None
-        if job.marker is not None:
-            self._compacted = job.marker.index
-            self.node.compact(job.marker.index)
-            kept = [item for item in self._history if item[0] > job.marker.index]
-            self._history = [(job.marker.index, self._membership_at(job.marker.index)), *kept]
-        if job.write is not None:
-            if job.write.snapshot is not None:
-                self._adopt_snapshot(job.write.snapshot)
-            for entry in job.write.entries:
-                entry.encoded = None  # on disk, and sent if this member leads: do not hold the bytes twice
-            self.node.persisted(job.write)
+    # -- proposing -------------------------------------------------------------------------------------------
 
     def propose(self, data: bytes, settled: Callable[[], bool]) -> None:
-        """Propose `data`, here or through the leader. It waits while there is no leader.
+        """Queue `data` for the log. It stays queued while there is no leader.
 
         A proposal that was lost with a leader is made again, until `settled` returns True: its outcome is
         known, or nobody waits for it any more. Raises ProposalDropped when too many bytes wait already.
         """
         self._proposals.add(Proposal(data, settled))
 
-    def unsent(self, message: m.Proposal) -> None:
-        """Queue the proposals of `message` again, since it could not be sent."""
-        self._proposals.unmade(message.data)
+    def requeue_unsent(self, message: m.Proposal) -> None:
+        """Queue the proposals of `message` again, since it could not be sent to the leader."""
+        self._proposals.requeue_unsent(message.data)
 
     def propose_change(self, change: MemberChange) -> None:
-        """Propose a membership change. Raises BadChange, ProposalRefused."""
+        """Propose a membership change, once. Raises BadChange, ProposalRefused."""
         self.membership.check(change)
+        # A new name or URL changes no majority, so it need not wait for other changes.
         kind = EntryKind.ATTRIBUTES if change.kind is ChangeKind.UPDATE else EntryKind.CONF_CHANGE
         self.node.propose([wire.encode_change(change)], kind)
 
-    def snapshot_meta(self, index: int, term: int) -> SnapshotMeta:
-        """Metadata of the snapshot that the state machine opened at `index`."""
-        membership = self._membership_at(index)
-        return SnapshotMeta(
-            Index(index), Term(term), membership.conf_state(), wire.encode_membership(membership)
-        )
-
-    def close(self) -> None:
-        """Close the log. The last disk job must have finished."""
-        self.wal.close()
-
-    # -- inside ----------------------------------------------------------------------------------------------
-
-    def _make_proposals(self) -> None:
+    def _pass_proposals_to_raft(self) -> None:
+        """Make the waiting proposals, if there is a leader that takes them."""
         raft = self.node.raft
-        while (
-            self._proposals.waiting and raft.leader != NOBODY and (batch := self._proposals.take(raft.term))
-        ):
-            data = [proposal.data for proposal in batch]
+        while self._proposals.waiting and raft.leader != NOBODY:
+            payloads = [proposal.data for proposal in self._proposals.take_batch(raft.term)]
+            if not payloads:
+                return  # all their clients have given up
             try:
-                self.node.propose(data)
+                self.node.propose(payloads)
             except ProposalRefused:
-                self._proposals.unmade(data)  # refused for now: try again soon
+                self._proposals.requeue_unsent(payloads)  # the next `advance` tries again
                 return
 
-    def _apply(self, entries: Sequence[Entry]) -> None:
-        normal = EntryKind.NORMAL
+    # -- driving Raft ----------------------------------------------------------------------------------------
+
+    def advance(self, send: Send | None = None) -> Effects:
+        """Do all that the inputs so far allow. Call it after inputs, and after `complete_job`.
+
+        With `send`, messages are not returned but leave at once. So the peers work while this member applies.
+        """
+        effects = Effects([], None, [], [])
+        if send is None:
+            send = effects.messages.extend
+        while True:
+            self._pass_proposals_to_raft()
+            while self.node.has_ready(may_write=self._disk_job is None):
+                self._handle_ready(effects, send)
+            # An entry that was just applied may show that proposals were lost with an earlier leader.
+            if not self._proposals.requeue_lost(self._applied_term):
+                break
+        # Clients wait for writes, so a compaction gets the disk only when it is idle.
+        if self._disk_job is None:
+            marker = self._plan_compaction()
+            if marker is not None:
+                self._disk_job = DiskJob(self.wal, write=None, marker=marker)
+                effects.job = self._disk_job
+        return effects
+
+    def _handle_ready(self, effects: Effects, send: Send) -> None:
+        """Take one `Ready` from Raft. Send and apply now, and add the rest to `effects`."""
+        ready = self.node.ready(may_write=self._disk_job is None)
+        if ready.messages:
+            send(ready.messages)
+        effects.reads += ready.reads
+        effects.events += ready.events
+        if ready.write is not None:
+            self._disk_job = DiskJob(self.wal, ready.write, marker=None)
+            effects.job = self._disk_job
+        if ready.committed:
+            self._apply_entries(ready.committed)
+
+    def complete_job(self, job: DiskJob) -> None:
+        """Take the steps that had to wait until `job` was on disk.
+
+        Raises OutOfSpace if it brought a snapshot that the state machine cannot install on a full disk. Then
+        nothing has changed, and this must be called again later.
+        """
+        assert job is self._disk_job, "jobs complete in order"
+        if job.marker is not None:
+            self._compact_memory(job.marker.index)
+        if job.write is not None:
+            if job.write.snapshot is not None:
+                self._install_leaders_snapshot(job.write.snapshot)
+            _drop_encodings(job.write.entries)
+            self.node.report_persisted(job.write)
+        self._disk_job = None
+
+    # -- applying --------------------------------------------------------------------------------------------
+
+    def _apply_entries(self, entries: Sequence[Entry]) -> None:
+        """Apply committed entries: changes of members here, and all others in the state machine."""
+        for_state_machine = []
         for entry in entries:
-            if entry.kind is not normal:
-                self._apply_change(entry, live=True)
-        self.state_machine.apply(
-            [CommittedEntry(e.index, e.term, e.data if e.kind is normal else b"") for e in entries]
-        )
-        self.node.applied(entries[-1].index)
-        self._applied_term = entries[-1].term
+            data = entry.data
+            if entry.kind is not EntryKind.NORMAL:
+                self._apply_membership_change(entry)
+                data = b""  # the state machine only has to count the index as applied
+            for_state_machine.append(CommittedEntry(entry.index, entry.term, data))
+        self.state_machine.apply(for_state_machine)
+        last_entry = entries[-1]
+        self.node.report_applied(last_entry.index)
+        self._applied_term = last_entry.term
 
-    def _apply_change(self, entry: Entry, *, live: bool = False) -> None:
-        """Apply a committed membership change. Every member ignores one that is no longer valid."""
-        if entry.kind is EntryKind.NORMAL:
+    def _apply_membership_change(self, entry: Entry) -> None:
+        """Add, remove, promote or update a member, if the change is still valid."""
+        changed = recovery.membership_after(self.membership, entry)
+        if changed is None:
             return
-        change = wire.decode_change(entry.data)
-        try:
-            self.membership.check(change)
-        except BadChange:
-            return
-        self._set_membership(entry.index, self.membership.with_change(change), notify=live)
-        if live and entry.kind is EntryKind.CONF_CHANGE:
-            self._hand_over_conf()
+        self._set_membership(entry.index, changed)
+        if entry.kind is EntryKind.CONF_CHANGE:
+            self._pass_membership_to_raft()
 
-    def _hand_over_conf(self) -> None:
+    def _set_membership(self, index: int, membership: Membership) -> None:
+        """Record the membership that begins at `index`, and tell the listener, which connects the peers."""
+        self.membership = membership
+        self._membership_history.append((index, membership))
+        self.on_membership(membership)
+
+    def _pass_membership_to_raft(self) -> None:
+        """Tell Raft whose votes count. It needs only the ids."""
         removed = self.config.raft.id in self.membership.removed
         self.node.apply_conf(self.membership.conf_state(), removed=removed)
 
-    def _set_membership(self, index: int, membership: Membership, *, notify: bool = True) -> None:
-        self.membership = membership
-        self._history.append((index, membership))
-        if notify:
-            self.on_membership(membership)
-
     def _membership_at(self, index: int) -> Membership:
-        return next(membership for start, membership in reversed(self._history) if start <= index)
+        """The members just after the entry at `index` was applied."""
+        for start, membership in reversed(self._membership_history):
+            if start <= index:
+                return membership
+        raise LookupError(f"entry {index} is compacted")
 
-    def _compaction(self) -> SnapshotMeta | None:
-        """The marker up to which the log can be compacted; None while the log is small."""
-        config, log = self.config, self.node.raft.log
-        many = log.applied - self._compacted >= config.snapshot_count + config.catch_up_entries
-        if not many and (log.bytes <= config.log_bytes or self._weighed == self.state_machine.durable_index):
+    # -- compaction and snapshots (§7) -----------------------------------------------------------------------
+
+    def snapshot_meta(self, index: int, term: int) -> SnapshotMeta:
+        """What stays of the entries up to `index` besides the state: the last term, and the members."""
+        membership = self._membership_at(index)
+        encoded_membership = wire.encode_membership(membership)
+        return SnapshotMeta(Index(index), Term(term), membership.conf_state(), encoded_membership)
+
+    def _plan_compaction(self) -> SnapshotMeta | None:
+        """The marker up to which the log should be compacted now, or None.
+
+        No copy of the state is made for it: the state machine's own database is the snapshot.
+        """
+        config = self.config
+        log = self.node.raft.log
+        too_long = log.applied - self._compacted_index >= config.snapshot_count + config.catch_up_entries
+        too_large = log.bytes > config.log_bytes
+        if not too_long and not too_large:
             return None
-        self._weighed = (
-            self.state_machine.durable_index
-        )  # `bounded` walks the log: only once per durable index
-        keep_from = Index(max(log.applied - config.catch_up_entries, log.base))
-        if log.bytes > config.log_bytes:
-            keep_from = log.bounded(keep_from, config.log_bytes // 2)
-        index = Index(min(keep_from, log.applied, self.state_machine.durable_index))
+        durable_index = self.state_machine.durable_index
+        if not too_long and durable_index == self._durable_index_at_last_plan:
+            return None  # the search below walks the log, so it runs only once for each durable index
+        self._durable_index_at_last_plan = durable_index
+
+        wanted_index = Index(max(log.applied - config.catch_up_entries, log.base))
+        if too_large:
+            wanted_index = log.compaction_index_to_fit(wanted_index, config.log_bytes // 2)
+        # A crash takes the state machine back to its durable index. It then needs all later entries again.
+        index = Index(min(wanted_index, log.applied, durable_index))
         term = log.term(index)
-        if index <= self._compacted or term is None:
+        if index <= self._compacted_index or term is None:
             return None
         return self.snapshot_meta(index, term)
 
-    def _adopt_snapshot(self, meta: SnapshotMeta) -> None:
-        self._proposals.forget()
-        self.snapshots.purge(meta.index)
-        self._compacted = meta.index
-        self._history.clear()
-        self._set_membership(meta.index, wire.decode_membership(meta.context))
+    def _compact_memory(self, index: Index) -> None:
+        """Forget the entries and memberships that the marker at `index` has replaced on disk."""
+        self._compacted_index = index
+        self.node.compact_log(index)
+        later = [(start, membership) for start, membership in self._membership_history if start > index]
+        self._membership_history = [(index, self._membership_at(index)), *later]
 
-    def _install(self, meta: SnapshotMeta) -> None:
-        self.snapshots.verify(meta.index, meta.term)
-        self.state_machine.install_snapshot(meta.index, meta.term, self.snapshots.read(meta.index, meta.term))
-
-
-def _open_log(config: EngineConfig, disk: Disk) -> tuple[Wal, Recovered]:
-    size = config.segment_bytes
-    if not Wal.exists(disk, WAL_FOLDER):
-        Wal.create(disk, WAL_FOLDER, config.metadata, first=_first_state(config), segment_bytes=size)
-    wal, recovered = Wal.open(disk, WAL_FOLDER, segment_bytes=size)
-    if recovered.metadata != config.metadata:
-        raise ConfigurationError(
-            f"the data directory belongs to member {recovered.metadata.member_id:x} of cluster"
-            f" {recovered.metadata.cluster_id:x}, not to member {config.metadata.member_id:x} of cluster"
-            f" {config.metadata.cluster_id:x}"
-        )
-    return wal, recovered
+    def _install_leaders_snapshot(self, snapshot: SnapshotMeta) -> None:
+        """Replace state and membership by a received snapshot, whose marker the log has already."""
+        recovery.install_snapshot(self.state_machine, self.snapshots, snapshot)  # first, because it can fail
+        self._proposals.forget_in_flight()
+        self.snapshots.purge(snapshot.index)
+        self._compacted_index = snapshot.index
+        self._membership_history.clear()
+        self._set_membership(snapshot.index, wire.decode_membership(snapshot.context))
 
 
-def _after(membership: Membership, entries: Sequence[Entry]) -> Membership:
-    """The membership after all of `entries`."""
+def _drop_encodings(entries: list[Entry]) -> None:
+    """Free the cached bytes of entries that are on disk. Only a follower that is behind needs them again."""
     for entry in entries:
-        if entry.kind is not EntryKind.NORMAL:
-            change = wire.decode_change(entry.data)
-            with contextlib.suppress(BadChange):
-                membership.check(change)
-                membership = membership.with_change(change)
-    return membership
-
-
-def _changes_to_alone(membership: Membership, me: NodeId) -> Iterator[MemberChange]:
-    """Promote this member if it must be, then remove everyone else."""
-    own = membership.members.get(me)
-    if own is None:
-        raise ConfigurationError(
-            f"--force-new-cluster: member {me:x} is not, or no longer, in the cluster of its log"
-        )
-    if own.is_learner:
-        yield MemberChange(ChangeKind.PROMOTE, own)
-    for other in membership.members.values():
-        if other.id != me:
-            yield MemberChange(ChangeKind.REMOVE, other)
-
-
-def _first_state(config: EngineConfig) -> Recovered:
-    """Content of a new log: for a new cluster, its members as committed entries, the same on every member."""
-    entries: list[Entry] = []
-    members = config.bootstrap.members if config.bootstrap else {}
-    for number, (_, member) in enumerate(sorted(members.items()), 1):
-        kind = ChangeKind.ADD_LEARNER if member.is_learner else ChangeKind.ADD_VOTER
-        change = wire.encode_change(MemberChange(kind, replace(member, client_urls=())))
-        entries.append(Entry(Term(1), Index(number), EntryKind.CONF_CHANGE, change))
-    hard_state = HardState(Term(1 if entries else 0), NodeId(0), Index(len(entries)))
-    return Recovered(config.metadata, SnapshotMeta(), hard_state, entries)
+        entry.encoded = None

@@ -17,7 +17,7 @@ from etcdlite.raft.types import NodeId
 _ROUNDS: Final = 3  # a voter refuses while it has not noticed the loss
 
 
-async def succeed(
+async def campaign_in_order(
     node: RawNode,
     lost: NodeId,
     interval: float,
@@ -25,16 +25,18 @@ async def succeed(
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> None:
     """Campaign until an election has begun or a leader is heard. Each voter has half an `interval`."""
-    raft, term = node.raft, node.raft.term
+    raft = node.raft
+    term = raft.term
     # The other followers may be bound by a promise for about as long as this one.
-    await sleep(node.bound_for() / 1e6)
+    await sleep(node.promise_time_left() / 1e6)
     if raft.leader != lost:
         return
-    node.leader_lost()
+    node.report_leader_lost()
     others = raft.conf.voters - {lost}
-    await sleep(interval * (0.1 + sum(other < raft.id for other in others) / 2))
+    voters_ahead = sum(other < raft.id for other in others)
+    await sleep(interval * (0.1 + voters_ahead / 2))
     for _ in range(_ROUNDS):
-        if raft.term != term or election.in_lease(raft):
+        if raft.term != term or election.heard_leader_recently(raft):
             return
         node.campaign()
         wake()

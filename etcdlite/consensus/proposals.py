@@ -1,14 +1,21 @@
-"""Proposals that wait for a leader, and proposals that may have been lost with one. Pure.
+"""Carries a member's proposals across a change of leader, so that their clients see no error. Pure.
 
-A leader can lose a proposal that was forwarded to it, or that it appended before it was deposed. The proposal
-may be made again only when the first one is certainly not in the log and never will be. Otherwise a client's
-write could be carried out twice.
+    add --> waiting --take_batch--> in flight --> settled: it was applied, or its client has gone
+               ^                        |
+               +-- refused, or lost ----+
 
-That is certain when an entry of a later term has been applied here, and the proposal has not. The reasons:
-terms never fall along a log; a proposal enters the log only in the term it was made for (`RawNode` sends that
-term along, and a leader of another term refuses it); and everything before that entry has been applied.
+A leader can lose a proposal that was forwarded to it, or that it appended before it was deposed.
 
-A snapshot ends this certainty: it replaces entries that this member never saw.
+Invariant: a proposal is made again only when the first attempt is not in the committed log and never will be.
+Otherwise a client's write could be carried out twice.
+
+That is certain when an entry of a later term has been applied here, and the proposal has not:
+
+1. A proposal enters a log only in the term that it was made for (`RawNode._step_proposal`).
+2. Terms never fall along a log. So the proposal could only stand before that entry.
+3. Everything before that entry has been applied.
+
+etcd has no counterpart. There, the client of a lost proposal waits until its request times out.
 """
 
 from __future__ import annotations
@@ -21,27 +28,27 @@ from etcdlite.consensus.errors import ProposalDropped
 
 WAITING_BYTES: Final = 16 << 20  # held while there is no leader
 BATCH_BYTES: Final = 1 << 20  # proposed at once
-_FEW: Final = 1000
+_MIN_PRUNE_LENGTH: Final = 1000
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Proposal:
-    """One proposal. It need not be made again once `settled` returns True."""
+    """One request for the log. Two with equal data are still two proposals."""
 
     data: bytes
-    settled: Callable[[], bool]
-    term: int = 0  # in which it was made
+    settled: Callable[[], bool]  # true once its outcome is known, or nobody waits for it
+    term: int = 0  # of the last attempt
 
 
 class Proposals:
-    """Proposals that wait to be made, and proposals that were made and have no known outcome."""
+    """The proposals that wait to be made, and those that are in flight."""
 
     def __init__(self) -> None:
         self.waiting: list[Proposal] = []
         self._waiting_bytes = 0
-        self._made: list[Proposal] = []
-        self._prune_at = _FEW
-        self._passed = 0  # the term of the last entry known to be applied
+        self._in_flight: list[Proposal] = []  # settled ones stay until the next pruning
+        self._prune_length = _MIN_PRUNE_LENGTH
+        self._checked_term = 0  # the last one that `requeue_lost` has seen
 
     def add(self, proposal: Proposal) -> None:
         """Queue a proposal. Raises ProposalDropped when too many bytes wait already."""
@@ -50,53 +57,56 @@ class Proposals:
         self.waiting.append(proposal)
         self._waiting_bytes += len(proposal.data)
 
-    def take(self, term: int) -> list[Proposal]:
-        """The next waiting proposals, in order, to be made now in `term`. Empty if none wait."""
+    def take_batch(self, term: int) -> list[Proposal]:
+        """The oldest waiting proposals that somebody still wants. The caller makes them now, in `term`."""
         batch: list[Proposal] = []
-        if not self.waiting:
-            return batch
-        size = count = 0
+        batch_bytes = 0
+        taken_count = 0
         for proposal in self.waiting:
-            if size and size + len(proposal.data) > BATCH_BYTES:
+            # The first one always fits, however large it is.
+            if batch_bytes > 0 and batch_bytes + len(proposal.data) > BATCH_BYTES:
                 break
-            count += 1
+            taken_count += 1
             self._waiting_bytes -= len(proposal.data)
             if not proposal.settled():
-                size += len(proposal.data)
                 proposal.term = term
                 batch.append(proposal)
-        del self.waiting[:count]
-        self._made += batch
-        if len(self._made) >= self._prune_at:
-            self._made = [proposal for proposal in self._made if not proposal.settled()]
-            self._prune_at = max(_FEW, 2 * len(self._made))
+                batch_bytes += len(proposal.data)
+        del self.waiting[:taken_count]
+        self._in_flight += batch
+        if len(self._in_flight) >= self._prune_length:
+            self._prune_settled()
         return batch
 
-    def unmade(self, batch: Collection[bytes]) -> None:
-        """Queue these again, before all others: they were refused or could not be sent."""
-        theirs = {id(data) for data in batch}
-        self._wait_again([proposal for proposal in self._made if id(proposal.data) in theirs])
+    def _prune_settled(self) -> None:
+        """Drop the settled proposals. The list must double before the next scan, which keeps scans cheap."""
+        self._in_flight = [proposal for proposal in self._in_flight if not proposal.settled()]
+        self._prune_length = max(_MIN_PRUNE_LENGTH, 2 * len(self._in_flight))
 
-    def passed(self, term: int) -> bool:
-        """Queue lost proposals again, now that an entry of `term` is applied. True if there are any.
+    def requeue_unsent(self, payloads: Collection[bytes]) -> None:
+        """Queue the proposals with these payloads again: they were refused, or never left this member."""
+        # By identity, because another proposal with equal data may have reached the leader.
+        identities = {id(payload) for payload in payloads}
+        unsent = [proposal for proposal in self._in_flight if id(proposal.data) in identities]
+        self._requeue(unsent)
 
-        A proposal of an earlier term without an outcome is lost. Each term is checked once, though this is
-        called after every step: proposals made since then are of that term or a later one.
-        """
-        if term <= self._passed:
-            return False
-        self._passed = term
-        lost = [proposal for proposal in self._made if proposal.term < term]
-        return bool(lost) and self._wait_again(lost)
+    def requeue_lost(self, applied_term: int) -> bool:
+        """Queue the unsettled proposals of terms before `applied_term` again. True if there are any."""
+        if applied_term <= self._checked_term:
+            return False  # all proposals since that check were made in this term, or a later one
+        self._checked_term = applied_term
+        of_earlier_terms = [proposal for proposal in self._in_flight if proposal.term < applied_term]
+        return self._requeue(of_earlier_terms)
 
-    def forget(self) -> None:
-        """Forget the proposals that were made: a snapshot replaced entries, and may include them."""
-        self._made.clear()
+    def forget_in_flight(self) -> None:
+        """Never repeat the proposals in flight. A snapshot has arrived, and may include them unseen."""
+        self._in_flight.clear()
 
-    def _wait_again(self, proposals: list[Proposal]) -> bool:
-        taken = {id(proposal) for proposal in proposals}
-        self._made = [proposal for proposal in self._made if id(proposal) not in taken]
-        again = [proposal for proposal in proposals if not proposal.settled()]
-        self.waiting[:0] = again
-        self._waiting_bytes += sum(len(proposal.data) for proposal in again)
-        return bool(again)
+    def _requeue(self, proposals: list[Proposal]) -> bool:
+        """Move proposals to the front of the queue, since they are the oldest. False if all are settled."""
+        moved = set(proposals)
+        self._in_flight = [proposal for proposal in self._in_flight if proposal not in moved]
+        unsettled = [proposal for proposal in proposals if not proposal.settled()]
+        self.waiting = unsettled + self.waiting
+        self._waiting_bytes += sum(len(proposal.data) for proposal in unsettled)
+        return bool(unsettled)

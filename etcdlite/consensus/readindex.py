@@ -1,4 +1,12 @@
-"""Linearizable reads that wait for the leader's response. They share rounds of ReadIndex."""
+"""Lets the linearizable reads of one member share their requests for a read index (`etcdlite/raft/reads.py`).
+
+One request, a *round*, is under way at a time. All reads that arrive meanwhile share the next one.
+
+Invariant: a read gets the result of a round that began after the read arrived. An earlier round may have
+noted its index before a write that the reader has already seen acknowledged.
+
+Upstream: `linearizableReadLoop` in etcdserver/v3_server.go.
+"""
 
 from __future__ import annotations
 
@@ -10,57 +18,64 @@ from typing import Final
 from etcdlite.raft.node import RawNode
 from etcdlite.raft.state import ReadState
 
-_RETRY_TICKS: Final = 5
+_RETRY_TICKS: Final = 5  # after these, the request or its reply counts as lost
 
 
-class Reads:
-    """Reads that wait for a round of ReadIndex.
-
-    One round runs at a time; later reads wait for the next one.
-    """
+class PendingReads:
+    """The reads that wait for their index. Each is first queued, and then part of a round."""
 
     def __init__(self) -> None:
-        self._next: list[asyncio.Future[int]] = []
-        self._asked: list[asyncio.Future[int]] = []
-        # Never reused, not even after a restart: a late response to the earlier process must not count here.
-        self._context = random.getrandbits(63)
-        self._age = 0  # ticks since `_asked` was sent
+        self._queued: list[asyncio.Future[int]] = []
+        self._in_round: list[asyncio.Future[int]] = []
+        # The start is random, so that a late reply to this member's previous process matches no round.
+        self._round_id = random.getrandbits(63)
+        self._round_ticks = 0  # since the round began
 
     def add(self) -> asyncio.Future[int]:
-        """A new read. The result is the index that must be applied first."""
-        future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._next.append(future)
-        return future
+        """Queue a read. The result is the index that must be applied before it is served."""
+        read: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._queued.append(read)
+        return read
 
-    def request(self, node: RawNode) -> None:
-        """Begin the next round, if there are reads and no round is under way."""
-        if self._asked and self._age >= _RETRY_TICKS:
-            self._next = self._asked + self._next  # the response was lost: retry
-            self._asked = []
-        if self._next and not self._asked:
-            self._context = (self._context + 1) % (1 << 64)
-            if node.read_index(self._context):
-                self._asked, self._next, self._age = self._next, [], 0
+    def has_queued(self) -> bool:
+        """True if reads wait for the next round."""
+        return bool(self._queued)
 
-    def resolve(self, states: Sequence[ReadState]) -> bool:
-        """Process the leader's responses. True if another round should begin."""
-        for state in states:
-            if state.context == self._context:
-                responded, self._asked = self._asked, []
-                for future in responded:
-                    if not future.done():
-                        future.set_result(state.index)
-        return bool(states and self._next)
+    def maybe_start_round(self, node: RawNode) -> None:
+        """Ask Raft for one index for all queued reads, unless a round is under way and not overdue."""
+        if self._in_round:
+            if self._round_ticks < _RETRY_TICKS:
+                return
+            self._queued = self._in_round + self._queued
+            self._in_round = []
+        if not self._queued:
+            return
+        self._round_id = (self._round_id + 1) % (1 << 64)
+        if not node.read_index(self._round_id):
+            return  # there is no leader, so the reads stay queued
+        self._in_round = self._queued
+        self._queued = []
+        self._round_ticks = 0
+
+    def finish_round(self, results: Sequence[ReadState]) -> None:
+        """Give the reads of the current round their index. Results of abandoned rounds are ignored."""
+        for result in results:
+            if result.context != self._round_id:
+                continue
+            for read in self._in_round:
+                if not read.done():  # its caller may have given up
+                    read.set_result(result.index)
+            self._in_round = []
 
     def tick(self) -> None:
         """Let one tick of time pass."""
-        self._age += 1
+        self._round_ticks += 1
 
-    def request_again(self) -> bool:
-        """Let the round be repeated, because another member leads now. True if a read is waiting."""
-        self._age = _RETRY_TICKS
-        return bool(self._asked)
+    def abandon_round(self) -> bool:
+        """Count the round as overdue, because a deposed leader does not reply. True if one was under way."""
+        self._round_ticks = _RETRY_TICKS
+        return bool(self._in_round)
 
     def waiting(self) -> list[asyncio.Future[int]]:
-        """All reads without a response."""
-        return [*self._next, *self._asked]
+        """All reads that have no index yet."""
+        return [*self._queued, *self._in_round]

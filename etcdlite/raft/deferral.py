@@ -13,14 +13,14 @@ Only messages are delayed, which Raft allows. An entry is still committed when a
 from __future__ import annotations
 
 from etcdlite.raft import quorum
-from etcdlite.raft.state import Raft
+from etcdlite.raft.state import Deferral, Raft
 from etcdlite.raft.types import NOBODY, NodeId
 
 
 def allowed(raft: Raft) -> bool:
     """Leader: True if appends may wait. None waits during a change of members or of the leader."""
     return (
-        not raft.catch_up_wanted
+        raft.deferral is not Deferral.CATCHING_UP
         and raft.transfer_target == NOBODY
         and raft.log.applied >= raft.pending_conf_index
     )
@@ -34,7 +34,7 @@ def needed(raft: Raft) -> list[NodeId]:
     """
     voters, committed = raft.conf.voters, raft.log.committed
     ranked = [
-        (progress.match < committed, progress.resting, -progress.decided, node)
+        (progress.match < committed, progress.resting, -progress.last_commit_decided, node)
         for node, progress in raft.progress.items()
         if node != raft.id and node in voters
     ]
@@ -44,8 +44,9 @@ def needed(raft: Raft) -> list[NodeId]:
 
 def catch_up(raft: Raft) -> None:
     """Leader: send everything that was deferred with the next `ready`."""
-    if raft.deferred:
-        raft.append_wanted = raft.catch_up_wanted = True
+    if raft.deferral is not Deferral.NOTHING_DEFERRED:
+        raft.deferral = Deferral.CATCHING_UP
+        raft.append_wanted = True
 
 
 def rouse(raft: Raft, node: NodeId, *, briefly: bool = False) -> None:

@@ -1,4 +1,4 @@
-"""Leases: for a short time, a leader serves reads without asking the others first (6.4.1).
+"""Leases: for a short time, a leader serves reads without asking the others first (thesis 6.4.1).
 
 A heartbeat for a read can also ask for a promise. For `RaftConfig.lease` after its arrival, the receiver
 takes no part in an election: it neither votes nor campaigns. While a majority is bound by such promises,
@@ -8,7 +8,7 @@ time, from before the heartbeat left. So the clocks of two members may differ in
 Nothing else is assumed about elections. No promise is broken, for these reasons:
 
 * A member that starts may have promised something in its last life. It acts as if it had promised just now.
-* A new term does not cancel a promise. `RawNode` checks it before every vote.
+* A new term does not cancel a promise. `terms` checks it before every vote.
 * A leader that hands over leadership allows an election. It gives up its lease first, for the whole term: its
   order to campaign may arrive late.
 * Two memberships in use differ by one change at most. So a majority of one overlaps with every majority of
@@ -38,7 +38,7 @@ def begin(raft: Raft) -> None:
 
 def request(raft: Raft) -> int:
     """Leader: the time to send with a heartbeat that asks for a promise; 0 if it asks for none."""
-    wanted = raft.config.lease_reads and raft.reads_waiting and not raft.lease_given_up
+    wanted = raft.config.lease_reads and raft.unconfirmed_reads and not raft.lease_given_up
     return raft.config.clock() if wanted else 0
 
 
@@ -51,7 +51,7 @@ def promise(raft: Raft, requested: int) -> int:
 
 
 def record(raft: Raft, node: NodeId, requested: int) -> None:
-    """Leader: `node` made a promise after the time `asked`."""
+    """Leader: `node` made a promise after the time `requested`."""
     if requested:
         raft.promises[node] = max(requested, raft.promises.get(node, _NEVER))
 

@@ -1,29 +1,35 @@
-"""The log in memory: all entries since the last compaction, and one index for each stage they pass.
+"""One member's log in memory: the entries since the last compaction, and how far each stage has come.
 
-Invariants (checked by the simulation after every step):
+An entry is appended, written to disk, committed, handed to the state machine, applied, and at last compacted.
+Entries pass each stage in order, so one index for each stage says it all:
 
-    base <= applied <= handed <= committed <= last        base <= stable <= last        handed <= stable
+    entries:  (compacted) |  5   6   7   8   9   10  11  12
+                       base      |   |       |   |       last
+                           applied   handed  |   stable
+                                             committed
 
-* `base` is the last compacted entry. Its term is kept, since the first append after it is checked against it.
-* `last` is the last entry, or `base` if there is none.
-* `bytes` is the approximate memory of the entries.
-* `stable` is the last entry on this member's disk. Only stable entries are handed to the state machine, so
-  the state machine on disk is never ahead of the log on disk.
-* `handed` is the last entry handed to the state machine, `applied` the last one that it has applied.
-* Only entries above `committed` are ever replaced (State Machine Safety, Figure 3.2).
+Invariants, which the simulation checks after every step:
+
+* base <= applied <= handed <= committed <= last
+* handed <= stable <= last. `committed` can be above `stable`: a majority need not include this member.
+* Only entries above `committed` are ever replaced.
+* Log Matching (Figure 3): if two logs have an entry with the same index and term, they are equal up to it.
+
+Upstream: `raftLog` in log.go, and log_unstable.go. The log on disk is `etcdlite/wal/log.py`.
 """
 
 from __future__ import annotations
 
-from etcdlite.raft.types import Entry, EntryKind, Index, Term
+from etcdlite.raft.types import NO_TERM, Entry, EntryKind, Index, Term
 
-_ENTRY_BYTES = 150  # memory of an entry besides its data
+_ENTRY_OVERHEAD = 150  # bytes of memory that an entry takes besides its data
 
 
-def _size(entries: list[Entry]) -> int:
+def _memory_of(entries: list[Entry]) -> int:
+    """About how many bytes these entries take."""
     size = 0
     for entry in entries:
-        size += len(entry.data) + _ENTRY_BYTES
+        size += len(entry.data) + _ENTRY_OVERHEAD
     return size
 
 
@@ -32,89 +38,158 @@ class LogInvariant(AssertionError):
 
 
 class Log:
-    """The log that the module describes."""
+    """The entries after `base`. The one with the index `i` is `_entries[i - base - 1]`."""
 
     __slots__ = ("_entries", "applied", "base", "base_term", "bytes", "committed", "handed", "last", "stable")
 
     def __init__(self, base: Index, base_term: Term, entries: list[Entry], committed: Index, applied: Index):
+        """Take over the log that was read from disk."""
         if entries and (entries[0].index != base + 1 or entries[-1].index != base + len(entries)):
             raise LogInvariant(f"entries do not follow index {base}")
-        self.base, self.base_term = base, base_term
         self._entries = entries
-        self.bytes = _size(entries)
+        self.bytes = _memory_of(entries)
+        self.base = base  # the last compacted entry
+        self.base_term = base_term  # kept for the consistency check of the entry after it (§7)
+        self.last = Index(base + len(entries))
+        self.stable = self.last  # the last entry on this member's disk
+        # The commit index on disk may lag, but what was applied was committed.
         self.committed = max(committed, applied)
-        self.applied = self.handed = applied
-        self.stable = self.last = Index(base + len(entries))
+        self.handed = applied  # the last entry that `take_entries_to_apply` has returned
+        self.applied = applied
         if not base <= applied <= self.committed <= self.last:
             raise LogInvariant(f"base {base}, applied {applied}, committed {committed}, last {self.last}")
 
+    # -- reading ---------------------------------------------------------------------------------------------
+
     @property
     def last_term(self) -> Term:
-        """Term of the last entry."""
+        """The term of the last entry, even if that is compacted."""
         return self._entries[-1].term if self._entries else self.base_term
 
     def term(self, index: Index) -> Term | None:
-        """Term of the entry at `index`; None if it is compacted or does not exist."""
-        position = index - self.base
-        if position == 0:
+        """The term of the entry at `index`. None if it is before `base`, or after the end."""
+        offset = index - self.base
+        if 0 < offset <= len(self._entries):
+            return self._entries[offset - 1].term
+        if offset == 0:
             return self.base_term
-        return self._entries[position - 1].term if 0 < position <= len(self._entries) else None
+        return None
 
     def slice(self, low: Index, high: Index, max_bytes: int | None = None) -> list[Entry]:
-        """Entries `low` to `high` inclusive; with `max_bytes`, as many as fit, but at least one."""
+        """The entries from `low` to `high`, both included, as far as they fit into `max_bytes`.
+
+        The first entry always fits. Otherwise a large one would hold up the log for ever.
+        """
         if low <= self.base:
             raise LogInvariant(f"entry {low} is compacted (base {self.base})")
-        found = self._entries[low - self.base - 1 : high - self.base]
-        if max_bytes is None or len(found) < 2:
-            return found
+        entries = self._entries[low - self.base - 1 : high - self.base]
+        if max_bytes is None or len(entries) < 2:
+            return entries
         size = 0
-        for count, entry in enumerate(found):
+        for position, entry in enumerate(entries):
             size += len(entry.data)
-            if count and size > max_bytes:
-                return found[:count]
-        return found
+            if position > 0 and size > max_bytes:
+                return entries[:position]
+        return entries
 
-    def is_up_to_date(self, index: Index, term: Term) -> bool:
-        """True if a candidate whose log ends with (`index`, `term`) may lead this member (3.6.1)."""
-        return (term, index) >= (self.last_term, self.last)
+    def first_of_last_term(self) -> Index:
+        """The index at which the term of the last entry begins, or `base` if that is compacted."""
+        last_term = self.last_term
+        index = self.last
+        while index > self.base and self.term(Index(index - 1)) == last_term:
+            index = Index(index - 1)
+        return index
 
-    def append(self, entries: list[Entry]) -> None:
-        """Append `entries`. The first one's index says where; existing entries from there on are dropped."""
-        first, last = entries[0].index, self.last
-        if first <= self.committed:
-            raise LogInvariant(f"entry {first} would replace a committed one (committed {self.committed})")
-        if first > last + 1:
-            raise LogInvariant(f"entry {first} would leave a hole after {last}")
-        if first <= last:
-            self.bytes -= _size(self._entries[first - self.base - 1 :])
-            del self._entries[first - self.base - 1 :]
-            self.stable = min(self.stable, Index(first - 1))
-        self._entries.extend(entries)
-        self.last = entries[-1].index
-        self.bytes += _size(entries)
+    def has_conf_change(self, low: Index, high: Index) -> bool:
+        """True if there is a membership change from `low` to `high`, both included."""
+        low = max(low, Index(self.base + 1))
+        if low > high:
+            return False
+        return any(entry.kind is EntryKind.CONF_CHANGE for entry in self.slice(low, high))
+
+    # -- comparing with another member's log -----------------------------------------------------------------
+
+    def is_up_to_date(self, last_index: Index, last_term: Term) -> bool:
+        """True if a candidate's log, which ends with this index and term, is at least as new as this one.
+
+        Safety rule "election restriction" (§5.4.1): a member votes only for such a candidate. A committed
+        entry is on a majority, and the winner needs the vote of one of those members. So the winner has the
+        entry too. A leader without it would overwrite it on all followers.
+
+        The term counts before the length: a leader that was cut off can have many entries, none committed.
+        """
+        if last_term != self.last_term:
+            return last_term > self.last_term
+        return last_index >= self.last
 
     def maybe_append(self, prev_index: Index, prev_term: Term, entries: list[Entry]) -> Index | None:
-        """Steps 2 to 4 of AppendEntries (Figure 3.1). Returns the last new index, or None if refused."""
+        """Append a leader's entries. Returns the index up to which both logs now agree, or None if refused.
+
+        Safety rule "consistency check" (§5.3): a follower takes entries only if it has the one before them,
+        with the same term. That entry passed the same check, and so on back to the start. So an
+        acknowledgement vouches for the whole log up to there, and not only for the new entries.
+        """
         if self.term(prev_index) != prev_term:
             return None
+        # Skip the entries that are here already. To append them again would cut off all later ones, which
+        # this member may have acknowledged while this message was delayed.
         for position, entry in enumerate(entries):
             if self.term(entry.index) != entry.term:
-                self.append(entries[position:] if position else entries)
+                self.append(entries[position:])
                 break
         return Index(prev_index + len(entries))
 
     def agreement_hint(self, index: Index, term: Term) -> tuple[Index, Term]:
-        """The last entry at or below `index` whose term is at most `term`: the logs may agree up to there."""
+        """The index and term of the last entry that this log can share with one that has `term` at `index`.
+
+        Terms never fall along a log. So up to `index`, the other log has no entry of a greater term.
+        """
         index = min(index, self.last)
-        while index > self.base:
-            found = self._entries[index - self.base - 1].term
-            if found <= term:
-                return index, found
+        while index >= self.base:
+            own_term = self.term(index)
+            assert own_term is not None
+            if own_term <= term or index == self.base:
+                return index, own_term
             index = Index(index - 1)
-        return index, self.base_term if index == self.base else Term(0)
+        return index, NO_TERM  # it is compacted, so its term is unknown
+
+    # -- the stages of an entry ------------------------------------------------------------------------------
+
+    def append(self, entries: list[Entry]) -> None:
+        """Put `entries` at their indexes. They replace all entries from the first one's index on."""
+        first = entries[0].index
+        if first <= self.committed:
+            raise LogInvariant(f"entry {first} would replace a committed one (committed {self.committed})")
+        if first > self.last + 1:
+            raise LogInvariant(f"entry {first} would leave a hole after {self.last}")
+        if first <= self.last:
+            self._truncate_from(first)
+        self._entries.extend(entries)
+        self.last = entries[-1].index
+        self.bytes += _memory_of(entries)
+
+    def _truncate_from(self, index: Index) -> None:
+        """Drop the entries from `index` on, which a deposed leader has left behind."""
+        position = index - self.base - 1
+        self.bytes -= _memory_of(self._entries[position:])
+        del self._entries[position:]
+        # The disk has the old entries at these indexes, so their replacements still have to be written.
+        self.stable = min(self.stable, Index(index - 1))
+
+    def unstable_entries(self) -> list[Entry]:
+        """The entries that are not on disk yet."""
+        return self._entries[self.stable - self.base :]
+
+    def stable_to(self, index: Index, term: Term) -> None:
+        """Record that a write has finished, whose last entry had this index and term.
+
+        A new leader may have replaced that entry during the write. Then the term differs, and nothing counts.
+        """
+        if index > self.stable and self.term(index) == term:
+            self.stable = index
 
     def commit_to(self, index: Index) -> bool:
-        """Raise `committed`; it never falls. True if it rose."""
+        """Raise the commit index. True if it rose. A late message cannot lower it."""
         if index <= self.committed:
             return False
         if index > self.last:
@@ -122,23 +197,17 @@ class Log:
         self.committed = index
         return True
 
-    def unstable(self) -> list[Entry]:
-        """Entries not yet on disk."""
-        return self._entries[self.stable - self.base :]
+    def take_entries_to_apply(self, max_bytes: int) -> list[Entry]:
+        """The next committed entries for the state machine. Each is returned once.
 
-    def stable_to(self, index: Index, term: Term) -> None:
-        """Record that entries up to (`index`, `term`) are on disk. Replaced entries do not count."""
-        if index > self.stable and self.term(index) == term:
-            self.stable = index
-
-    def next_committed(self, max_bytes: int) -> list[Entry]:
-        """Entries to apply now. Each is returned once."""
-        high = min(self.committed, self.stable)
-        if high <= self.handed:
+        They must be on this member's disk too. Otherwise a crash could leave the database ahead of the log.
+        """
+        last_applicable = min(self.committed, self.stable)
+        if last_applicable <= self.handed:
             return []
-        found = self.slice(Index(self.handed + 1), high, max_bytes)
-        self.handed = found[-1].index
-        return found
+        entries = self.slice(Index(self.handed + 1), last_applicable, max_bytes)
+        self.handed = entries[-1].index
+        return entries
 
     def applied_to(self, index: Index) -> None:
         """Record that the state machine has applied everything up to `index`."""
@@ -146,38 +215,38 @@ class Log:
             raise LogInvariant(f"applied {index} is not within {self.applied} to {self.handed}")
         self.applied = index
 
-    def bounded(self, index: Index, max_bytes: int) -> Index:
-        """The lowest index, from `index` on, above which the entries take at most `max_bytes`."""
-        size = self.bytes - _size(self._entries[: max(index - self.base, 0)])
-        while size > max_bytes and index < self.last:
+    # -- compaction (§7) -------------------------------------------------------------------------------------
+
+    def compaction_index_to_fit(self, at_least: Index, max_bytes: int) -> Index:
+        """The lowest index, from `at_least` on, after which the entries take no more than `max_bytes`."""
+        dropped_count = max(at_least - self.base, 0)
+        remaining_bytes = self.bytes - _memory_of(self._entries[:dropped_count])
+        index = at_least
+        while remaining_bytes > max_bytes and index < self.last:
             index = Index(index + 1)
-            size -= len(self._entries[index - self.base - 1].data) + _ENTRY_BYTES
+            remaining_bytes -= len(self._entries[index - self.base - 1].data) + _ENTRY_OVERHEAD
         return index
-
-    def first_of_last_term(self) -> Index:
-        """Index of the first entry that has the last entry's term; `base` if that entry is compacted."""
-        index, term = self.last, self.last_term
-        while index > self.base and self.term(Index(index - 1)) == term:
-            index = Index(index - 1)
-        return index
-
-    def has_conf_change(self, low: Index, high: Index) -> bool:
-        """True if a membership change lies in `low` to `high` inclusive."""
-        low = max(low, Index(self.base + 1))
-        return any(e.kind is EntryKind.CONF_CHANGE for e in self.slice(low, high)) if low <= high else False
 
     def compact(self, index: Index) -> None:
-        """Forget entries up to `index`, which must be applied."""
+        """Forget the entries up to `index`. They must be applied, so that their effect stays."""
         if index > self.applied:
             raise LogInvariant(f"cannot compact to {index}, only {self.applied} is applied")
-        if index > self.base:
-            term = self._entries[index - self.base - 1].term
-            self.bytes -= _size(self._entries[: index - self.base])
-            del self._entries[: index - self.base]
-            self.base, self.base_term = index, term
+        if index <= self.base:
+            return
+        dropped = self._entries[: index - self.base]
+        del self._entries[: len(dropped)]
+        self.bytes -= _memory_of(dropped)
+        self.base = index
+        self.base_term = dropped[-1].term
 
     def restore(self, index: Index, term: Term) -> None:
-        """Replace the whole log by a snapshot."""
-        self._entries, self.bytes = [], 0
-        self.base, self.base_term = index, term
-        self.committed = self.applied = self.handed = self.stable = self.last = index
+        """Replace the whole log by a leader's snapshot. Its entries count as having passed every stage."""
+        self._entries = []
+        self.bytes = 0
+        self.base = index
+        self.base_term = term
+        self.last = index
+        self.stable = index
+        self.committed = index
+        self.handed = index
+        self.applied = index

@@ -23,7 +23,7 @@ class Message:
 
 @dataclass(slots=True)
 class PreVoteRequest(Message):
-    """Asks if the receiver would vote for the sender in `term`. Changes nobody's state (9.6)."""
+    """Asks if the receiver would vote for the sender in `term`. Changes nobody's state (thesis 9.6)."""
 
     last_index: Index
     last_term: Term
@@ -38,7 +38,7 @@ class PreVoteReply(Message):
 
 @dataclass(slots=True)
 class VoteRequest(Message):
-    """RequestVote (Figure 3.1).
+    """RequestVote (Figure 2).
 
     With `transfer` the leader itself asked for the election, so its lease does not count.
     """
@@ -57,7 +57,7 @@ class VoteReply(Message):
 
 @dataclass(slots=True)
 class AppendRequest(Message):
-    """AppendEntries (Figure 3.1). `commit` is the leader's commit index.
+    """AppendEntries (Figure 2). `commit` is the leader's commit index.
 
     A `quiet` one has no entries, and its success would tell the leader nothing new.
     """
@@ -77,8 +77,7 @@ class AppendReply(Message):
     is the refused `prev_index`.
 
     The hint is the last entry up to which the logs may agree: the follower's last entry at or below
-    `index` whose term is at most `prev_term`. So the leader needs at most one round trip per term (Raft
-    paper, end of section 5.3).
+    `index` whose term is at most `prev_term`. So the leader needs at most one round trip per term (§5.3).
     """
 
     index: Index
@@ -123,7 +122,7 @@ class InstallSnapshot(Message):
 
 @dataclass(slots=True)
 class TimeoutNow(Message):
-    """Tells the receiver to campaign at once (3.10)."""
+    """Tells the receiver to campaign at once (thesis 3.10)."""
 
 
 @dataclass(slots=True)

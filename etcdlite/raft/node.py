@@ -1,31 +1,41 @@
-"""`RawNode`, the only entry point of the Raft core. Inputs are calls; all output is a `Ready`.
+"""`RawNode`, the entry point of the Raft core. Inputs are calls, and all output is a `Ready`.
 
-    node.tick() / node.step(message) / node.propose(...) / ...        any number of them, then
+The core does no I/O. It says what has to be done, and its *driver* does it and reports back:
+
+    node.tick(), node.step(message), node.propose(...)      any number of inputs, and then
     ready = node.ready()
-        1. send ready.messages           (they depend on nothing that is not on disk)
-        2. put ready.write on disk       (in one fsync), then node.persisted(write)
-        3. apply ready.committed         then node.applied(index)
-        4. serve ready.reads
+        send ready.messages
+        put ready.write on disk, in one fsync               then node.report_persisted(write)
+        apply ready.committed                               then node.report_applied(index)
+        serve ready.reads, and log ready.events
 
-The steps 1 to 4 can be done in any order. Messages that depend on a write (votes, acknowledgements) are not
-in the `Ready` that holds the write. The core keeps them back until `persisted` and returns them with a later
-`Ready`, so a driver cannot get the order wrong.
+Invariants:
 
-At most one write is in progress. Everything that arrives meanwhile goes into the next write (group commit).
+* The parts of a `Ready` can be done in any order. A vote or an acknowledgement that depends on a write is not
+  in the same `Ready`. The core holds it until `report_persisted`, so a driver cannot send it too early.
+* At most one write is in progress. All that arrives meanwhile shares the next one (group commit).
+* No work is returned twice.
+
+Upstream: rawnode.go. Our driver is `etcdlite/consensus/engine.py`.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from etcdlite.raft import deferral, election, lease, reads, replication
+from etcdlite.raft import deferral, election, lease, reads, replication, terms
 from etcdlite.raft import messages as m
+from etcdlite.raft.events import Event
 from etcdlite.raft.log import Log
-from etcdlite.raft.state import Raft, RaftConfig, ReadState
+from etcdlite.raft.replication import ProposalRefused
+from etcdlite.raft.state import Deferral, Raft, RaftConfig, ReadState
+from etcdlite.raft.tracker import ProgressState
 from etcdlite.raft.types import (
     NO_INDEX,
+    NO_TERM,
     NOBODY,
     ConfState,
     Entry,
@@ -35,70 +45,61 @@ from etcdlite.raft.types import (
     NodeId,
     Role,
     SnapshotMeta,
-    Term,
 )
 
-
-class ProposalRefused(Exception):
-    """The proposal was neither appended here nor forwarded to a leader."""
+__all__ = ["ProposalRefused", "RawNode", "Ready", "Write"]
 
 
 @dataclass(slots=True)
 class Write:
-    """Data for the disk, in this order: snapshot marker, entries, hard state; one fsync at the end.
+    """Data for the disk, in this order: snapshot marker, entries, hard state. One fsync ends it."""
 
-    The entries replace everything from the first one's index on. A `snapshot` replaces the whole log, and is
-    installed in the state machine before `persisted` is called.
-    """
-
-    entries: list[Entry]
+    entries: list[Entry]  # they replace everything from the first one's index on
     hard_state: HardState
-    snapshot: SnapshotMeta | None
+    snapshot: SnapshotMeta | None  # replaces the whole log; install it before `report_persisted`
 
 
 @dataclass(slots=True)
 class Ready:
-    """Work for the driver, as the module describes."""
+    """Work for the driver. It is false if there is none."""
 
     messages: list[m.Message]
     write: Write | None
     committed: list[Entry]
     reads: list[ReadState]
+    events: list[Event]
 
     def __bool__(self) -> bool:
-        return bool(self.messages or self.write or self.committed or self.reads)
+        return bool(self.messages or self.write or self.committed or self.reads or self.events)
 
 
-_LEADERS_OWN = (m.AppendRequest, m.HeartbeatRequest, m.InstallSnapshot, m.TimeoutNow)
-# Replies. Only members are asked, so a reply from any other sender comes from a removed member. A member that
-# does not know of its removal raises its term again and again; that must not depose a leader (4.2.3).
-_REPLIES = (m.PreVoteReply, m.VoteReply, m.AppendReply, m.HeartbeatReply)
+Handlers = dict[type[m.Message], Callable[[Raft, Any], None]]
 
-Handler = Callable[[Raft, Any], None]
-
-# Handlers that only a leader runs, that only other members run, and that everyone runs.
-_AS_LEADER: dict[type[m.Message], Handler] = {
-    m.AppendReply: replication.handle_append_reply,
-    m.HeartbeatReply: replication.handle_heartbeat_reply,
-    m.ReadIndexRequest: reads.handle_request,
-}
-_AS_FOLLOWER: dict[type[m.Message], Handler] = {
-    m.AppendRequest: replication.handle_append,
-    m.HeartbeatRequest: replication.handle_heartbeat,
-    m.InstallSnapshot: replication.handle_snapshot,
-    m.TimeoutNow: election.handle_timeout_now,
-    m.ReadIndexReply: reads.handle_reply,
-}
-_ALWAYS: dict[type[m.Message], Handler] = {
+_ELECTION_HANDLERS: Handlers = {
     m.PreVoteRequest: election.handle_pre_vote,
     m.PreVoteReply: election.handle_pre_vote_reply,
     m.VoteRequest: election.handle_vote,
     m.VoteReply: election.handle_vote_reply,
 }
+_LEADER_HANDLERS: Handlers = {
+    **_ELECTION_HANDLERS,
+    m.AppendReply: replication.handle_append_reply,
+    m.HeartbeatReply: replication.handle_heartbeat_reply,
+    m.ReadIndexRequest: reads.handle_read_request,
+}
+_FOLLOWER_HANDLERS: Handlers = {
+    **_ELECTION_HANDLERS,
+    m.AppendRequest: replication.handle_append,
+    m.HeartbeatRequest: replication.handle_heartbeat,
+    m.InstallSnapshot: replication.handle_snapshot,
+    m.TimeoutNow: election.handle_timeout_now,
+    m.ReadIndexReply: reads.handle_read_reply,
+}
+_REPLIES = (m.PreVoteReply, m.VoteReply, m.AppendReply, m.HeartbeatReply)
 
 
 class RawNode:
-    """One member's Raft. Not thread-safe; every call returns at once."""
+    """One member's Raft. Every call returns at once. It is not thread-safe."""
 
     def __init__(
         self,
@@ -110,278 +111,215 @@ class RawNode:
         conf: ConfState | None = None,
         applied: Index = NO_INDEX,
     ) -> None:
-        """Start from the state on disk. `conf` is the membership at `applied`."""
-        base, hard = snapshot or SnapshotMeta(), hard_state or HardState()
-        log = Log(base.index, base.term, entries or [], hard.commit, max(applied, base.index))
-        self.raft = Raft(config, log, hard, base.conf if conf is None else conf)
-        self._writing: Write | None = None
-        self._releasing: list[m.Message] = []
+        """Start as a follower, from the state on disk. `conf` is the membership at the entry `applied`."""
+        snapshot = snapshot or SnapshotMeta()
+        hard_state = hard_state or HardState()
+        if conf is None:
+            conf = snapshot.conf
+        applied = max(applied, snapshot.index)
+        log = Log(snapshot.index, snapshot.term, entries or [], hard_state.commit, applied)
+        self.raft = Raft(config, log, hard_state, conf)
+        self._write_in_progress: Write | None = None
+        self._messages_after_write: list[m.Message] = []  # they depend on the write in progress
         lease.begin(self.raft)
-        self.raft.become_follower(hard.term, NOBODY)
+        self.raft.become_follower(hard_state.term, NOBODY)
 
-    # -- inputs ----------------------------------------------------------------------------------------------
+    # -- inputs: time, peers and clients ---------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Let one tick of time pass."""
+        """Let one tick of time pass. All timeouts are counted in ticks."""
         if self.raft.role is Role.LEADER:
             election.tick_leader(self.raft)
         else:
             election.tick_follower(self.raft)
 
     def step(self, message: m.Message) -> None:
-        """Take a message from a peer. Messages of older terms get a reply or are dropped."""
+        """Process a message from a peer. It may be late, repeated or out of order."""
+        raft = self.raft
         if isinstance(message, m.Proposal):
             self._step_proposal(message)
-        elif isinstance(message, m.TransferRequest):
-            election.transfer(self.raft, message.target)
-        elif isinstance(message, _REPLIES) and message.sender not in self.raft.conf:
             return
-        elif message.term == 0 or self._accept_term(message):
-            self._dispatch(message)
+        if isinstance(message, m.TransferRequest):
+            election.start_transfer(raft, message.target)
+            return
+        if isinstance(message, _REPLIES) and message.sender not in raft.conf:
+            # Only members are asked, so the sender was removed. If it does not know that, it may raise its
+            # term again and again. That must not depose a leader (§6).
+            return
+        if not terms.admit_message(raft, message):
+            return
+        handlers = _LEADER_HANDLERS if raft.role is Role.LEADER else _FOLLOWER_HANDLERS
+        handler = handlers.get(type(message))
+        if handler is not None:  # otherwise it was meant for a role that this member no longer has
+            handler(raft, message)
 
-    def propose(self, data: list[bytes], kind: EntryKind = EntryKind.NORMAL) -> None:
-        """Append to the log (leader), or forward to the leader. Raises ProposalRefused."""
+    def _step_proposal(self, proposal: m.Proposal) -> None:
+        """Append what a follower has forwarded, but only in the term that it was meant for.
+
+        So the follower can tell when a proposal is lost for good (`etcdlite/consensus/proposals.py`).
+        """
+        raft = self.raft
+        if raft.role is not Role.LEADER or raft.term != proposal.term:
+            return
+        deferral.rouse(raft, proposal.sender)
+        # A proposal has no reply. The deadline of its client ends the wait.
+        with contextlib.suppress(ProposalRefused):
+            replication.append_proposal(raft, proposal.kind, proposal.data)
+
+    def propose(self, payloads: list[bytes], kind: EntryKind = EntryKind.NORMAL) -> None:
+        """Append entries, or forward them to the leader. Raises ProposalRefused.
+
+        They can still be lost. Only their return in `Ready.committed` shows success.
+        """
         raft = self.raft
         if raft.role is Role.LEADER:
-            self._append(kind, data)
+            replication.append_proposal(raft, kind, payloads)
         elif raft.leader == NOBODY:
             raise ProposalRefused("there is no leader")
         else:
-            raft.send(m.Proposal(raft.id, raft.leader, raft.term, kind, data))
+            raft.send(m.Proposal(raft.id, raft.leader, raft.term, kind, payloads))
 
     def read_index(self, context: int) -> bool:
-        """Request a read index. False if no leader is known. If no reply comes, retry."""
-        return reads.request(self.raft, self.raft.id, context)
+        """Ask for the index of a linearizable read. False if no leader is known.
 
-    def read_at_once(self) -> Index | None:
-        """The index for a read that begins now, if no other member needs to be asked."""
-        return reads.at_once(self.raft)
+        The result comes in `Ready.reads`, with the same `context`. It can be lost, so the caller retries.
+        """
+        return reads.request_read_index(self.raft, self.raft.id, context)
 
-    def transfer_leader(self, target: NodeId) -> None:
-        """Hand leadership to `target`; a follower asks the leader to do it."""
-        raft = self.raft
-        if raft.role is Role.LEADER:
-            election.transfer(raft, target)
-        elif raft.leader != NOBODY:
-            raft.send(m.TransferRequest(raft.id, raft.leader, Term(0), target))
+    def lease_read_index(self) -> Index | None:
+        """The index for a read that begins now, if a lease makes it needless to ask other members."""
+        return reads.lease_read_index(self.raft)
 
-    def step_aside(self) -> None:
-        """Leader: hand leadership to the voter with the longest log, if there is another voter."""
-        raft = self.raft
-        others = [node for node in raft.progress if node in raft.conf.voters and node != raft.id]
-        if raft.role is Role.LEADER and raft.transfer_target == NOBODY and others:
-            election.transfer(raft, max(others, key=lambda node: raft.progress[node].match))
+    # -- inputs: changing the leader without waiting for a timeout -------------------------------------------
 
     def campaign(self) -> None:
-        """Start an election now (for tests, and for a cluster of one)."""
+        """Start an election now."""
         election.campaign(self.raft)
 
+    def campaign_soon(self) -> None:
+        """Shorten the wait for an election, because there probably is no leader."""
+        if self.raft.role is not Role.LEADER:
+            election.shorten_election_timeout(self.raft)
+
+    def transfer_leader(self, target: NodeId) -> None:
+        """Hand leadership to `target`. A follower asks the leader to do it."""
+        raft = self.raft
+        if raft.role is Role.LEADER:
+            election.start_transfer(raft, target)
+        elif raft.leader != NOBODY:
+            raft.send(m.TransferRequest(raft.id, raft.leader, NO_TERM, target))
+
+    def transfer_to_best_follower(self) -> None:
+        """If this member leads, hand over to the voter that has most of its log, and so is ready first."""
+        raft = self.raft
+        if raft.role is not Role.LEADER or raft.transfer_target != NOBODY:
+            return
+        other_voters = [
+            member for member in raft.progress if member in raft.conf.voters and member != raft.id
+        ]
+        if other_voters:
+            successor = max(other_voters, key=lambda voter: raft.progress[voter].match)
+            election.start_transfer(raft, successor)
+
     def forget_promise(self) -> None:
-        """Campaign without delay after a start, since nobody can hold a promise of this member."""
+        """Drop the promise that a start assumes (see `lease`). This is safe if there never was a peer."""
         self.raft.promised_until = 0
 
-    def bound_for(self) -> int:
-        """Microseconds for which a promise still keeps this member from elections."""
+    def promise_time_left(self) -> int:
+        """The microseconds for which a promise to a leader still keeps this member out of elections."""
         return max(0, self.raft.promised_until - self.raft.config.clock())
 
-    def leader_lost(self) -> None:
-        """The connection to the leader has closed, so the leader may be dead: campaign soon."""
+    # -- inputs: what the transport knows. Safety depends on none of it --------------------------------------
+
+    def report_leader_lost(self) -> None:
+        """The connection to the leader has closed, so the leader may be dead."""
         if self.raft.role is Role.FOLLOWER and self.raft.leader != NOBODY:
-            self.hasten()
+            self.campaign_soon()
 
-    def hasten(self) -> None:
-        """Campaign soon: after a start, or when the leader seems dead.
-
-        This only shortens the wait. A pre-vote still asks the others, and they refuse
-        while they hear a leader.
-        """
-        raft, ticks = self.raft, self.raft.config.election_ticks
-        if raft.role is not Role.LEADER:
-            raft.election_elapsed = max(raft.election_elapsed, ticks)
-            soon = ticks + 1 + raft.config.random(max(ticks // 3, 1))
-            raft.election_timeout = min(raft.election_timeout, soon)
-
-    def greet(self) -> None:
-        """A member can be reached again. If this one leads, it says so now, and not at the next heartbeat."""
+    def send_heartbeats_now(self) -> None:
+        """If this member leads, say so before the next tick. A peer that has just connected may not know."""
         if self.raft.role is Role.LEADER:
             self.raft.heartbeat_wanted = True
 
-    def rest(self, resting: bool) -> None:
-        """Set if this member is without clients. The leader learns it from the next reply to a heartbeat."""
+    def report_unreachable(self, follower: NodeId) -> None:
+        """Messages to `follower` are being lost. It gets one append at a time until it replies."""
+        progress = self.raft.progress.get(follower)
+        if progress is None or follower == self.raft.id:
+            return
+        if progress.state is ProgressState.REPLICATE:
+            progress.become_probe()
+
+    def report_snapshot(self, follower: NodeId, *, ok: bool) -> None:
+        """The sending of a snapshot has ended. After a failure, the next probe leads to another one."""
+        progress = self.raft.progress.get(follower)
+        if progress is not None and progress.state is ProgressState.SNAPSHOT:
+            progress.become_probe()
+            # The follower needs time to install it. Wait for its reply, as if the snapshot were the probe.
+            progress.probe_sent = ok
+
+    # -- inputs: followers without clients get their entries later (see `deferral`) --------------------------
+
+    def set_resting(self, resting: bool) -> None:
+        """Set whether this member is without clients. Its next reply to a heartbeat tells the leader."""
         self.raft.resting = resting
 
-    def may_stall(self) -> bool:
-        """True while entries are not committed, and not all followers may have been asked to store them."""
-        return self.raft.deferred and self.raft.log.committed < self.raft.log.last
+    def commit_may_stall(self) -> bool:
+        """True while uncommitted entries have gone to only some followers, one of which may be dead."""
+        raft = self.raft
+        return raft.log.committed < raft.log.last and raft.deferral is not Deferral.NOTHING_DEFERRED
 
-    def catch_up(self) -> None:
-        """Send everything that was deferred. Call this when `may_stall` has been True for a short time."""
+    def send_deferred_appends(self) -> None:
+        """Send to all followers. The driver calls this when `commit_may_stall` has been true for a while."""
         deferral.catch_up(self.raft)
 
-    def report_unreachable(self, node: NodeId) -> None:
-        """Messages to `node` are being lost: send it one append at a time until it replies."""
-        progress = self.raft.progress.get(node)
-        if progress is not None and progress.state is progress.state.REPLICATE and node != self.raft.id:
-            progress.become_probe()
-
-    def report_snapshot(self, node: NodeId, *, ok: bool) -> None:
-        """Sending a snapshot has finished. The follower's reply confirms success; a failure is retried."""
-        progress = self.raft.progress.get(node)
-        if progress is not None and progress.state is progress.state.SNAPSHOT:
-            progress.become_probe()
-            progress.probe_sent = ok  # wait for its reply or heartbeat before probing
-
-    # -- outputs ---------------------------------------------------------------------------------------------
+    # -- output ----------------------------------------------------------------------------------------------
 
     def has_ready(self, *, may_write: bool = True) -> bool:
-        """False if `ready` would do nothing."""
-        raft, log = self.raft, self.raft.log
-        if raft.outbox or raft.append_wanted or raft.heartbeat_wanted or raft.read_states:
+        """False if `ready` would do nothing. This is cheaper than an empty `Ready`."""
+        raft = self.raft
+        if raft.outbox or raft.append_wanted or raft.heartbeat_wanted or raft.read_states or raft.events:
             return True
-        if log.handed < log.committed and log.handed < log.stable and not raft.apply_later:
+        log = raft.log
+        has_entries_to_apply = log.handed < log.committed and log.handed < log.stable
+        if has_entries_to_apply and not raft.apply_later:
             return True
-        return may_write and self._writing is None and (bool(raft.held) or self._has_unwritten())
+        if not may_write or self._write_in_progress is not None:
+            return False
+        return bool(raft.held) or self._has_unwritten_state()
 
     def ready(self, *, may_write: bool = True) -> Ready:
-        """All work that can be done now. Nothing is returned twice.
+        """Take all work that can be done now.
 
         Pass `may_write=False` while the disk is busy. Work that needs the disk then stays here.
         """
         raft = self.raft
-        self._send_wanted()
-        write = self._next_write() if may_write else None
-        if raft.held and may_write and write is None and self._writing is None:
-            self._release(raft.held)
-            self._send_wanted()
-            write = self._next_write()  # this member's own vote may have been released
-        messages, raft.outbox = raft.outbox, []
-        committed = [] if raft.apply_later else raft.log.next_committed(raft.config.max_apply_bytes)
-        if committed and raft.uncommitted_bytes:
-            raft.uncommitted_bytes = max(0, raft.uncommitted_bytes - sum(len(e.data) for e in committed))
-        replies, raft.read_states = raft.read_states, []
-        return Ready(messages, write, committed, replies)
+        self._send_wanted_broadcasts()
+        write = None
+        if may_write and self._write_in_progress is None:
+            self._release_messages_that_need_no_write()
+            write = self._begin_write()
+        committed = self._take_committed_entries()
+        ready = Ready(raft.outbox, write, committed, raft.read_states, raft.events)
+        raft.outbox = []
+        raft.read_states = []
+        raft.events = []
+        return ready
 
-    def persisted(self, write: Write) -> None:
-        """Record that `write` is on disk and synced. This releases the messages that waited for it."""
+    def _send_wanted_broadcasts(self) -> None:
+        """Queue a leader's appends and heartbeats: once, however many inputs have asked for them."""
         raft = self.raft
-        assert write is self._writing, "writes are acknowledged once, in order"
-        self._writing = None
-        raft.durable = write.hard_state
-        raft.apply_later = False
-        if write.entries:
-            raft.log.stable_to(write.entries[-1].index, write.entries[-1].term)
-        replication.stable(raft)
-        self._release(self._releasing)
-
-    def applied(self, index: Index) -> None:
-        """Record that the state machine has applied everything up to `index`."""
-        raft = self.raft
-        waiting = raft.log.applied < raft.pending_conf_index
-        raft.log.applied_to(index)
-        if waiting and raft.role is Role.LEADER and index >= raft.pending_conf_index:
-            replication.maybe_commit(raft)  # entries behind the change may be counted now
-
-    def apply_conf(self, conf: ConfState, *, removed: bool = False) -> None:
-        """Apply a committed membership change, in log order. `removed`: it removed this member."""
-        raft = self.raft
-        raft.conf, raft.removed = conf, removed
-        if raft.role is not Role.LEADER:
-            return
-        if raft.id not in conf.voters:
-            raft.become_follower(raft.term, NOBODY)
-            return
-        raft.track()
-        if raft.transfer_target not in conf.voters:
-            raft.transfer_target = NOBODY
-        replication.maybe_commit(raft)  # the majority may have become smaller
-        raft.append_wanted = True
-
-    def compact(self, index: Index) -> None:
-        """Forget the log up to `index`, since a snapshot on disk covers it."""
-        self.raft.log.compact(index)
-
-    # -- inside ----------------------------------------------------------------------------------------------
-
-    def _accept_term(self, message: m.Message) -> bool:
-        """The rules about terms (3.3). True if the message belongs to the current term."""
-        raft = self.raft
-        if message.term < raft.term:
-            self._reply_to_older_term(message)
-            return False
-        if lease.forbids(raft, message):
-            return False
-        if message.term > raft.term:
-            return self._see_newer_term(message)
-        if isinstance(message, _LEADERS_OWN):
-            if raft.role is Role.LEADER:
-                return False  # a term has only one leader, so this is its own message
-            if raft.role is not Role.FOLLOWER:
-                raft.become_follower(message.term, message.sender)
-            raft.election_elapsed, raft.leader = 0, message.sender
-        return True
-
-    def _see_newer_term(self, message: m.Message) -> bool:
-        raft = self.raft
-        if isinstance(message, m.PreVoteRequest | m.VoteRequest):
-            asked_for = isinstance(message, m.VoteRequest) and message.transfer
-            if not asked_for and election.in_lease(raft):
-                return False
-        if isinstance(message, m.PreVoteRequest) or (
-            isinstance(message, m.PreVoteReply) and not message.rejected
-        ):
-            return True
-        leader = message.sender if isinstance(message, _LEADERS_OWN) else NOBODY
-        raft.become_follower(message.term, leader)
-        return True
-
-    def _reply_to_older_term(self, message: m.Message) -> None:
-        """Tell a member that fell behind about the newer term.
-
-        Without this, a cluster with pre-votes could get stuck.
-        """
-        raft = self.raft
-        if isinstance(message, m.AppendRequest | m.HeartbeatRequest):
-            raft.send(m.AppendReply(raft.id, message.sender, raft.term, Index(0)))
-        elif isinstance(message, m.PreVoteRequest):
-            raft.send(m.PreVoteReply(raft.id, message.sender, raft.term, True))
-
-    def _dispatch(self, message: m.Message) -> None:
-        kind, leads = type(message), self.raft.role is Role.LEADER
-        handler = _ALWAYS.get(kind) or (_AS_LEADER if leads else _AS_FOLLOWER).get(kind)
-        if handler is not None:
-            handler(self.raft, message)
-
-    def _step_proposal(self, message: m.Proposal) -> None:
-        if self.raft.role is Role.LEADER and self.raft.term == message.term:
-            deferral.rouse(self.raft, message.sender)
-            try:
-                self._append(message.kind, message.data)
-            except ProposalRefused:
-                return  # the proposer's deadline ends its wait
-
-    def _append(self, kind: EntryKind, data: list[bytes]) -> None:
-        raft = self.raft
-        if raft.transfer_target != NOBODY:
-            raise ProposalRefused("leadership is being transferred")
-        if raft.uncommitted_bytes > raft.config.max_uncommitted_bytes:
-            raise ProposalRefused("too much is waiting to be committed")
-        if kind is EntryKind.CONF_CHANGE:
-            if raft.pending_conf_index > raft.log.applied or len(data) != 1:
-                raise ProposalRefused("another membership change is under way")
-            raft.pending_conf_index = Index(raft.log.last + 1)
-        replication.append_entries(raft, kind, data)
-
-    def _send_wanted(self) -> None:
-        raft = self.raft
-        if raft.append_wanted:  # only a leader sets these
+        if raft.append_wanted:
             raft.append_wanted = False
             replication.broadcast_append(raft)
         if raft.heartbeat_wanted:
             raft.heartbeat_wanted = False
             replication.broadcast_heartbeat(raft)
 
-    def _has_unwritten(self) -> bool:
-        """True if the disk lacks something. A new commit index alone is not written."""
+    def _has_unwritten_state(self) -> bool:
+        """True if the disk lacks entries, the term, the vote or a snapshot.
+
+        A new commit index alone is not worth an fsync: after a restart, the leader tells it again.
+        """
         raft = self.raft
         return (
             raft.log.stable < raft.log.last
@@ -390,21 +328,91 @@ class RawNode:
             or raft.pending_snapshot is not None
         )
 
-    def _next_write(self) -> Write | None:
-        """The next write, if there is data and no write is in progress."""
+    def _release_messages_that_need_no_write(self) -> None:
+        """Release the held messages if the disk has everything. A rejection, for one, causes no write."""
         raft = self.raft
-        if self._writing is not None or not self._has_unwritten():
-            return None
-        self._writing = Write(raft.log.unstable(), raft.hard_state(), raft.pending_snapshot)
-        raft.pending_snapshot = None
-        self._releasing, raft.held = raft.held, []
-        return self._writing
+        if not raft.held or self._has_unwritten_state():
+            return
+        messages = raft.held
+        raft.held = []
+        self._release_messages(messages)
+        self._send_wanted_broadcasts()  # its own vote may have made this member the leader
 
-    def _release(self, waiting: list[m.Message]) -> None:
-        messages = waiting[:]
-        waiting.clear()
+    def _begin_write(self) -> Write | None:
+        """Collect all that the disk lacks, if anything. The messages held so far wait for this write."""
+        if not self._has_unwritten_state():
+            return None
+        raft = self.raft
+        self._write_in_progress = Write(raft.log.unstable_entries(), raft.hard_state(), raft.pending_snapshot)
+        raft.pending_snapshot = None
+        self._messages_after_write = raft.held
+        raft.held = []
+        return self._write_in_progress
+
+    def _take_committed_entries(self) -> list[Entry]:
+        """The next entries to apply. On a leader, they make room for new proposals."""
+        raft = self.raft
+        if raft.apply_later:
+            return []
+        entries = raft.log.take_entries_to_apply(raft.config.max_apply_bytes)
+        if entries and raft.uncommitted_bytes:
+            size = sum(len(entry.data) for entry in entries)
+            # Entries of earlier leaders were never added to the count.
+            raft.uncommitted_bytes = max(0, raft.uncommitted_bytes - size)
+        return entries
+
+    def _release_messages(self, messages: list[m.Message]) -> None:
+        """Let messages go, now that the disk has what they promise."""
         for message in messages:
             if message.to == self.raft.id:
-                self.step(message)
+                self.step(message)  # a candidate's vote for itself
             else:
                 self.raft.outbox.append(message)
+
+    # -- the driver reports back -----------------------------------------------------------------------------
+
+    def report_persisted(self, write: Write) -> None:
+        """`write` is on disk and synced. Its votes and entries count now, here and for the other members."""
+        assert write is self._write_in_progress, "writes are acknowledged once, in order"
+        raft = self.raft
+        self._write_in_progress = None
+        raft.durable = write.hard_state
+        raft.apply_later = False
+        if write.entries:
+            last_entry = write.entries[-1]
+            raft.log.stable_to(last_entry.index, last_entry.term)
+        replication.count_own_disk(raft)
+        messages = self._messages_after_write
+        self._messages_after_write = []
+        self._release_messages(messages)
+
+    def report_applied(self, index: Index) -> None:
+        """The state machine has applied everything up to `index`."""
+        raft = self.raft
+        completes_membership_change = raft.log.applied < raft.pending_conf_index <= index
+        raft.log.applied_to(index)
+        if completes_membership_change and raft.role is Role.LEADER:
+            replication.maybe_commit(raft)  # the entries after the change have waited for this
+
+    def apply_conf(self, conf: ConfState, *, removed: bool = False) -> None:
+        """Switch to the members that a committed change names. With `removed`, this member is out.
+
+        The driver calls this in the order of the log. The core cannot read the data of an entry.
+        """
+        raft = self.raft
+        raft.conf = conf
+        raft.removed = removed
+        if raft.role is not Role.LEADER:
+            return
+        if not raft.is_voter():
+            raft.become_follower(raft.term, NOBODY)
+            return
+        raft.track_members()
+        if raft.transfer_target not in conf.voters:
+            raft.transfer_target = NOBODY
+        replication.maybe_commit(raft)  # the majority may have become smaller
+        raft.append_wanted = True  # a new member needs the log
+
+    def compact_log(self, index: Index) -> None:
+        """Forget the entries up to `index`, because the state machine has their effect on disk."""
+        self.raft.log.compact(index)

@@ -1,79 +1,114 @@
-"""Linearizable reads without a log entry: ReadIndex (6.4).
+"""Linearizable reads without a log entry: ReadIndex (§8, thesis 6.4).
 
-The leader notes its commit index, which must be of its own term. Then one round of heartbeats proves
-that it still leads. Rounds are numbered, and a heartbeat carries the newest number, so one round
-confirms all earlier reads. While the leader holds a lease, no round is needed.
+A read must see every write that was acknowledged before it began. A member's own state may be older than
+that. So the member asks the leader for a *read index*, and reads when it has applied that entry:
+
+1. The leader notes its commit index.
+2. It sends a round of heartbeats. The replies of a majority prove that it still led after step 1.
+3. It gives the noted index to the member that asked.
+
+Rounds are numbered, and a heartbeat carries the newest number. So one round confirms all earlier reads.
+
+Invariant: a read index is not below any entry that was committed when the read was requested.
+
+Upstream: read_only.go, and `MsgReadIndex` in raft.go.
 """
 
 from __future__ import annotations
 
 from etcdlite.raft import deferral, lease, quorum
 from etcdlite.raft import messages as m
-from etcdlite.raft.state import Raft, ReadState
-from etcdlite.raft.types import NOBODY, Index, NodeId, Role, Term
+from etcdlite.raft.state import Raft, ReadState, UnconfirmedRead
+from etcdlite.raft.types import NO_TERM, NOBODY, Index, NodeId, Role
 
 
-def request(raft: Raft, requester: NodeId, context: int) -> bool:
-    """Accept a read. False if nobody can serve it: retry later. A reply may still get lost."""
+def request_read_index(raft: Raft, requester: NodeId, context: int) -> bool:
+    """Begin to find the index for the read that `requester` calls `context`. False if no leader is known.
+
+    Safety rule "confirm before reading" (§8): a leader may be deposed without knowing it, while its successor
+    acknowledges writes. So its commit index counts only if a majority confirms it as leader after the read
+    arrived, or has promised not to elect another one yet (`lease`).
+    """
     if raft.role is not Role.LEADER:
-        if requester != raft.id or raft.leader == NOBODY:
-            return False
-        raft.send(m.ReadIndexRequest(raft.id, raft.leader, Term(0), context, raft.resting))
-        return True
-    if raft.log.term(raft.log.committed) != raft.term:
-        raft.reads_early.append((requester, context))
-        return True
-    if lease.holds(raft):
-        _respond(raft, requester, context, raft.log.committed)
-        return True
-    raft.read_round += 1
-    raft.reads_waiting.append((raft.read_round, requester, context, raft.log.committed))
-    raft.heartbeat_wanted = True
-    acknowledge(raft, raft.id, raft.read_round)
+        return _forward_to_leader(raft, requester, context)
+    if not _has_committed_in_own_term(raft):
+        raft.reads_before_first_commit.append((requester, context))
+    elif lease.holds(raft):
+        _deliver_read_index(raft, requester, context, raft.log.committed)
+    else:
+        _start_round(raft, requester, context)
     return True
 
 
-def at_once(raft: Raft) -> Index | None:
-    """The index for a read that begins now, if this member leads and holds a lease."""
-    current = raft.role is Role.LEADER and raft.log.term(raft.log.committed) == raft.term
-    return raft.log.committed if current and lease.holds(raft) else None
+def lease_read_index(raft: Raft) -> Index | None:
+    """The index for a read that begins now, if this member leads and holds a lease. It takes no message."""
+    if raft.role is Role.LEADER and _has_committed_in_own_term(raft) and lease.holds(raft):
+        return raft.log.committed
+    return None
 
 
-def acknowledge(raft: Raft, node: NodeId, read_round: int) -> None:
-    """Leader: `node` has acknowledged the round `read_round`. Release the reads that this confirms."""
-    raft.read_acks[node] = max(read_round, raft.read_acks.get(node, 0))
-    if not raft.reads_waiting:
+def _has_committed_in_own_term(raft: Raft) -> bool:
+    """True if the leader's commit index is current.
+
+    A new leader has all committed entries, but it does not know how many of its entries those are.
+    """
+    return raft.log.term(raft.log.committed) == raft.term
+
+
+def _forward_to_leader(raft: Raft, requester: NodeId, context: int) -> bool:
+    """Pass this member's own request on. That of another is dropped, so that none travels in a circle."""
+    if requester != raft.id or raft.leader == NOBODY:
+        return False
+    raft.send(m.ReadIndexRequest(raft.id, raft.leader, NO_TERM, context, raft.resting))
+    return True
+
+
+def _start_round(raft: Raft, requester: NodeId, context: int) -> None:
+    """Note the commit index, and ask for heartbeats with a new number. Older replies prove nothing."""
+    raft.read_round += 1
+    raft.unconfirmed_reads.append(UnconfirmedRead(raft.read_round, requester, context, raft.log.committed))
+    raft.heartbeat_wanted = True
+    acknowledge_round(raft, raft.id, raft.read_round)  # in a cluster of one, this is the majority
+
+
+def acknowledge_round(raft: Raft, member: NodeId, read_round: int) -> None:
+    """Leader: `member` still followed when `read_round` reached it. Finish the reads that have a majority."""
+    raft.read_acks[member] = max(read_round, raft.read_acks.get(member, 0))
+    if not raft.unconfirmed_reads:
         return
-    confirmed = quorum.reached(raft.conf.voters, lambda voter: raft.read_acks.get(voter, 0), 0)
-    done = 0
-    for number, requester, context, index in raft.reads_waiting:
-        if number > confirmed:
+    confirmed_round = quorum.reached(raft.conf.voters, lambda voter: raft.read_acks.get(voter, 0), 0)
+    delivered = 0
+    for read in raft.unconfirmed_reads:
+        if read.read_round > confirmed_round:
             break
-        _respond(raft, requester, context, index)
-        done += 1
-    del raft.reads_waiting[:done]
+        _deliver_read_index(raft, read.requester, read.context, read.commit_index)
+        delivered += 1
+    del raft.unconfirmed_reads[:delivered]
 
 
-def _respond(raft: Raft, requester: NodeId, context: int, index: Index) -> None:
+def _deliver_read_index(raft: Raft, requester: NodeId, context: int, index: Index) -> None:
+    """Give the result to this member's driver, or to the follower that asked."""
     if requester == raft.id:
         raft.read_states.append(ReadState(context, index))
     else:
         raft.send(m.ReadIndexReply(raft.id, requester, raft.term, context, index))
 
 
-def release_early(raft: Raft) -> None:
-    """Start the reads that waited for this term's first commit: the commit index is now current."""
-    early, raft.reads_early = raft.reads_early, []
-    for requester, context in early:
-        request(raft, requester, context)
+def resume_after_first_commit(raft: Raft) -> None:
+    """Leader: start the reads that had to wait until the commit index was current."""
+    postponed = raft.reads_before_first_commit
+    raft.reads_before_first_commit = []
+    for requester, context in postponed:
+        request_read_index(raft, requester, context)
 
 
-def handle_request(raft: Raft, message: m.ReadIndexRequest) -> None:
-    """Take a follower's request. A member that no longer leads does not reply; the follower retries."""
-    deferral.rouse(raft, message.sender, briefly=message.resting)
-    request(raft, message.sender, message.context)
+def handle_read_request(raft: Raft, request: m.ReadIndexRequest) -> None:
+    """Leader: find a read index for a follower."""
+    # The follower has to apply up to that index, so its appends must not be deferred.
+    deferral.rouse(raft, request.sender, briefly=request.resting)
+    request_read_index(raft, request.sender, request.context)
 
 
-def handle_reply(raft: Raft, message: m.ReadIndexReply) -> None:
-    """Take the leader's reply to this member's request."""
-    raft.read_states.append(ReadState(message.context, message.index))
+def handle_read_reply(raft: Raft, reply: m.ReadIndexReply) -> None:
+    """Follower: pass the leader's read index to the driver."""
+    raft.read_states.append(ReadState(reply.context, reply.index))

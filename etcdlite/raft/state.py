@@ -1,50 +1,84 @@
-"""Raft state of one member, and the steps that all parts share: sending, changing role, starting a term.
+"""Everything that one member knows: the "State" box of the paper's Figure 2, and its extensions.
 
-The rules are functions over this state, in `election`, `replication` and `reads`. `node` calls them.
+The rules are functions over this state, in `terms`, `election`, `replication` and `reads`. This file has only
+the steps that they share: sending a message, and changing the role. Upstream: the struct `raft` in raft.go.
+
+Invariants:
+
+* `term` never falls. Within a term, `vote` is set at most once.
+* `role` changes only in `enter_role`, which clears all that belonged to the old role.
+* No message that promises something about the disk is in `outbox` before the disk has it.
 """
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from etcdlite.raft import messages as m
+from etcdlite.raft.events import Event, RoleChanged
 from etcdlite.raft.log import Log
 from etcdlite.raft.tracker import Progress
-from etcdlite.raft.types import NOBODY, ConfState, HardState, Index, NodeId, Role, SnapshotMeta, Term
+from etcdlite.raft.types import (
+    NO_INDEX,
+    NOBODY,
+    ConfState,
+    HardState,
+    Index,
+    NodeId,
+    Role,
+    SnapshotMeta,
+    Term,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftConfig:
-    """Settings of one member. Sizes are bytes, times are ticks. `random(n)` returns a number in [0, n).
-
-    `clock` and `lease` are in microseconds. `lease` must be the same on all members; 0 means no promises.
-    """
+    """The settings of one member. Chance and time come in as functions, so that a test can replace them."""
 
     id: NodeId
-    random: Callable[[int], int]
-    election_ticks: int = 10
-    heartbeat_ticks: int = 1
-    max_append_bytes: int = 1 << 20
-    max_apply_bytes: int = 1 << 20
-    max_inflight: int = 256
-    max_uncommitted_bytes: int = 64 << 20
+    random: Callable[[int], int]  # `random(n)` returns a number from 0 to n - 1
+    election_ticks: int = 10  # a follower bears at least this much silence of its leader
+    heartbeat_ticks: int = 1  # far less, so that a few lost heartbeats cause no election (§5.6)
+    max_append_bytes: int = 1 << 20  # of the entries in one message
+    max_apply_bytes: int = 1 << 20  # of the committed entries in one `Ready`
+    max_inflight: int = 256  # unacknowledged appends to one follower
+    max_uncommitted_bytes: int = 64 << 20  # bounds the log of a leader that has lost its majority
     pre_vote: bool = True
-    clock: Callable[[], int] = lambda: 0
-    lease: int = 0
-    lease_reads: bool = False
+    clock: Callable[[], int] = lambda: 0  # microseconds; only leases use it
+    lease: int = 0  # microseconds that a promise lasts, equal on all members; 0 means no promises
+    lease_reads: bool = False  # a leader asks for promises, and serves reads by them
 
 
 @dataclass(frozen=True, slots=True)
 class ReadState:
-    """Result of `read_index(context)`: reads are linearizable once `index` is applied."""
+    """The result of `read_index(context)`: the read is linearizable once `index` is applied."""
 
     context: int
     index: Index
 
 
-# Messages that may leave before anything is on disk, since they promise nothing about this member's memory. A
-# leader's appends leave while its own fsync runs (10.2.1): it counts itself only when its own disk has them.
+class UnconfirmedRead(NamedTuple):
+    """A read that gets `commit_index` as its result, once a majority has acknowledged `read_round`."""
+
+    read_round: int
+    requester: NodeId
+    context: int
+    commit_index: Index
+
+
+class Deferral(enum.Enum):
+    """Whether a leader keeps appends back from followers without clients (see `deferral`)."""
+
+    NOTHING_DEFERRED = enum.auto()
+    DEFERRING = enum.auto()  # such a follower may lack entries, or the commit index
+    CATCHING_UP = enum.auto()  # the next broadcast goes to everyone
+
+
+# These messages promise nothing about the sender's disk, so they need not wait for it. A leader's appends are
+# among them: they travel while its own fsync runs, and it counts itself only afterwards (thesis 10.2.1).
 IMMEDIATE: frozenset[type[m.Message]] = frozenset(
     {
         m.AppendRequest,
@@ -61,100 +95,123 @@ IMMEDIATE: frozenset[type[m.Message]] = frozenset(
 
 
 class Raft:
-    """State of one member. The methods here decide nothing; the rules are in other modules."""
+    """The state of one member.
+
+    `__init__` lists the fields that outlast a role. The two `_reset` methods list those that do not.
+    """
 
     def __init__(self, config: RaftConfig, log: Log, hard_state: HardState, conf: ConfState) -> None:
-        self.config, self.id = config, config.id
-        self.log, self.conf = log, conf
-        self.term, self.vote = hard_state.term, hard_state.vote
-        self.durable = hard_state  # the state on disk
-        self.leader, self.role = NOBODY, Role.FOLLOWER
-        self.removed = False  # by a committed change
-        self.votes: dict[NodeId, bool] = {}
-        self.progress: dict[NodeId, Progress] = {}  # leader only; holds this member too
-        self.election_elapsed = self.heartbeat_elapsed = 0
-        self.election_timeout = 0  # a new random value in every term
-        self.transfer_target = NOBODY
-        self.pending_conf_index = Index(0)  # leader: no new change before this is applied
-        self.uncommitted_bytes = 0
-        self.pending_snapshot: SnapshotMeta | None = None  # received, not yet on disk
-        # Reads (leader). Rounds are numbered within the term. `reads_waiting` holds tuples (round, requester,
-        # context, index).
-        self.read_round = 0
-        self.read_acks: dict[NodeId, int] = {}
-        self.reads_waiting: list[tuple[int, NodeId, int, Index]] = []
-        self.reads_early: list[tuple[NodeId, int]] = []  # came before this term's first commit
+        self.config = config
+        self.id = config.id
+
+        # Persistent state. Memory is ahead of the disk while a write is pending.
+        self.term = hard_state.term
+        self.vote = hard_state.vote  # whom this member voted for in `term`
+        self.log = log
+        self.durable = hard_state  # the term and vote that the disk has
+        self.pending_snapshot: SnapshotMeta | None = None  # received, and not yet handed to the disk
+
+        # Membership, as of the last applied entry.
+        self.conf = conf
+        self.removed = False  # a committed change has removed this member
+        self.pending_conf_index = NO_INDEX  # a leader takes no new change until this entry is applied
+
+        self.role = Role.FOLLOWER
+        self.promised_until = 0  # this member stays out of elections until then (see `lease`)
+        self.resting = False  # no client waits at this member (see `deferral`)
+
+        # Output, which `RawNode.ready` collects.
+        self.outbox: list[m.Message] = []  # may leave now
+        self.held: list[m.Message] = []  # may leave when the present state is on disk
         self.read_states: list[ReadState] = []
-        # Leases. A promise of this member outlasts its terms and roles.
-        self.promised_until = 0
-        self.promises: dict[NodeId, int] = {}  # leader: time before which each follower's last was asked for
+        self.events: list[Event] = []
+
+        self._reset_election_state()
+        self._reset_replication_state()
+
+    def _reset_election_state(self) -> None:
+        """Forget the leader and the votes, and restart the election timer."""
+        self.leader = NOBODY
+        self.votes: dict[NodeId, bool] = {}  # the replies that a candidate has
+        self.transfer_target = NOBODY  # the successor, while a leader hands over
+        # Ticks since a follower heard its leader, or since a leader checked its majority.
+        self.election_elapsed = 0
+        # With equal timeouts, all members would campaign at once and split the vote, again and again (§5.2).
+        shortest = self.config.election_ticks
+        self.election_timeout = shortest + self.config.random(shortest)
+
+    def _reset_replication_state(self) -> None:
+        """Forget what was known about the other members. Under another leader it may no longer be true."""
+        self.progress: dict[NodeId, Progress] = {}  # a leader's view of each log, its own too
+        self.heartbeat_elapsed = 0
+        self.uncommitted_bytes = 0
+
+        # A rule does not broadcast, but asks for a broadcast. So many inputs share one message.
+        self.append_wanted = False
+        self.heartbeat_wanted = False
+
+        # See `reads`.
+        self.read_round = 0  # the newest round of heartbeats
+        self.read_acks: dict[NodeId, int] = {}  # the newest round that each member has acknowledged
+        self.unconfirmed_reads: list[UnconfirmedRead] = []  # in the order of their rounds
+        self.reads_before_first_commit: list[tuple[NodeId, int]] = []  # requester and context
+
+        # See `lease`.
+        self.promises: dict[NodeId, int] = {}  # when each follower was asked for its last promise
         self.lease_given_up = False
-        # Deferral.
-        self.resting = False  # no client waits at this member
-        self.deferred = False  # leader: a catch-up is due
-        self.apply_later = False  # resting follower: first store and reply, since only the leader waits
-        # Requests of this turn; `ready` serves them once.
-        self.append_wanted = self.heartbeat_wanted = self.catch_up_wanted = False
-        self.outbox: list[m.Message] = []
-        self.held: list[m.Message] = []  # leave only after the next write
-        self.reset(self.term)
+
+        # See `deferral`.
+        self.deferral = Deferral.NOTHING_DEFERRED
+        self.apply_later = False  # a resting follower stores and replies before it applies
+
+    def enter_role(self, role: Role, term: Term) -> None:
+        """Take `role` in `term`, with a clean state. The vote stays, unless the term is new."""
+        if term != self.term:
+            self.term = term
+            self.vote = NOBODY
+        self.role = role
+        self._reset_election_state()
+        self._reset_replication_state()
+        self.events.append(RoleChanged(term, role))
+
+    def become_follower(self, term: Term, leader: NodeId) -> None:
+        """Follow `leader`, which is NOBODY if it is not known. The other transitions are in `election`."""
+        self.enter_role(Role.FOLLOWER, term)
+        self.leader = leader
 
     def send(self, message: m.Message) -> None:
-        """Queue a message.
+        """Queue a message, to leave either now or after the next write.
 
-        It leaves at once, unless it promises that something is on disk. Then it leaves after the next write.
+        Safety rule "persist before reply" (Figure 2): a vote or an acknowledgement leaves only when the disk
+        has what it promises. Otherwise a member could crash, forget its vote and vote again in the same term.
+        Or it could forget an entry that the leader has counted towards a majority.
         """
-        if type(message) in IMMEDIATE or (
-            type(message) is m.HeartbeatReply and self.durable.term == message.term
-        ):
+        message_type = type(message)
+        if message_type in IMMEDIATE:
+            self.outbox.append(message)
+        elif message_type is m.HeartbeatReply and self.durable.term == message.term:
+            # It promises only the term, and the disk has that. So a slow disk does not delay reads.
             self.outbox.append(message)
         else:
             self.held.append(message)
 
-    def reset(self, term: Term) -> None:
-        """Clear all state that belongs to one term or role."""
-        if term != self.term:
-            self.term, self.vote = term, NOBODY
-        self.leader = self.transfer_target = NOBODY
-        self.votes.clear()
-        self.progress.clear()
-        self.election_elapsed = self.heartbeat_elapsed = 0
-        self.randomize_timeout()
-        self.read_round, self.uncommitted_bytes = 0, 0
-        self.read_acks.clear()
-        self.reads_waiting.clear()
-        self.reads_early.clear()
-        self.promises.clear()
-        self.lease_given_up = self.deferred = self.apply_later = False
-        self.append_wanted = self.heartbeat_wanted = self.catch_up_wanted = False
-
-    def randomize_timeout(self) -> None:
-        """Set the timeout: between one and two election timeouts (3.4)."""
-        ticks = self.config.election_ticks
-        self.election_timeout = ticks + self.config.random(ticks)
-
-    def become_follower(self, term: Term, leader: NodeId) -> None:
-        """Follow `leader`, which may be NOBODY."""
-        self.reset(term)
-        self.leader, self.role = leader, Role.FOLLOWER
-
     def hard_state(self) -> HardState:
-        """Term, vote and commit index for the next write."""
+        """Term, vote and commit index, for the next write."""
         return HardState(self.term, self.vote, self.log.committed)
 
     def is_voter(self) -> bool:
-        """True if this member may vote."""
+        """True if this member counts in majorities. A learner only receives the log."""
         return self.id in self.conf.voters
 
-    def track(self) -> None:
-        """Leader: keep progress for exactly the members of `conf`.
-
-        A new member is probed from the end of the log.
-        """
-        for node in [node for node in self.progress if node not in self.conf.nodes()]:
-            del self.progress[node]
-        for node in sorted(self.conf.nodes()):
-            if node not in self.progress:
-                fresh = Progress(Index(self.log.last + 1), self.config.max_inflight)
-                fresh.recent_active = True  # counts as alive until the next check
-                self.progress[node] = fresh
+    def track_members(self) -> None:
+        """Leader: keep a `Progress` for exactly the members of `conf`."""
+        members = self.conf.nodes()
+        for former_member in self.progress.keys() - members:
+            del self.progress[former_member]
+        # The order decides the order of messages, and a simulation must be able to repeat that.
+        for new_member in sorted(members - self.progress.keys()):
+            # Guess that it has the whole log. A rejected append corrects the guess (§5.3).
+            progress = Progress(Index(self.log.last + 1), self.config.max_inflight)
+            # It has had no chance to reply yet, so the next check for a majority must not count it as dead.
+            progress.recent_active = True
+            self.progress[new_member] = progress

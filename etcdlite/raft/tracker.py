@@ -1,110 +1,127 @@
-"""A leader's knowledge of each follower's log (Raft paper 5.3, with the states of etcd's raft).
+"""What a leader knows about one follower's log, and how fast it may send to it.
 
-PROBE      It is unknown where the logs agree. One append at a time; the next after a reply or heartbeat.
-REPLICATE  It is known. Entries are sent without waiting, up to `max_inflight` unacknowledged appends.
-SNAPSHOT   The entries needed are compacted. Nothing is sent until the snapshot has arrived or failed.
+The paper keeps two numbers for each follower (§5.3). `match` is knowledge: it comes from acknowledgements,
+and commits rely on it. `next` is only a guess, which a rejection corrects. Three states add flow control:
+
+    PROBE      --an append is accepted-->            REPLICATE
+    REPLICATE  --an append is rejected or lost-->    PROBE
+    either     --the next entry is compacted-->      SNAPSHOT
+    SNAPSHOT   --sending has ended or failed-->      PROBE
+    SNAPSHOT   --the follower acknowledges it-->     REPLICATE
+
+Invariants: `match < next`, and `match` never falls.
+
+Upstream: tracker/progress.go and tracker/inflights.go.
 """
 
 from __future__ import annotations
 
 import enum
 from collections import deque
+from dataclasses import dataclass, field
 
-from etcdlite.raft.types import Index
+from etcdlite.raft.types import NO_INDEX, Index
 
 
 class ProgressState(enum.Enum):
-    """State of a follower, as the module describes."""
+    """How the leader sends to a follower."""
 
+    # It is unknown where the logs agree. One append at a time, because more would be rejected for the same
+    # reason.
     PROBE = "probe"
+    # The logs agree. Appends do not wait for replies, so the round trip does not limit the throughput.
     REPLICATE = "replicate"
+    # A snapshot is on its way. No append can succeed before it has arrived.
     SNAPSHOT = "snapshot"
 
 
+@dataclass(slots=True)
 class Progress:
-    """Progress of one follower.
+    """The leader's record of one follower."""
 
-    Its disk holds everything up to `match`; `next` is sent next. Always `match < next`.
-    """
+    next: Index  # the first entry of the next append
+    max_inflight: int
+    match: Index = NO_INDEX  # up to here, the follower's disk has the leader's entries
+    state: ProgressState = ProgressState.PROBE
+    probe_sent: bool = False  # PROBE: the one append is on its way
+    inflight: deque[Index] = field(default_factory=deque)  # REPLICATE: where each unanswered append ends
+    recent_active: bool = False  # it has replied since the leader last checked its majority
 
-    __slots__ = (
-        "decided",
-        "due",
-        "inflight",
-        "match",
-        "max_inflight",
-        "next",
-        "probe_sent",
-        "recent_active",
-        "resting",
-        "state",
-    )
-
-    def __init__(self, next_index: Index, max_inflight: int) -> None:
-        self.match = Index(0)
-        self.next = next_index
-        self.state = ProgressState.PROBE
-        self.probe_sent = False
-        self.recent_active = False  # heard from since the last check-quorum
-        self.decided = Index(0)  # the last entry that its reply has committed
-        self.due = Index(0)  # end of the log at its last reply to a heartbeat
-        self.resting = False  # appends may be deferred
-        self.inflight: deque[Index] = deque()  # last index of each unacknowledged append, ascending
-        self.max_inflight = max_inflight
+    # See `deferral`.
+    resting: bool = False  # it has no clients, so its appends may wait
+    last_commit_decided: Index = NO_INDEX  # its reply completed the majority for this entry, so it is fast
+    last_index_at_heartbeat: Index = NO_INDEX  # where the leader's log ended at its last heartbeat reply
 
     def become_probe(self) -> None:
-        """Send one append at a time, from the entry after `match`."""
-        self._become(ProgressState.PROBE)
+        """Go back to the last acknowledged entry, and send one append at a time."""
+        self._enter_state(ProgressState.PROBE)
         self.next = Index(self.match + 1)
 
     def become_replicate(self) -> None:
-        """Send without waiting, from the entry after `match`."""
-        self._become(ProgressState.REPLICATE)
+        """Send without waiting, from the last acknowledged entry on."""
+        self._enter_state(ProgressState.REPLICATE)
         self.next = Index(self.match + 1)
 
     def become_snapshot(self) -> None:
-        """Send nothing until the outcome of the snapshot is known."""
-        self._become(ProgressState.SNAPSHOT)
+        """Send no appends until the outcome of the snapshot is known."""
+        self._enter_state(ProgressState.SNAPSHOT)
 
-    def _become(self, state: ProgressState) -> None:
-        self.state, self.probe_sent, self.resting = state, False, False
+    def _enter_state(self, state: ProgressState) -> None:
+        """Change the state, and stop waiting for what was sent in the old one."""
+        self.state = state
+        self.probe_sent = False
         self.inflight.clear()
+        self.resting = False  # a follower that has to catch up is not kept waiting
 
-    def paused(self) -> bool:
-        """True if appends must wait."""
+    def is_paused(self) -> bool:
+        """True if the next append must wait for a reply."""
         if self.state is ProgressState.REPLICATE:
             return len(self.inflight) >= self.max_inflight
-        return self.state is ProgressState.SNAPSHOT or self.probe_sent
-
-    def sent(self, last: Index, count: int) -> None:
-        """Record an append of `count` entries that ends at `last`."""
-        if self.state is ProgressState.REPLICATE:
-            if count:
-                self.next = Index(last + 1)
-                self.inflight.append(last)
-        else:
-            self.probe_sent = True
-
-    def maybe_update(self, index: Index) -> bool:
-        """Record that the follower holds everything up to `index`. True if that is new."""
-        while self.inflight and self.inflight[0] <= index:
-            self.inflight.popleft()
-        self.probe_sent = False
-        if index <= self.match:
-            return False
-        self.match = index
-        self.next = max(self.next, Index(index + 1))
+        if self.state is ProgressState.PROBE:
+            return self.probe_sent
         return True
 
-    def maybe_decrease(self, rejected: Index, hint: Index) -> bool:
-        """Go back after a refused append. False if the refusal is out of date."""
+    def allow_one_more_append(self) -> None:
+        """Stop waiting for the oldest reply. It may be lost, and then the pause would never end."""
+        self.probe_sent = False
+        if self.state is ProgressState.REPLICATE and self.is_paused():
+            self.inflight.popleft()
+
+    def record_sent(self, last_index: Index, entry_count: int) -> None:
+        """Record an append that ends at `last_index`."""
+        if self.state is not ProgressState.REPLICATE:
+            self.probe_sent = True
+        elif entry_count > 0:
+            # Assume that it arrives. If it does not, the follower rejects the next one.
+            self.next = Index(last_index + 1)
+            self.inflight.append(last_index)
+
+    def maybe_raise_match(self, acknowledged: Index) -> bool:
+        """Record that the follower has all entries up to `acknowledged`. False if that was known."""
+        while self.inflight and self.inflight[0] <= acknowledged:
+            self.inflight.popleft()
+        self.probe_sent = False
+        if acknowledged <= self.match:
+            return False
+        self.match = acknowledged
+        self.next = max(self.next, Index(acknowledged + 1))
+        return True
+
+    def maybe_lower_next(self, rejected: Index, hint: Index) -> bool:
+        """Go back, because the follower lacks the entry `rejected`. The logs may agree up to `hint`.
+
+        Replies can come late or twice. The result is False for a rejection that is out of date.
+        """
+        if self.state is ProgressState.SNAPSHOT:
+            return False
         if self.state is ProgressState.REPLICATE:
             if rejected <= self.match:
-                return False
+                return False  # the follower has acknowledged that entry since
             self.become_probe()
             return True
-        if self.state is ProgressState.SNAPSHOT or self.next - 1 != rejected:
-            return False
-        self.next = Index(max(min(rejected, hint + 1), self.match + 1))
+        if rejected != self.next - 1:
+            return False  # it belongs to an earlier probe
+        guess = min(rejected, hint + 1)
+        self.next = Index(max(guess, self.match + 1))
         self.probe_sent = False
         return True

@@ -1,8 +1,4 @@
-"""Basic types of Raft.
-
-In this package, numbers like 3.6.1 and Figure 3.1 refer to Ongaro's thesis, "Consensus:
-Bridging Theory and Practice".
-"""
+"""Basic types of Raft."""
 
 from __future__ import annotations
 
@@ -20,7 +16,7 @@ NO_INDEX = Index(0)
 
 
 class Role(enum.Enum):
-    """Roles of Figure 3.3, with the pre-candidate of 9.6."""
+    """Roles of Figure 4, with the pre-candidate of thesis 9.6."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"
@@ -51,7 +47,7 @@ class Entry:
 
 
 class HardState(NamedTuple):
-    """State that must be on disk before a message that depends on it leaves (Figure 3.1, "persistent state").
+    """State that must be on disk before a message that depends on it leaves (Figure 2, "persistent state").
 
     `commit` may lag on disk, since any leader finds it out again.
     """

@@ -49,28 +49,28 @@ def test_where_writes_run() -> None:
                     done.set_result(None)
 
                 pace.start(each, finish)
-                assert not each.has_run or not pace.may_block(each), "it never runs at once on the loop"
+                assert not each.has_run or not pace.may_run_on_loop(each), "it never runs at once on the loop"
                 await done
                 assert each.has_run
 
             small = job(disk, 100)
-            assert not pace.may_block(small), "nothing is known of the disk"
+            assert not pace.may_run_on_loop(small), "nothing is known of the disk"
             for _ in range(100):
                 await write(job(disk, 100))
-            assert pace.may_block(small)
-            assert pace.may_block(job(disk))
+            assert pace.may_run_on_loop(small)
+            assert pace.may_run_on_loop(job(disk))
             for large in (job(disk, 1, 1, 1), job(disk, 1 << 20), job(disk, 1, marker=SnapshotMeta())):
-                assert not pace.may_block(large)
+                assert not pace.may_run_on_loop(large)
             disk.seconds = 5 * FAST
             await write(job(disk, 100))
-            assert pace.may_block(small), "one hiccup does not matter"
+            assert pace.may_run_on_loop(small), "one hiccup does not matter"
             disk.seconds = 100 * FAST
             await write(job(disk, 100))
-            assert not pace.may_block(small), "a stall does"
+            assert not pace.may_run_on_loop(small), "a stall does"
             disk.seconds = 0.0
             for _ in range(100):
                 await write(job(disk, 100))
-            assert pace.may_block(small)
+            assert pace.may_run_on_loop(small)
 
     asyncio.run(test())
 
@@ -90,7 +90,7 @@ def test_an_error_reaches_the_caller_either_way() -> None:
 
         with ThreadPoolExecutor(1) as worker:
             pace = DiskWriter(worker)
-            pace._average = average
+            pace._average_seconds = average
             pace.start(job(Broken(), 1), finish)
             await heard
 

@@ -32,7 +32,7 @@ def settle(engine: Engine) -> list[Effects]:
         if effects.job is None:
             return seen
         effects.job.run()
-        engine.complete(effects.job)
+        engine.complete_job(effects.job)
 
 
 def lead(engine: Engine) -> Engine:

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from etcdlite.consensus.failover import succeed
+from etcdlite.consensus.failover import campaign_in_order
 from etcdlite.raft.types import NodeId, Role
 from tests.etcdlite.raft.network import trio
 
@@ -30,9 +30,9 @@ def test_a_voter_waits_for_its_turn_and_tries_again(
     async def sleep(seconds: float) -> None:
         slept.append(seconds)
         if len(slept) == noticed_after:
-            cluster.core(other).leader_lost()
+            cluster.core(other).report_leader_lost()
 
-    asyncio.run(succeed(cluster.core(own), NodeId(1), 1.0, cluster.run, sleep))
+    asyncio.run(campaign_in_order(cluster.core(own), NodeId(1), 1.0, cluster.run, sleep))
     assert (slept, cluster.role(own)) == (pauses, role)
 
 
@@ -43,5 +43,5 @@ def test_a_leader_that_is_heard_again_is_left_alone() -> None:
     async def sleep(seconds: float) -> None:
         cluster.tick(1)
 
-    asyncio.run(succeed(cluster.core(2), NodeId(1), 1.0, cluster.run, sleep))
+    asyncio.run(campaign_in_order(cluster.core(2), NodeId(1), 1.0, cluster.run, sleep))
     assert (cluster.role(1), cluster.role(2)) == (Role.LEADER, Role.FOLLOWER)

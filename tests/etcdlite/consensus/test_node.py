@@ -48,7 +48,7 @@ def test_a_new_connection_brings_the_campaign_forward_only_without_a_leader(tmp_
     async def test() -> None:
         async with running(tmp_path, 3) as cluster:
             member, other = (cluster.members[name] for name in await cluster.followers())
-            raft = member._opened.node.raft
+            raft = member._running_engine.node.raft
             for leader, soon in ((raft.leader, False), (NOBODY, True)):
                 raft.become_follower(raft.term, leader)
                 member.on_connect(other.member_id)
@@ -99,7 +99,7 @@ def test_the_death_of_the_leader_is_noticed_without_a_timeout(tmp_path: Path) ->
         async with running(tmp_path, 3) as cluster:
             await cluster.until(lambda: all(published(cluster, name) for name in cluster.members))
             dead = await cluster.leader()
-            nodes = {name: member._opened.node for name, member in cluster.members.items()}
+            nodes = {name: member._running_engine.node for name, member in cluster.members.items()}
             for node in nodes.values():
                 node.tick = lambda: None  # type: ignore[method-assign]
             await cluster.stop(dead)
@@ -256,12 +256,12 @@ def test_a_failing_state_machine_stops_the_member(tmp_path: Path) -> None:
 def test_a_member_with_a_full_disk_lets_others_lead_and_comes_back(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("etcdlite.consensus.node._SPACE_SECONDS", 0.05)
+    monkeypatch.setattr("etcdlite.consensus.readyloop.FULL_DISK_RETRY_SECONDS", 0.05)
 
     async def test() -> None:
         async with running(tmp_path, 3) as cluster:
             full = await cluster.leader()
-            wal, first = cluster.members[full]._opened.wal, cluster.members[full].member_id
+            wal, first = cluster.members[full]._running_engine.wal, cluster.members[full].member_id
 
             def another_leads() -> bool:
                 return all(each.status().leader_id not in (0, first) for each in cluster.members.values())
@@ -286,7 +286,7 @@ def test_a_snapshot_waits_for_space(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     """The member keeps running, refuses requests with the reason, and continues when there is space. A
     restart does the same.
     """
-    monkeypatch.setattr("etcdlite.consensus.node._SPACE_SECONDS", 0.05)
+    monkeypatch.setattr("etcdlite.consensus.readyloop.FULL_DISK_RETRY_SECONDS", 0.05)
 
     async def test() -> None:
         async with running(tmp_path, 3, snapshot_count=5, catch_up_entries=1) as cluster:
@@ -318,7 +318,7 @@ def test_a_snapshot_waits_for_space(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 def _refuses(member: Consensus) -> bool:
-    return bool(member._no_space)
+    return member._full_disk is not None and member._full_disk.blocks_snapshot
 
 
 @pytest.mark.parametrize(

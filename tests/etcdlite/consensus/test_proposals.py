@@ -22,7 +22,7 @@ class Book:
         self.proposals.add(Proposal(data, lambda: data in self.done))
 
     def take(self, term: int) -> list[bytes]:
-        return [proposal.data for proposal in self.proposals.take(term)]
+        return [proposal.data for proposal in self.proposals.take_batch(term)]
 
 
 def test_what_waits_is_taken_once_and_in_order() -> None:
@@ -41,7 +41,7 @@ def test_what_is_settled_before_it_was_made_is_not_made() -> None:
 def test_only_a_later_term_shows_a_loss(applied_term: int, again: list[bytes]) -> None:
     book = Book(b"a")
     book.take(1)
-    assert book.proposals.passed(applied_term) is bool(again)
+    assert book.proposals.requeue_lost(applied_term) is bool(again)
     assert book.take(applied_term) == again
 
 
@@ -49,34 +49,34 @@ def test_what_is_lost_in_every_term_is_made_in_every_term() -> None:
     book = Book(b"a")
     for term in range(1, 5):
         assert book.take(term) == [b"a"]
-        assert not book.proposals.passed(term)
-        assert book.proposals.passed(term + 1)
+        assert not book.proposals.requeue_lost(term)
+        assert book.proposals.requeue_lost(term + 1)
 
 
 def test_what_was_applied_meanwhile_is_not_lost() -> None:
     book = Book(b"a", b"b")
     book.take(1)
     book.done.add(b"a")
-    assert book.proposals.passed(2)
+    assert book.proposals.requeue_lost(2)
     assert book.take(2) == [b"b"]
-    assert not book.proposals.passed(2), "made in term 2 now"
+    assert not book.proposals.requeue_lost(2), "made in term 2 now"
 
 
 def test_a_snapshot_ends_what_is_known() -> None:
     book = Book(b"a")
     book.take(1)
     book.add(b"b")
-    book.proposals.forget()
-    assert not book.proposals.passed(2)
+    book.proposals.forget_in_flight()
+    assert not book.proposals.requeue_lost(2)
     assert book.take(2) == [b"b"], "it was not made before the snapshot"
 
 
 def test_what_did_not_leave_comes_before_what_waits() -> None:
     book = Book(b"a", b"b")
-    [first, second] = book.proposals.take(1)
+    [first, second] = book.proposals.take_batch(1)
     book.add(b"c")
     book.done.add(b"b")
-    book.proposals.unmade([first.data, second.data])
+    book.proposals.requeue_unsent([first.data, second.data])
     assert book.take(1) == [b"a", b"c"]
 
 
@@ -92,8 +92,8 @@ def test_a_batch_is_bounded_and_so_is_what_waits(monkeypatch: pytest.MonkeyPatch
 
 def test_what_is_settled_is_not_kept() -> None:
     book = Book()
-    for number in range(5 * module._FEW):
+    for number in range(5 * module._MIN_PRUNE_LENGTH):
         book.add(b"%d" % number)
         book.take(1)
         book.done.add(b"%d" % number)
-    assert len(book.proposals._made) <= module._FEW
+    assert len(book.proposals._in_flight) <= module._MIN_PRUNE_LENGTH

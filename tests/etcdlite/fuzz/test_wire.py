@@ -110,9 +110,9 @@ def test_no_message_breaks_the_core_but_for_a_named_invariant() -> None:
                     member.step(message(chance))
                 ready = member.ready()
                 if ready.write is not None:
-                    member.persisted(ready.write)
+                    member.report_persisted(ready.write)
                 if ready.committed:
-                    member.applied(ready.committed[-1].index)
+                    member.report_applied(ready.committed[-1].index)
         except LogInvariant as reason:
             assert str(reason)
 

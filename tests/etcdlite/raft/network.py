@@ -47,9 +47,9 @@ def settle(core: RawNode, *, disk: bool = True) -> list[m.Message]:
     while ready := core.ready():
         sent += ready.messages
         if ready.write is not None and disk:
-            core.persisted(ready.write)
+            core.report_persisted(ready.write)
         if ready.committed:
-            core.applied(ready.committed[-1].index)
+            core.report_applied(ready.committed[-1].index)
     return sent
 
 
@@ -82,11 +82,11 @@ class Cluster:
 
     def _take(self, core: RawNode, ready: Ready) -> None:
         if ready.write is not None:
-            core.persisted(ready.write)
+            core.report_persisted(ready.write)
         self.reads[core.raft.id] += ready.reads
         self.applied[core.raft.id] += [e.data for e in ready.committed if e.data]
         if ready.committed:
-            core.applied(ready.committed[-1].index)
+            core.report_applied(ready.committed[-1].index)
 
     def elect(self, number: int) -> RawNode:
         """Make `number` the leader."""

@@ -57,7 +57,7 @@ def test_a_vote_leaves_only_when_it_is_on_disk() -> None:
     assert ready.write is not None and (ready.write.hard_state.term, ready.write.hard_state.vote) == (4, 1)
     assert ready.messages == []
     assert not voter.ready()
-    voter.persisted(ready.write)
+    voter.report_persisted(ready.write)
     assert voter.ready().messages == [m.VoteReply(NodeId(2), NodeId(1), Term(4), rejected=False)]
 
 
@@ -66,7 +66,7 @@ def test_a_candidates_own_vote_counts_only_when_it_is_on_disk() -> None:
     alone.core(1).campaign()
     ready = alone.core(1).ready()
     assert alone.role(1) is Role.CANDIDATE and ready.write is not None
-    alone.core(1).persisted(ready.write)
+    alone.core(1).report_persisted(ready.write)
     assert alone.role(1) is Role.LEADER
 
 
@@ -101,7 +101,7 @@ def test_losing_the_link_to_a_dead_leader_shortens_the_wait() -> None:
     cluster.elect(1)
     del cluster.cores[NodeId(1)]
     for number in (2, 3):
-        cluster.core(number).leader_lost()
+        cluster.core(number).report_leader_lost()
     cluster.tick(2, times=2)
     assert cluster.core(2).raft.role is Role.LEADER
 
@@ -109,7 +109,7 @@ def test_losing_the_link_to_a_dead_leader_shortens_the_wait() -> None:
 def test_losing_the_link_to_a_living_leader_deposes_nobody() -> None:
     cluster = trio()
     cluster.elect(1)
-    cluster.core(2).leader_lost()
+    cluster.core(2).report_leader_lost()
     cluster.tick(2, times=3)
     assert cluster.core(1).raft.role is Role.LEADER and cluster.core(1).raft.term == 1
 
@@ -161,7 +161,7 @@ def test_appends_leave_before_the_leaders_own_fsync_but_it_does_not_count_itself
     assert {type(x) for x in ready.messages} == {m.AppendRequest} and ready.write is not None
     leader.step(m.AppendReply(NodeId(2), NodeId(1), Term(1), Index(2)))
     assert leader.raft.log.committed == 1, "one follower and an unwritten leader are no majority"
-    leader.persisted(ready.write)
+    leader.report_persisted(ready.write)
     assert leader.raft.log.committed == 2
 
 
@@ -175,7 +175,7 @@ def test_two_followers_commit_without_the_leaders_disk() -> None:
     assert leader.raft.log.committed == 2
     assert leader.ready().committed == [], "but it is not applied before it is on the leader's disk"
     assert ready.write is not None
-    leader.persisted(ready.write)
+    leader.report_persisted(ready.write)
     assert [e.data for e in leader.ready().committed] == [b"a"]
 
 
@@ -184,11 +184,11 @@ def test_an_acknowledgement_leaves_only_when_the_entries_are_on_disk() -> None:
     follower.step(m.AppendRequest(NodeId(1), NodeId(2), Term(1), Index(0), Term(0), Index(0), [entry(1, 1)]))
     ready = follower.ready()
     assert ready.messages == [] and ready.write is not None and ready.write.entries == [entry(1, 1)]
-    follower.persisted(ready.write)
+    follower.report_persisted(ready.write)
     assert follower.ready().messages == [m.AppendReply(NodeId(2), NodeId(1), Term(1), Index(1))]
 
 
-def test_what_arrives_while_the_disk_works_is_the_next_write() -> None:
+def test_what_arrives_while_the_disk_works_is_the_begin_write() -> None:
     cluster = trio()
     leader = cluster.elect(1)
     leader.propose([b"a"])
@@ -197,7 +197,7 @@ def test_what_arrives_while_the_disk_works_is_the_next_write() -> None:
         leader.propose([data])
         assert leader.ready().write is None
     assert first is not None
-    leader.persisted(first)
+    leader.report_persisted(first)
     second = leader.ready().write
     assert second is not None and [e.data for e in second.entries] == [b"b", b"c"]
 
@@ -404,11 +404,11 @@ def test_what_follows_a_membership_change_is_counted_by_the_new_members() -> Non
     leader.propose([b"after"])
     ready = leader.ready()
     assert ready.write is not None
-    leader.persisted(ready.write)
+    leader.report_persisted(ready.write)
     leader.step(m.AppendReply(NodeId(3), NodeId(1), leader.raft.term, Index(change + 1)))
     assert leader.raft.log.committed == change
     leader.apply_conf(conf(1, 2))
-    leader.applied(leader.ready().committed[-1].index)
+    leader.report_applied(leader.ready().committed[-1].index)
     assert leader.raft.log.committed == change  # member 3 has no say any more
     leader.step(m.AppendReply(NodeId(2), NodeId(1), leader.raft.term, Index(change + 1)))
     assert leader.raft.log.committed == change + 1
@@ -420,7 +420,7 @@ def test_a_follower_behind_the_compacted_log_gets_a_snapshot() -> None:
     cluster.lose = lambda message: message.to == 3
     leader.propose([b"a", b"b"])
     cluster.run()
-    leader.compact(leader.raft.log.applied)
+    leader.compact_log(leader.raft.log.applied)
     cluster.lose = lambda message: False
     leader.report_unreachable(NodeId(3))
     cluster.tick(1, times=2)
@@ -436,7 +436,7 @@ def test_a_failed_snapshot_is_sent_again() -> None:
     leader = node(1, conf(1, 2), term=1)
     cluster = Cluster([leader, node(2, conf(1, 2))])
     cluster.elect(1)
-    leader.compact(leader.raft.log.applied)
+    leader.compact_log(leader.raft.log.applied)
     cluster.cores[NodeId(2)] = node(2, conf(1, 2))
     cluster.lose = lambda message: isinstance(message, m.InstallSnapshot)
     leader.report_unreachable(NodeId(2))

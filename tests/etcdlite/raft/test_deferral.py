@@ -14,7 +14,7 @@ def led_by_1(*resting: int, size: int = 3) -> Cluster:
     cluster = Cluster([node(n, conf(*numbers)) for n in numbers])
     cluster.elect(1)
     for number in resting:
-        cluster.core(number).rest(True)
+        cluster.core(number).set_resting(True)
     cluster.tick(1)
     return cluster
 
@@ -50,7 +50,7 @@ def test_a_write_wakes_a_majority_and_members_with_clients(
     write(cluster, b"a")
     write(cluster, b"b")
     assert (stored(cluster), applied(cluster, b"a"), applied(cluster, b"b")) == (store, store, apply)
-    assert not cluster.core(1).may_stall()
+    assert not cluster.core(1).commit_may_stall()
     cluster.tick(1)
     assert applied(cluster, b"b") == list(cluster.cores), "the heartbeat brings the rest"
 
@@ -66,8 +66,8 @@ def test_a_follower_that_has_stopped_delays_only_one_write() -> None:
     cluster = led_by_1(2, 3)
     cluster.lose = lambda message: message.to == 2
     write(cluster, b"a")
-    assert applied(cluster, b"a") == [] and cluster.core(1).may_stall()
-    cluster.core(1).catch_up()
+    assert applied(cluster, b"a") == [] and cluster.core(1).commit_may_stall()
+    cluster.core(1).send_deferred_appends()
     cluster.run()
     assert 1 in applied(cluster, b"a")
     write(cluster, b"b")
@@ -101,7 +101,7 @@ def test_an_idle_leader_asks_resting_followers_once_in_an_election_timeout() -> 
     for _ in range(3 * leader.config.election_ticks):
         cluster.tick(1)
     assert sorted(replies) == [2, 2, 2, 3, 3, 3] and leader.role is Role.LEADER
-    cluster.core(3).rest(False)
+    cluster.core(3).set_resting(False)
     cluster.tick(1)
     assert not leader.progress[NodeId(3)].resting, "one that has a client says so at once"
     cluster.lose = lambda message: True

@@ -69,7 +69,7 @@ def test_a_commit_beyond_the_end_stops_the_member() -> None:
 def test_truncation_makes_the_replaced_entries_unstable() -> None:
     it = log(1, 1, 1)
     it.append([entry(2, 2)])
-    assert (it.stable, [e.index for e in it.unstable()]) == (1, [2])
+    assert (it.stable, [e.index for e in it.unstable_entries()]) == (1, [2])
     it.stable_to(Index(3), Term(1))  # the reply to a write of what has been replaced
     assert it.stable == 1
     it.stable_to(Index(2), Term(2))
@@ -80,15 +80,15 @@ def test_nothing_is_handed_out_before_it_is_on_disk() -> None:
     it = log()
     it.append([entry(1, 1), entry(2, 1)])
     it.commit_to(Index(2))
-    assert it.next_committed(1000) == []
+    assert it.take_entries_to_apply(1000) == []
     it.stable_to(Index(1), Term(1))
-    assert [e.index for e in it.next_committed(1000)] == [1]
-    assert it.next_committed(1000) == []
+    assert [e.index for e in it.take_entries_to_apply(1000)] == [1]
+    assert it.take_entries_to_apply(1000) == []
 
 
 def test_batches_are_bounded_but_never_empty() -> None:
     it = log(1, 1, 1, committed=3)
-    assert [e.index for e in it.next_committed(2)] == [1, 2]
+    assert [e.index for e in it.take_entries_to_apply(2)] == [1, 2]
     assert [e.index for e in it.slice(Index(1), Index(3), 0)] == [1]
 
 
@@ -130,10 +130,10 @@ def compacted() -> Log:
         ("agreement_hint", (2, 3), (2, 1)),
         ("agreement_hint", (1, 3), (1, 0)),
         ("commit_to", (4,), False),
-        ("bounded", (3, 311), 4),
-        ("bounded", (3, 310), 5),
-        ("bounded", (4, 311), 4),
-        ("bounded", (3, -1), 6),
+        ("compaction_index_to_fit", (3, 311), 4),
+        ("compaction_index_to_fit", (3, 310), 5),
+        ("compaction_index_to_fit", (4, 311), 4),
+        ("compaction_index_to_fit", (3, -1), 6),
         ("first_of_last_term", (), 5),
         ("has_conf_change", (1, 3), True),
         ("has_conf_change", (3, 6), True),

@@ -26,7 +26,7 @@ def test_a_deposed_leader_serves_no_read() -> None:
     old = cluster.elect(1)
     cluster.lose = lambda message: 1 in (message.sender, message.to)
     for number in (2, 3):
-        cluster.core(number).leader_lost()
+        cluster.core(number).report_leader_lost()
     cluster.tick(2, times=2)
     cluster.core(2).propose([b"new"])
     cluster.run()
@@ -97,16 +97,16 @@ def test_a_lease_serves_reads_alone_until_others_may_elect() -> None:
     assert cluster.role(1) is Role.FOLLOWER, "it may have promised something before it started"
     now[0] += 100
     leader = cluster.elect(1)
-    assert leader.read_at_once() is None
+    assert leader.lease_read_index() is None
     leader.read_index(1)
     cluster.run()
     cluster.lose = lambda message: True
     now[0] += 79
-    assert leader.read_at_once() == leader.raft.log.committed
+    assert leader.lease_read_index() == leader.raft.log.committed
     cluster.core(2).campaign()
     assert cluster.role(2) is Role.FOLLOWER
     now[0] += 1
-    assert leader.read_at_once() is None
+    assert leader.lease_read_index() is None
     now[0] += 20
     cluster.core(2).campaign()
     assert cluster.role(2) is Role.PRE_CANDIDATE
@@ -120,11 +120,11 @@ def test_an_order_to_campaign_revokes_the_lease_for_good() -> None:
     leader = cluster.elect(1)
     leader.read_index(1)
     cluster.run()
-    assert leader.read_at_once() is not None
+    assert leader.lease_read_index() is not None
     cluster.lose = lambda message: isinstance(message, m.TimeoutNow)
     leader.transfer_leader(NodeId(2))
     cluster.tick(1, times=20)
     leader.read_index(2)
     cluster.run()
-    assert leader.raft.role is Role.LEADER and leader.read_at_once() is None
+    assert leader.raft.role is Role.LEADER and leader.lease_read_index() is None
     assert len(cluster.reads[NodeId(1)]) == 2, "a round still serves it"

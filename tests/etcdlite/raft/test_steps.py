@@ -16,12 +16,12 @@ import pytest
 from etcdlite.raft import deferral, lease, replication
 from etcdlite.raft import messages as m
 from etcdlite.raft.node import ProposalRefused, RawNode
-from etcdlite.raft.state import RaftConfig
+from etcdlite.raft.state import Deferral, RaftConfig
 from etcdlite.raft.tracker import ProgressState
 from etcdlite.raft.types import EntryKind, HardState, Role, SnapshotMeta
 from tests.etcdlite.raft.network import conf, entry
 
-NAMES = {each.name: each for kind in (Role, ProgressState, EntryKind) for each in kind}
+NAMES = {each.name: each for kind in (Role, ProgressState, EntryKind, Deferral) for each in kind}
 
 
 def fields(text: str) -> dict[str, Any]:
@@ -51,9 +51,10 @@ class Member:
         )
         self.raft = raft = self.core.raft
         raft.promised_until, raft.leader, raft.entry3, raft.entry4 = 0, 2, *entries[:2]
+        raft.events.clear()
         if leads:
             raft.leader, raft.role = 1, Role.LEADER
-            raft.track()
+            raft.track_members()
             for number, each in raft.progress.items():
                 each.state, each.match = ProgressState.REPLICATE, 6 if number == 1 else 3
             raft.own, raft.peer, raft.third, raft.learner = raft.progress.values()
@@ -104,7 +105,7 @@ ELECTIONS = [
     ("entry3.kind=CONF_CHANGE entry4.kind=CONF_CHANGE", do("campaign"), "sent=[2,3]"),
     ("promised_until=1001", do("campaign"), "sent=[]"),
     ("promised_until=1000", do("campaign"), "sent=[2,3]"),
-    ("promised_until=1001", do("bound_for"), "result=1"),
+    ("promised_until=1001", do("promise_time_left"), "result=1"),
     ("promised_until=1001", m.TimeoutNow(2, 1, 3), "role=CANDIDATE"),
     ("", m.TimeoutNow(3, 1, 0), "sent=[]"),
     ("election_elapsed=9", m.VoteRequest(3, 1, 4, 6, 3), "sent=[] term=3"),
@@ -132,12 +133,12 @@ ELECTIONS = [
         lambda core: [core.step(m.PreVoteReply(n, 1, 3, True)) for n in (2, 3)],
         "role=FOLLOWER",
     ),
-    ("", do("leader_lost"), "election_elapsed=10 election_timeout=13"),
-    ("leader=0", do("leader_lost"), "election_elapsed=0"),
+    ("", do("report_leader_lost"), "election_elapsed=10 election_timeout=13"),
+    ("leader=0", do("report_leader_lost"), "election_elapsed=0"),
     ("", do("transfer_leader", 3), "sent=[2]"),
     ("leader=0", do("transfer_leader", 3), "sent=[]"),
     ("", m.TransferRequest(2, 1, 0, 3), "transfer_target=0"),
-    ("", do("greet"), "heartbeat_wanted=false"),
+    ("", do("send_heartbeats_now"), "heartbeat_wanted=false"),
 ]
 FOLLOWING = [
     ("", m.HeartbeatRequest(9, 1, 4, 3, 0), "leader=9"),  # its addition is not applied here yet
@@ -166,7 +167,7 @@ FOLLOWING = [
     ("", do("report_unreachable", 2), "progress={}"),
     ("", do("report_snapshot", 2, ok=True), "progress={}"),
     ("", do("apply_conf", conf(1, 2)), "progress={}"),
-    ("log.handed=4 pending_conf_index=4", do("applied", 4), "log.applied=4"),
+    ("log.handed=4 pending_conf_index=4", do("report_applied", 4), "log.applied=4"),
 ]
 WORK = [
     ("", do("has_ready"), "result=false"),
@@ -211,18 +212,18 @@ APPEND, HEARTBEAT = rule(replication.broadcast_append), rule(replication.broadca
 CHANGE = do("propose", [b"x"], EntryKind.CONF_CHANGE)
 REPLIES = [
     ("", m.AppendReply(4, 1, 3, 6), "learner.match=6 log.committed=3"),
-    ("", stored(5), "log.committed=3 append_wanted=false peer.next=7 peer.decided=0"),
-    ("", stored(6), "log.committed=6 peer.decided=6 peer.next=7"),
-    ("log.committed=6", stored(6), "append_wanted=false peer.decided=0"),
+    ("", stored(5), "log.committed=3 append_wanted=false peer.next=7 peer.last_commit_decided=0"),
+    ("", stored(6), "log.committed=6 peer.last_commit_decided=6 peer.next=7"),
+    ("log.committed=6", stored(6), "append_wanted=false peer.last_commit_decided=0"),
     ("", stored(7), "peer.match=3"),
     ("pending_conf_index=5", stored(6), "log.committed=3"),
     ("pending_conf_index=3", stored(6), "log.committed=6"),
     ("peer.inflight=[4,6]", stored(4), "peer.inflight=[6] append_wanted=true"),
     ("peer.inflight=[4,6]", stored(3), "peer.inflight=[4,6] append_wanted=false"),
     ("peer.next=4", stored(5), "first.prev_index=5 sent=[2] peer.next=7"),
-    ("peer.next=4 peer.resting=true deferred=true", stored(5), "sent=[]"),
+    ("peer.next=4 peer.resting=true deferral=DEFERRING", stored(5), "sent=[]"),
     ("peer.next=4 peer.resting=true", stored(5), "sent=[2]"),
-    ("peer.next=4 deferred=true", stored(5), "sent=[2]"),
+    ("peer.next=4 deferral=DEFERRING", stored(5), "sent=[2]"),
     ("peer.state=PROBE", stored(3), "peer.state=REPLICATE first.prev_index=3 sent=[2,2]"),
     ("peer.state=PROBE", stored(4), "peer.state=REPLICATE"),
     ("peer.state=PROBE peer.next=5", stored(2), "peer.state=PROBE sent=[]"),
@@ -239,8 +240,8 @@ REPLIES = [
     ("peer.match=6", ALIVE, "sent=[] peer.resting=false promises={}"),
     ("peer.inflight=[4,6]", ALIVE, "peer.inflight=[6] sent=[2] first.quiet=false"),
     ("peer.inflight=[6]", ALIVE, "peer.inflight=[6]"),
-    ("peer.due=3", RESTS, "sent=[]"),
-    ("peer.due=4", RESTS, "sent=[2]"),
+    ("peer.last_index_at_heartbeat=3", RESTS, "sent=[]"),
+    ("peer.last_index_at_heartbeat=4", RESTS, "sent=[2]"),
     ("peer.state=PROBE", RESTS, "peer.resting=false"),
     ("", do("report_unreachable", 2), "peer.state=PROBE peer.next=4"),
     ("", do("report_unreachable", 1), "own.state=REPLICATE"),
@@ -254,30 +255,39 @@ SENDING = [
     ("peer.state=SNAPSHOT third.state=PROBE third.probe_sent=true", APPEND, "sent=[4]"),
     ("peer.next=2", APPEND, "first.snapshot.index=3"),
     ("peer.next=2 peer.recent_active=false", APPEND, "sent=[3,4]"),
-    ("peer.resting=true third.resting=true", APPEND, "sent=[4] deferred=true"),
+    ("peer.resting=true third.resting=true", APPEND, "sent=[4] deferral=DEFERRING"),
     ("peer.resting=true third.resting=true peer.next=6 third.next=6", APPEND, "sent=[2,4]"),
     ("peer.resting=true third.resting=true peer.next=6 log.committed=6", APPEND, "sent=[4]"),
     *(
         (f"peer.resting=true {state}", APPEND, "sent=[2,3,4]")
-        for state in ("catch_up_wanted=true", "transfer_target=3", "pending_conf_index=4")
+        for state in ("deferral=CATCHING_UP", "transfer_target=3", "pending_conf_index=4")
     ),
     ("peer.match=2", rule(deferral.needed), "result=[3]"),
     ("peer.resting=true peer.match=6", HEARTBEAT, "sent=[2,3,4] first.quiet=true first.commit=3"),
     *(
         (f"peer.resting=true peer.match=6 {state}", HEARTBEAT, "first.quiet=false first.lease=0")
-        for state in ("peer.resting=false", "peer.match=5", "peer.recent_active=false", "reads_waiting=[1]")
+        for state in (
+            "peer.resting=false",
+            "peer.match=5",
+            "peer.recent_active=false",
+            "unconfirmed_reads=[1]",
+        )
     ),
     ("config.lease_reads=true", HEARTBEAT, "first.lease=0"),
-    ("config.lease_reads=true reads_waiting=[1]", HEARTBEAT, "first.lease=1000"),
-    ("config.lease_reads=true reads_waiting=[1] lease_given_up=true", HEARTBEAT, "first.lease=0"),
-    ("", do("may_stall"), "result=false"),
-    ("deferred=true log.committed=6", do("may_stall"), "result=false"),
-    ("deferred=true", m.ReadIndexRequest(2, 1, 0, 1, resting=True), "peer.resting=false append_wanted=false"),
-    ("", m.ReadIndexRequest(9, 1, 0, 1), "reads_waiting=[]"),
+    ("config.lease_reads=true unconfirmed_reads=[1]", HEARTBEAT, "first.lease=1000"),
+    ("config.lease_reads=true unconfirmed_reads=[1] lease_given_up=true", HEARTBEAT, "first.lease=0"),
+    ("", do("commit_may_stall"), "result=false"),
+    ("deferral=DEFERRING log.committed=6", do("commit_may_stall"), "result=false"),
+    (
+        "deferral=DEFERRING",
+        m.ReadIndexRequest(2, 1, 0, 1, resting=True),
+        "peer.resting=false append_wanted=false",
+    ),
+    ("", m.ReadIndexRequest(9, 1, 0, 1), "unconfirmed_reads=[]"),
 ]
 LEADING = [
     ("", do("campaign"), "role=LEADER"),
-    ("", do("hasten"), "election_elapsed=0"),
+    ("", do("campaign_soon"), "election_elapsed=0"),
     ("", m.HeartbeatRequest(1, 1, 3, 3, 0), "role=LEADER"),
     ("", do("tick"), "heartbeat_wanted=true append_wanted=false"),
     ("config.heartbeat_ticks=2 election_elapsed=8", do("tick"), "heartbeat_wanted=false election_elapsed=9"),
@@ -288,12 +298,12 @@ LEADING = [
     ("pending_conf_index=4", CHANGE, 'result="refused"'),
     ("", do("propose", [b"x", b"y"], EntryKind.CONF_CHANGE), 'result="refused"'),
     ("", m.Proposal(2, 1, 2, EntryKind.NORMAL, [b"x"]), "log.last=6"),
-    ("peer.match=6 log.handed=4 pending_conf_index=4", do("applied", 4), "log.committed=6"),
+    ("peer.match=6 log.handed=4 pending_conf_index=4", do("report_applied", 4), "log.committed=6"),
     *(("", do("transfer_leader", target), "transfer_target=0") for target in (1, 4)),
     ("peer.state=SNAPSHOT", do("transfer_leader", 2), "append_wanted=false sent=[]"),
-    ("third.match=5 learner.match=6", do("step_aside"), "transfer_target=3"),
-    ("transfer_target=3", do("step_aside"), "transfer_target=3"),
-    ("", lambda core: core.apply_conf(conf(1)) or core.step_aside(), "transfer_target=0"),
+    ("third.match=5 learner.match=6", do("transfer_to_best_follower"), "transfer_target=3"),
+    ("transfer_target=3", do("transfer_to_best_follower"), "transfer_target=3"),
+    ("", lambda core: core.apply_conf(conf(1)) or core.transfer_to_best_follower(), "transfer_target=0"),
     ("transfer_target=3", do("apply_conf", conf(1, 3)), "transfer_target=3"),
     (
         "",
@@ -330,7 +340,7 @@ def test_a_lease_lasts_four_fifths_of_a_promise(state: str, asked: int, index: i
     member = Member(f"config.lease_reads=true log.committed=6 {state}", leads=True)
     for time in (asked, 1):
         lease.record(member.raft, 2, time)
-    assert member.core.read_at_once() == index
+    assert member.core.lease_read_index() == index
     assert member.core.read_index(1) and [each.index for each in member.raft.read_states] == [index] * bool(
         index
     )
@@ -341,5 +351,5 @@ def test_an_acknowledgement_waits_for_the_write_that_is_under_way() -> None:
     write = core.ready().write
     core.step(m.AppendRequest(2, 1, 3, 6, 3, 3))
     assert not core.ready()
-    core.persisted(write)
+    core.report_persisted(write)
     assert core.ready().messages == [m.AppendReply(1, 2, 3, 6)]

@@ -50,7 +50,7 @@ class LeaseScenario(Scenario):
             if member.engine is not None:
                 member.end(power=False)
                 member.start()
-                member.act(lambda engine: engine.node.hasten())
+                member.act(lambda engine: engine.node.campaign_soon())
 
     def _hand_over(self, leader: SimMember, others: list[SimMember]) -> None:
         """Deliver the order to campaign late, when the leader has given up waiting and is disconnected."""

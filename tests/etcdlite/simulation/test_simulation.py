@@ -80,7 +80,7 @@ def the_page_cache_is_taken_for_the_disk(patch: pytest.MonkeyPatch) -> None:
 def leader_counts_itself_too_early(patch: pytest.MonkeyPatch) -> None:
     def append(raft: Raft, kind: object, data: list[bytes]) -> None:
         original(raft, kind, data)  # type: ignore[arg-type]
-        raft.progress[raft.id].maybe_update(raft.log.last)
+        raft.progress[raft.id].maybe_raise_match(raft.log.last)
         replication.maybe_commit(raft)
 
     original = replication.append_entries
@@ -94,8 +94,8 @@ def reads_without_a_round(patch: pytest.MonkeyPatch) -> None:
             return True
         return original(raft, requester, context)
 
-    original = reads.request
-    patch.setattr(reads, "request", request)
+    original = reads.request_read_index
+    patch.setattr(reads, "request_read_index", request)
 
 
 def promises_are_not_kept(patch: pytest.MonkeyPatch) -> None:
@@ -137,16 +137,16 @@ def anyone_may_lead(patch: pytest.MonkeyPatch) -> None:
 
 
 def entries_are_not_written(patch: pytest.MonkeyPatch) -> None:
-    original = RawNode._next_write
+    original = RawNode._begin_write
 
     def without_entries(self: RawNode) -> Write | None:
         write = original(self)
         if write is not None and len(write.entries) > 1:
-            self._writing = write = Write(write.entries[:-1], write.hard_state, write.snapshot)
+            self._write_in_progress = write = Write(write.entries[:-1], write.hard_state, write.snapshot)
             self.raft.log.stable_to(self.raft.log.last, self.raft.log.last_term)
         return write
 
-    patch.setattr(node.RawNode, "_next_write", without_entries)
+    patch.setattr(node.RawNode, "_begin_write", without_entries)
 
 
 def proposals_of_another_term_are_taken(patch: pytest.MonkeyPatch) -> None:
@@ -160,7 +160,7 @@ def proposals_of_another_term_are_taken(patch: pytest.MonkeyPatch) -> None:
 
 def a_new_leader_is_taken_for_a_loss(patch: pytest.MonkeyPatch) -> None:
     def advance(self: Engine) -> Effects:
-        self._proposals.passed(self.node.raft.term)
+        self._proposals.requeue_lost(self.node.raft.term)
         return original(self)
 
     original = Engine.advance
@@ -168,7 +168,7 @@ def a_new_leader_is_taken_for_a_loss(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_snapshot_is_taken_for_a_loss(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Proposals, "forget", lambda self: None)
+    patch.setattr(Proposals, "forget_in_flight", lambda self: None)
 
 
 # Each with the seed to begin at and whether the nervous scenario finds it. Committing entries of older terms

@@ -155,21 +155,21 @@ class SimMember:
             delay = self.world.rng.expovariate(1 / self.world.disk_delay)
             job = effects.job
             self.world.later(delay, self, lambda engine: self._work(job))
-        if self.engine.node.may_stall() and self._catching_up != self.life:
+        if self.engine.node.commit_may_stall() and self._catching_up != self.life:
             self._catching_up = self.life
             self.world.later(self.world.rests.uniform(0, TICK), self, self._catch_up)
         self.world.rules.check(self)
 
     def _catch_up(self, engine: Engine) -> None:
         self._catching_up = 0
-        engine.node.catch_up()
+        engine.node.send_deferred_appends()
 
     def _work(self, job: DiskJob) -> None:
         assert self.engine is not None
         try:
             job.run()
         except OutOfSpace:
-            self.engine.node.step_aside()
+            self.engine.node.transfer_to_best_follower()
             self.world.later(TICK, self, lambda _: self._work(job))
             return
         except OSError:
@@ -182,9 +182,9 @@ class SimMember:
 
     def _complete(self, engine: Engine, job: DiskJob) -> None:
         try:
-            engine.complete(job)
+            engine.complete_job(job)
         except OutOfSpace:
-            engine.node.step_aside()
+            engine.node.transfer_to_best_follower()
             self.world.later(TICK, self, lambda engine: self._complete(engine, job))
 
 
@@ -240,7 +240,7 @@ class World:
 
     def _tick(self, member: SimMember) -> None:
         if member.engine is not None:
-            member.engine.node.rest(self.rests.random() < self.resting)
+            member.engine.node.set_resting(self.rests.random() < self.resting)
         member.act(lambda engine: engine.node.tick())
         self.at(TICK * self.rng.uniform(0.8, 1.2), lambda: self._tick(member))
 
@@ -350,7 +350,7 @@ class World:
         """Close the connections from `leader`. Its followers may elect another leader early."""
         for member in self.members.values():
             if member.engine is not None and member.engine.node.raft.leader == leader.id:
-                self.later(self.more.expovariate(1), member, lambda engine: engine.node.leader_lost())
+                self.later(self.more.expovariate(1), member, lambda engine: engine.node.report_leader_lost())
 
     def leader(self) -> SimMember | None:
         """The running leader with the highest term."""
