@@ -19,6 +19,7 @@ from etcdlite.server.kv import KV
 from tests.apiserver import test_storage
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, config_map, harness, pod
 from tests.apiserver.test_fanout import TABLE, connected
+from tests.etcdlite.consensus import harness as consensus
 from tests.etcdlite.server import members
 from tests.trails import Ran, not_run, recording
 
@@ -53,6 +54,19 @@ def test_the_write_of_an_apiserver_differs_only_where_the_page_says_so(tmp_path:
     ran = ran_in_a_member(tmp_path, lambda client: client.txn([compare_mod(b"a", 0)], [op_put(b"a", b"b")]))
     assert not_run(ETCD_WRITE, ran) == ["KV.put", "etcdlite/mvcc/txn.py", "apply_put"]
     assert {KV.txn.__code__, swap.attempt.__code__} <= ran
+
+
+def test_the_death_of_a_leader_runs_its_trail(tmp_path: Path) -> None:
+    async def main() -> Ran:
+        async with consensus.running(tmp_path, 3, election_timeout=2.0) as cluster:
+            leader = await cluster.leader()
+            follower, _ = await cluster.followers()
+            with recording() as ran:
+                await cluster.stop(leader)
+                await cluster.put(follower, b"a", seconds=60)
+        return ran
+
+    assert not_run("The leader dies", asyncio.run(main())) == []
 
 
 def test_a_get_and_a_put_run_their_trails(tmp_path: Path) -> None:
