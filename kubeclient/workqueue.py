@@ -1,51 +1,251 @@
-"""The work queue of controllers: one worker at a time works on a key, and no key is ever lost.
+"""The work queue stands between a controller's informers and its workers. It holds keys, not events.
 
-Three sets, as in client-go: `queue` (the order), `dirty` (needs work) and `processing` (a worker has it). A
-key added during its processing becomes dirty, and is queued again when its worker calls `done`. A key added
-twice before that is processed once. Delayed keys wait in a heap until they are due.
+A key means "look at this object again". The worker reads the newest state when it gets there, so a hundred
+changes that arrive while a key waits cost one sync.
+
+    (absent) --add--> QUEUED --get--> PROCESSING --done--> (absent)
+                        ^                 | add
+                        |                 v
+                        +----done---- PROCESSING_AND_DIRTY
+
+Invariants:
+
+- No two workers have the same key, so a controller needs no lock for an object.
+- After every `add`, a worker starts on the key. Work that is under way does not count, because it may have
+  read the object before the change.
+- A key is queued at most once, so the queue is never longer than the number of objects.
+
+Upstream: client-go's `util/workqueue`, which keeps these states in the sets `dirty` and `processing`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import enum
 import heapq
 import itertools
+import math
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
-from componentbase import metrics
 from componentbase.clock import RealClock, Timer, TimerClock
+from kubeclient.queuemetrics import QueueMetrics
 from kubeclient.ratelimit import TokenBucket
 
-K = TypeVar("K", bound=Hashable)
+Key = TypeVar("Key", bound=Hashable)
 
+# The delays after failures, as in client-go's `DefaultTypedControllerRateLimiter`.
 BASE_DELAY = 0.005
 MAX_DELAY = 1000.0
 OVERALL_RATE = 10.0
 OVERALL_BURST = 100
-LOOK = 30.0  # seconds between looks at the wall clock while keys wait
-JUMP = 5.0  # seconds by which it must have moved against the monotonic clock
+_MAX_DOUBLINGS = 60  # far beyond MAX_DELAY; without a limit the power would overflow
 
-_depth = metrics.gauge("workqueue_depth", "Current depth of workqueue.", ["name"])
-_adds = metrics.counter("workqueue_adds_total", "Number of adds handled by workqueue.", ["name"])
-_retries = metrics.counter("workqueue_retries_total", "Number of retries handled by workqueue.", ["name"])
-_waited = metrics.histogram(
-    "workqueue_queue_duration_seconds", "Seconds an item stays in workqueue before being requested.", ["name"]
-)
-_worked = metrics.histogram(
-    "workqueue_work_duration_seconds", "Seconds processing an item from workqueue takes.", ["name"]
-)
+_CLOCK_CHECK_SECONDS = 30.0
+_CLOCK_JUMP_SECONDS = 5.0
 
 
 class QueueShutDown(Exception):
     """No more work: the queue was shut down and is empty."""
 
 
-class FailureLimiter(Generic[K]):
-    """Delays for failed keys: 5 ms per key, doubled up to 1000 s, and an overall rate. Pure.
+class _State(enum.Enum):
+    QUEUED = enum.auto()
+    PROCESSING = enum.auto()
+    PROCESSING_AND_DIRTY = enum.auto()
 
-    The numbers are those of client-go's `DefaultTypedControllerRateLimiter`.
+
+class WorkQueue(Generic[Key]):
+    """The queue. It has no lock, so it must be used only on the event loop."""
+
+    def __init__(
+        self, clock: TimerClock | None = None, *, name: str = "", limiter: FailureLimiter[Key] | None = None
+    ) -> None:
+        self._name = name
+        self._clock = clock or RealClock()
+        self._limiter = limiter or FailureLimiter(now=self._clock.monotonic())
+        self._metrics = QueueMetrics(name, self._clock)
+        self._states: dict[Key, _State] = {}
+        self._queued: deque[Key] = deque()  # exactly the QUEUED keys, the oldest first
+        self._delayed: _DelayedKeys[Key] = _DelayedKeys(self._clock, on_due=self.add)
+        self._waiting_workers: deque[asyncio.Future[None]] = deque()
+        self._shutting_down = False
+
+    def __len__(self) -> int:
+        """The number of keys that a worker could get now."""
+        return len(self._queued)
+
+    @property
+    def idle(self) -> bool:
+        """True if no key is queued or being processed; delayed keys do not count."""
+        return not self._states
+
+    # -- the three transitions -------------------------------------------------------------------------------
+
+    def add(self, key: Key) -> None:
+        """Make sure that a worker starts on `key` after this moment."""
+        if self._shutting_down:
+            return
+        state = self._states.get(key)
+        if state is None:
+            self._become_queued(key)
+        elif state is _State.PROCESSING:
+            # If it were queued now, a second worker could get it. `done` will queue it.
+            self._states[key] = _State.PROCESSING_AND_DIRTY
+        else:
+            return  # work on it is yet to start, and will see this change too
+        self._metrics.record_added(key)
+
+    async def get(self) -> Key:
+        """Wait for the next key. It is the caller's until that calls `done`. Raises QueueShutDown."""
+        # A loop, because another worker may take the key between our wake-up and our turn to run.
+        while not self._queued:
+            if self._shutting_down:
+                raise QueueShutDown(self._name)
+            await self._wait_for_wake_up()
+        key = self._queued.popleft()
+        self._states[key] = _State.PROCESSING
+        self._metrics.record_taken(key)
+        return key
+
+    def done(self, key: Key) -> None:
+        """Give back a key from `get`, whether the work succeeded or not."""
+        match self._states.get(key):
+            case _State.PROCESSING:
+                del self._states[key]
+            case _State.PROCESSING_AND_DIRTY:
+                self._become_queued(key)
+            case _:
+                return  # no worker has it
+        self._metrics.record_done(key)
+
+    def _become_queued(self, key: Key) -> None:
+        self._states[key] = _State.QUEUED
+        self._queued.append(key)
+        self._wake_one_worker()
+
+    # -- later, and after failures ---------------------------------------------------------------------------
+
+    def add_after(self, key: Key, seconds: float) -> None:
+        """Add `key` later. If this is called several times for a key, only the earliest time counts."""
+        if self._shutting_down:
+            return
+        if seconds <= 0:
+            self.add(key)
+        else:
+            self._delayed.schedule(key, seconds)
+
+    def add_rate_limited(self, key: Key) -> None:
+        """The work on `key` failed: add it after a delay that grows with each failure."""
+        self._metrics.record_retry()
+        delay = self._limiter.delay_after_failure(key, self._clock.monotonic())
+        self.add_after(key, delay)
+
+    def forget(self, key: Key) -> None:
+        """The work on `key` succeeded: forget its failures. This does not take it out of the queue."""
+        self._limiter.forget(key)
+
+    def failures(self, key: Key) -> int:
+        """The number of rate-limited additions since the last `forget` (client-go's NumRequeues)."""
+        return self._limiter.failures(key)
+
+    # -- workers without work --------------------------------------------------------------------------------
+
+    def shut_down(self) -> None:
+        """Accept no more keys. Queued ones are still returned, then `get` raises QueueShutDown."""
+        self._shutting_down = True
+        self._delayed.cancel_all()
+        while self._waiting_workers:
+            self._wake_one_worker()
+
+    async def _wait_for_wake_up(self) -> None:
+        wake_up: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._waiting_workers.append(wake_up)
+        try:
+            await wake_up
+        except asyncio.CancelledError:
+            # Each key wakes one worker. If that was this one, the key would lie there while the others sleep.
+            if wake_up.done() and not wake_up.cancelled():
+                self._wake_one_worker()
+            raise
+
+    def _wake_one_worker(self) -> None:
+        while self._waiting_workers:
+            wake_up = self._waiting_workers.popleft()
+            if not wake_up.cancelled():
+                wake_up.set_result(None)
+                return
+
+
+class _DelayedKeys(Generic[Key]):
+    """Keys that wait for a time, with one timer for the earliest of them (`delaying_queue.go`)."""
+
+    def __init__(self, clock: TimerClock, *, on_due: Callable[[Key], None]) -> None:
+        self._clock = clock
+        self._on_due = on_due
+        self._due_at: dict[Key, float] = {}
+        # Entries are (time, sequence number, key). The number breaks ties, since keys need not be comparable.
+        # A heap cannot remove an entry cheaply. So one whose time differs from `_due_at` stays, and is void.
+        self._heap: list[tuple[float, int, Key]] = []
+        self._sequence = itertools.count()
+        self._timer: Timer | None = None
+        self._last_clock_offset = 0.0
+
+    def schedule(self, key: Key, seconds: float) -> None:
+        due_at = self._clock.monotonic() + seconds
+        if self._due_at.get(key, math.inf) <= due_at:
+            return
+        if not self._heap:
+            # A jump of the clock while no key waited concerns nobody.
+            self._last_clock_offset = self._clock_offset()
+        self._due_at[key] = due_at
+        heapq.heappush(self._heap, (due_at, next(self._sequence), key))
+        self._reset_timer()
+
+    def cancel_all(self) -> None:
+        self._heap.clear()
+        self._due_at.clear()
+        self._reset_timer()
+
+    def _reset_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        if not self._heap:
+            return
+        earliest, _, _ = self._heap[0]
+        wait = max(0.0, earliest - self._clock.monotonic())
+        # A long wait is cut into pieces, so that a jump of the clock is noticed soon.
+        self._timer = self._clock.call_later(min(wait, _CLOCK_CHECK_SECONDS), self._release_due_keys)
+
+    def _release_due_keys(self) -> None:
+        self._timer = None
+        release_until = self._clock.monotonic()
+        offset = self._clock_offset()
+        if abs(offset - self._last_clock_offset) > _CLOCK_JUMP_SECONDS:
+            # Timers stand still while a laptop sleeps, but most keys wait for a time of day, as a CronJob
+            # does. All are released: a sync that comes too early only asks for a new delay.
+            release_until = math.inf
+        self._last_clock_offset = offset
+
+        while self._heap and self._heap[0][0] <= release_until:
+            due_at, _, key = heapq.heappop(self._heap)
+            if self._due_at.get(key) == due_at:
+                del self._due_at[key]
+                self._on_due(key)
+        self._reset_timer()
+
+    def _clock_offset(self) -> float:
+        """Wall clock minus monotonic clock. It is constant, unless the machine sleeps or its clock is set."""
+        return self._clock.now() - self._clock.monotonic()
+
+
+class FailureLimiter(Generic[Key]):
+    """The delay before a failed key is tried again. It is the longer of two. Pure.
+
+    The key's own delay doubles with each failure, so that one broken object costs little. A rate for all keys
+    together protects the API server when thousands fail at once.
     """
 
     def __init__(
@@ -59,171 +259,19 @@ class FailureLimiter(Generic[K]):
     ) -> None:
         self._base = base
         self._maximum = maximum
-        self._failures: dict[K, int] = {}
-        self._bucket = TokenBucket(rate, burst, now)
+        self._failures: dict[Key, int] = {}
+        self._overall_rate = TokenBucket(rate, burst, now)
 
-    def when(self, key: K, now: float) -> float:
-        """Count a failure and return the seconds to wait."""
-        count = self._failures.get(key, 0)
-        self._failures[key] = count + 1
-        # The limit prevents an overflow; the maximum delay is reached long before.
-        alone = min(self._maximum, self._base * 2.0 ** min(count, 60))
-        return max(alone, self._bucket.reserve(now))
+    def delay_after_failure(self, key: Key, now: float) -> float:
+        """Count a failure, and return the seconds to wait (`When`)."""
+        earlier_failures = self.failures(key)
+        self._failures[key] = earlier_failures + 1
+        doublings = min(earlier_failures, _MAX_DOUBLINGS)
+        own_delay = min(self._base * 2.0**doublings, self._maximum)
+        return max(own_delay, self._overall_rate.reserve(now))
 
-    def forget(self, key: K) -> None:
+    def forget(self, key: Key) -> None:
         self._failures.pop(key, None)
 
-    def failures(self, key: K) -> int:
+    def failures(self, key: Key) -> int:
         return self._failures.get(key, 0)
-
-
-class WorkQueue(Generic[K]):
-    """The queue. It is not thread-safe and runs on the event loop."""
-
-    def __init__(
-        self, clock: TimerClock | None = None, *, name: str = "", limiter: FailureLimiter[K] | None = None
-    ) -> None:
-        self._clock = clock or RealClock()
-        self._limiter = limiter or FailureLimiter(now=self._clock.monotonic())
-        self._queue: deque[K] = deque()
-        self._dirty: set[K] = set()
-        self._processing: set[K] = set()
-        self._delayed: list[tuple[float, int, K]] = []
-        self._due: dict[K, float] = {}
-        self._order = itertools.count()
-        self._timer: Timer | None = None
-        self._offset = 0.0  # of the wall clock, while keys wait
-        self._getters: deque[asyncio.Future[None]] = deque()
-        self._shutting_down = False
-        self._name = name
-        self._since: dict[K, float] = {}
-        self._started: dict[K, float] = {}
-
-    def __len__(self) -> int:
-        """The number of keys ready for work."""
-        return len(self._queue)
-
-    @property
-    def idle(self) -> bool:
-        """True if no key is queued or being processed; delayed keys do not count."""
-        return not self._queue and not self._processing
-
-    def add(self, key: K) -> None:
-        """Mark `key` as needing work."""
-        if self._shutting_down or key in self._dirty:
-            return
-        self._dirty.add(key)
-        _adds.labels(self._name).inc()
-        self._since.setdefault(key, self._clock.monotonic())
-        if key not in self._processing:
-            self._push(key)
-
-    def add_after(self, key: K, seconds: float) -> None:
-        """Add `key` later. If it is added several times, the earliest time counts."""
-        if self._shutting_down:
-            return
-        if seconds <= 0:
-            self.add(key)
-            return
-        due = self._clock.monotonic() + seconds
-        if self._due.get(key, float("inf")) <= due:
-            return
-        if not self._delayed:
-            self._offset = self._clock.now() - self._clock.monotonic()
-        self._due[key] = due
-        heapq.heappush(self._delayed, (due, next(self._order), key))
-        self._set_timer()
-
-    def add_rate_limited(self, key: K) -> None:
-        """Add `key` after a delay that depends on its failures."""
-        _retries.labels(self._name).inc()
-        self.add_after(key, self._limiter.when(key, self._clock.monotonic()))
-
-    def forget(self, key: K) -> None:
-        """The key succeeded: its next failure starts with the shortest delay again."""
-        self._limiter.forget(key)
-
-    def failures(self, key: K) -> int:
-        """The number of rate-limited additions since the last `forget` (client-go's NumRequeues)."""
-        return self._limiter.failures(key)
-
-    async def get(self) -> K:
-        """Wait for the next key. Call `done` with it afterwards. Raises QueueShutDown."""
-        while not self._queue:
-            if self._shutting_down:
-                raise QueueShutDown(self._name)
-            getter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            self._getters.append(getter)
-            try:
-                await getter
-            except asyncio.CancelledError:
-                # This getter may already have been woken: pass the wake-up on to the next one.
-                if getter.done() and not getter.cancelled():
-                    self._wake_one()
-                raise
-        key = self._queue.popleft()
-        self._processing.add(key)
-        self._dirty.discard(key)
-        now = self._clock.monotonic()
-        self._started[key] = now
-        _waited.labels(self._name).observe(now - self._since.pop(key, now))
-        _depth.labels(self._name).set(len(self._queue))
-        return key
-
-    def done(self, key: K) -> None:
-        """The worker has finished with `key`. If it became dirty in the meantime, it is queued again."""
-        self._processing.discard(key)
-        now = self._clock.monotonic()
-        _worked.labels(self._name).observe(now - self._started.pop(key, now))
-        if key in self._dirty:
-            self._push(key)
-
-    def shut_down(self) -> None:
-        """Accept no more keys. Queued ones are still returned, then `get` raises QueueShutDown."""
-        self._shutting_down = True
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-        self._delayed.clear()
-        self._due.clear()
-        while self._getters:
-            self._wake_one()
-
-    def _push(self, key: K) -> None:
-        self._queue.append(key)
-        _depth.labels(self._name).set(len(self._queue))
-        self._wake_one()
-
-    def _wake_one(self) -> None:
-        while self._getters:
-            getter = self._getters.popleft()
-            if not getter.done():
-                getter.set_result(None)
-                return
-
-    def _set_timer(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-        if self._delayed:
-            wait = max(0.0, self._delayed[0][0] - self._clock.monotonic())
-            self._timer = self._clock.call_later(min(wait, LOOK), self._fire)
-
-    def _fire(self) -> None:
-        """Add the keys that are due. If the wall clock has jumped, all are.
-
-        Timers stand still while a machine sleeps, but most keys wait for a wall-clock time.
-        """
-        self._timer = None
-        now = self._clock.monotonic()
-        offset = self._clock.now() - now
-        if abs(offset - self._offset) > JUMP:
-            now = float("inf")
-        self._offset = offset
-        while self._delayed and self._delayed[0][0] <= now:
-            due, _, key = heapq.heappop(self._delayed)
-            # An entry that was replaced by an earlier time is skipped.
-            if self._due.get(key) == due:
-                del self._due[key]
-                self.add(key)
-        self._set_timer()

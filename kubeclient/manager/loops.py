@@ -1,7 +1,17 @@
-"""The base of every controller: informer -> work queue -> `sync(key)`, with N workers.
+"""The base of every controller: informer -> work queue -> `sync(key)`, with several workers.
 
-Handlers only enqueue keys. `sync` reads the stores again, computes a plan and executes it. It uses no data
-from the event, so lost, duplicated and delayed events cost time but never correctness.
+A controller does not react to what happened. It compares what is wanted with what exists, and removes one
+difference. An event only says which key to look at. So lost, repeated and late events cost time, but never
+correctness, and a controller that starts anew needs no memory: the first list enqueues every key.
+
+Invariants:
+
+- No sync runs before the controller's informers have their first lists. With an empty store of pods, a
+  ReplicaSet would create all its pods a second time.
+- No sync starts while the process is unsure that it still leads (`kubeclient/fence.py`).
+- A sync that fails is repeated with a back-off, until it succeeds. So `sync` just raises its errors.
+
+Upstream: each controller in `pkg/controller` has its own `Run`, `worker` and `processNextWorkItem`.
 """
 
 from __future__ import annotations
@@ -14,10 +24,10 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Generic, Protocol, TypeVar
 
-from apimachinery import errors
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import errors, objects
+from apimachinery.objects import AnyObject, ObjectT
 from componentbase.clock import RealClock, TimerClock
+from componentbase.log import V1
 from kubeclient.events import EventRecorder
 from kubeclient.fence import Fence
 from kubeclient.informer import Informer, InformerFactory
@@ -41,7 +51,7 @@ class TryAgain(Exception):
 class Recorder(Protocol):
     """A sink for events; see kubeclient.events.EventRecorder."""
 
-    def event(self, obj: Object, type: str, reason: str, message: str) -> None: ...
+    def event(self, obj: AnyObject, type: str, reason: str, message: str) -> None: ...
 
 
 @dataclass(frozen=True)
@@ -58,10 +68,14 @@ class Context(Generic[OptionsT]):
 
     @property
     def leading_since(self) -> float:
-        """The monotonic time since which the lease has not run out. Before it, all may have stood still."""
+        """The monotonic time since which the process has led without a break.
+
+        Before it, the whole machine may have been frozen. So that time must not count against a silent node.
+        """
         return self.fence.opened_at if self.fence else -math.inf
 
     async def wait_leading(self) -> None:
+        """Wait while the lease has run out, because another process may lead by now."""
         if self.fence:
             await self.fence.wait_open()
 
@@ -86,7 +100,7 @@ class Runnable(Protocol):
 
 
 class Loop(abc.ABC, Generic[OptionsT]):
-    """A controller with a client, a log and a recorder for events."""
+    """What both kinds of controller have: a client, a log and a recorder for events."""
 
     name: ClassVar[str]
     account: ClassVar[str] = ""  # its service account in kube-system, as the bootstrap roles name it
@@ -102,13 +116,25 @@ class Loop(abc.ABC, Generic[OptionsT]):
     async def run(self) -> None:
         """Run until cancelled."""
 
-    def event(self, obj: Object, gvr: GVR, reason: str, message: str, type: str = "Normal") -> None:
+    def event(self, obj: AnyObject, gvr: GVR, reason: str, message: str, type: str = "Normal") -> None:
         """Record an event about `obj`. Items of lists have no kind, so it is filled in from `gvr`."""
-        typed = {**obj, "apiVersion": gvr.api_version, "kind": gvr.kind}
-        self.recorder.event(typed, type, reason, message)
+        with_kind = {**obj, "apiVersion": gvr.api_version, "kind": gvr.kind}
+        self.recorder.event(with_kind, type, reason, message)
 
-    def warn(self, obj: Object, gvr: GVR, reason: str, message: str) -> None:
+    def warn(self, obj: AnyObject, gvr: GVR, reason: str, message: str) -> None:
         self.event(obj, gvr, reason, message, "Warning")
+
+    def _log_failure(self, error: Exception, **fields: str) -> None:
+        """Log a failed sync or pass as loudly as it deserves."""
+        fields["err"] = str(error)
+        if isinstance(error, errors.StatusError) and errors.is_conflict(error):
+            # The cached object was out of date. That is routine, and the newer one is on its way.
+            self.log.debug("Error syncing, retrying", extra=fields)
+        elif isinstance(error, (errors.StatusError, ConnectionFailed, TimeoutError, TryAgain)):
+            self.log.warning("Error syncing, retrying", extra=fields)
+        else:
+            # This is a bug in the controller, so it gets a traceback.
+            self.log.error("Unhandled Error", exc_info=error, extra=fields)
 
 
 class Controller(Loop[OptionsT]):
@@ -137,53 +163,56 @@ class Controller(Loop[OptionsT]):
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
             for number in range(self.workers):
-                group.create_task(self._worker(), name=f"{self.name}-{number}")
+                group.create_task(self._run_worker(), name=f"{self.name}-{number}")
 
-    def enqueue(self, obj: Object) -> None:
-        self.queue.add(o.key(obj))
+    def enqueue(self, obj: ObjectT) -> None:
+        """Ask for a sync of this object. It is the handler for the controller's own resource."""
+        self.queue.add(objects.key(obj))
 
-    def watch(self, gvr: GVR, handle: Callable[[Object], None] | None = None) -> Informer:
-        """The shared informer of `gvr`; `handle` is called with every added, changed or deleted object.
+    def watch(self, gvr: GVR, handle: Callable[[ObjectT], None] | None = None) -> Informer[ObjectT]:
+        """The shared informer of `gvr`; `handle` is called with every added, changed or deleted object."""
+        informer: Informer[ObjectT] = self.ctx.informers.informer(gvr)
+        if handle is None:
+            return informer
 
-        If an update changes labels or owners, `handle` gets the old object too, so that its
-        former owner is notified.
-        """
-        informer = self.ctx.informers.informer(gvr)
-        if handle is not None:
-            informer.add_handler(handle, _old_and_new(handle), handle)
+        def on_update(old: ObjectT, new: ObjectT) -> None:
+            labels_changed = objects.labels(old) != objects.labels(new)
+            if labels_changed or objects.owner_references(old) != objects.owner_references(new):
+                # Whoever selected or owned the object may have lost it. Only the old version leads there.
+                handle(old)
+            handle(new)
+
+        informer.add_handler(on_add=handle, on_update=on_update, on_delete=handle)
         return informer
 
     def written_to(self, gvr: GVR) -> Written:
         """Read-your-own-writes for one resource (see `kubeclient.manager.written`)."""
         return Written(self.ctx.informers.informer(gvr))
 
-    async def _worker(self) -> None:
+    async def _run_worker(self) -> None:
         while True:
             key = await self.queue.get()
             await self.ctx.wait_leading()
-            began = self.clock.monotonic()
             try:
-                again = await self.sync(key)
-            except errors.StatusError as error:
-                self._retry(key, error)
-            except (ConnectionFailed, TimeoutError, TryAgain) as error:
-                self._retry(key, error)
-            except Exception:
-                self.log.exception("sync failed", extra={"key": key})
-                self.queue.add_rate_limited(key)
-            else:
-                self.queue.forget(key)
-                if again is not None:
-                    self.queue.add_after(key, began + again - self.clock.monotonic())
+                await self._sync_and_requeue(key)
             finally:
                 self.queue.done(key)
-            await asyncio.sleep(0)  # neither the queue nor the sync may have waited for anything
+            # With a full queue and syncs that write nothing, no `await` above lets another task run.
+            await asyncio.sleep(0)
 
-    def _retry(self, key: str, error: Exception) -> None:
-        conflict = isinstance(error, errors.StatusError) and errors.is_conflict(error)
-        level = logging.DEBUG if conflict else logging.WARNING
-        self.log.log(level, "trying again: %s", error, extra={"key": key})
-        self.queue.add_rate_limited(key)
+    async def _sync_and_requeue(self, key: str) -> None:
+        """Sync one key, and decide when it comes back: after a back-off, when it asked to, or at an event."""
+        began = self.clock.monotonic()
+        try:
+            sync_again_in = await self.sync(key)
+        except Exception as error:
+            self._log_failure(error, key=key)
+            self.queue.add_rate_limited(key)
+            return
+        self.queue.forget(key)
+        if sync_again_in is not None:
+            elapsed = self.clock.monotonic() - began
+            self.queue.add_after(key, sync_again_in - elapsed)
 
 
 class Periodic(Loop[OptionsT]):
@@ -194,7 +223,7 @@ class Periodic(Loop[OptionsT]):
         self.period = period
         self._wake = asyncio.Event()
 
-    def wake(self, *_: Object) -> None:
+    def wake(self, *_: AnyObject) -> None:
         """Start the next pass at once. It can be used as an informer's handler."""
         self._wake.set()
 
@@ -205,13 +234,12 @@ class Periodic(Loop[OptionsT]):
     async def run(self) -> None:
         while True:
             await self.ctx.wait_leading()
+            # Cleared before the pass, so that a change during the pass causes another one.
             self._wake.clear()
             try:
                 await self.step()
-            except (errors.StatusError, ConnectionFailed, TimeoutError, TryAgain) as error:
-                self.log.warning("pass failed: %s", error, extra={"next": f"{self.period:g}s"})
-            except Exception:
-                self.log.exception("pass failed", extra={"next": f"{self.period:g}s"})
+            except Exception as error:
+                self._log_failure(error, retry=f"{self.period:g}s")
             timer = self.clock.call_later(self.period, self._wake.set)
             try:
                 await self._wake.wait()
@@ -230,24 +258,30 @@ async def run_controllers(
     informers = InformerFactory(client)
     recorders: dict[str, EventRecorder] = {}
 
-    def recorder(component: str) -> EventRecorder:
+    def recorder_for(component: str) -> EventRecorder:
         return recorders.setdefault(component, EventRecorder(client, component))
 
-    ctx = Context(client, informers, RealClock(), options, recorder, accounts or {}, fence)
-    parts = [informers.part() for _ in builders]
-    controllers = [build(replace(ctx, informers=own)) for build, own in zip(builders, parts, strict=True)]
+    ctx = Context(client, informers, RealClock(), options, recorder_for, accounts or {}, fence)
+    # All are built first, because their constructors ask for the informers and recorders that must run.
+    controllers: list[tuple[Runnable, InformerFactory]] = []
+    for build in builders:
+        own_informers = InformerFactory(client, parent=informers)
+        controller = build(replace(ctx, informers=own_informers))
+        controllers.append((controller, own_informers))
+
     async with asyncio.TaskGroup() as group:
         group.create_task(informers.run(), name="informers")
-        for component, each in recorders.items():
-            group.create_task(each.run(), name=f"events/{component}")
+        for component, recorder in recorders.items():
+            group.create_task(recorder.run(), name=f"events/{component}")
         log.info("starting", extra={"controllers": len(controllers)})
-        for controller, own in zip(controllers, parts, strict=True):
-            group.create_task(_named(controller, own), name=controller.name)
+        for controller, own_informers in controllers:
+            group.create_task(_run_when_synced(controller, own_informers), name=controller.name)
 
 
-async def _named(controller: Runnable, informers: InformerFactory) -> None:
+async def _run_when_synced(controller: Runnable, informers: InformerFactory) -> None:
     """Run a controller once its own informers have synced. A resource that fails does not hold the others."""
     await informers.until_synced(controller.name)
+    log.log(V1, "Starting controller", extra={"controller": controller.name})
     try:
         await controller.run()
     except Exception:
@@ -263,12 +297,3 @@ async def ignore_not_found(call: Awaitable[T]) -> T | None:
         if errors.is_not_found(error):
             return None
         raise
-
-
-def _old_and_new(handle: Callable[[Object], None]) -> Callable[[Object, Object], None]:
-    def on_update(old: Object, new: Object) -> None:
-        if o.labels(old) != o.labels(new) or o.owner_references(old) != o.owner_references(new):
-            handle(old)
-        handle(new)
-
-    return on_update

@@ -9,6 +9,9 @@ store shows them:
 - A delete is observed once the store no longer has that UID, or has it with a deletionTimestamp.
 
 Both happen as long as the informer makes progress, so no record needs to expire.
+
+Upstream: `ControllerExpectations`, which counts the awaited events and gives up after five minutes, and
+`pkg/controller/util/consistency`.
 """
 
 from __future__ import annotations
@@ -16,8 +19,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.objects import AnyObject, Object
 
 
 class Reader(Protocol):
@@ -40,7 +43,9 @@ class Source(Protocol):
 
 @dataclass(slots=True)
 class _Pending:
-    revision: int = 0
+    """What the store must show before the next sync of one key."""
+
+    revision: int = 0  # of the newest create or update
     deleted: dict[str, str] = field(default_factory=dict)  # uid -> store key
 
 
@@ -51,22 +56,27 @@ class Written:
         self._source = source
         self._pending: dict[str, _Pending] = {}
 
-    def wrote(self, key: str, obj: Object) -> None:
+    def wrote(self, key: str, obj: AnyObject) -> None:
         """Record the API's response to a create or update."""
         pending = self._pending.setdefault(key, _Pending())
-        pending.revision = max(pending.revision, o.revision_of(obj))
+        pending.revision = max(pending.revision, objects.revision_of(obj))
 
-    def deleted(self, key: str, obj: Object) -> None:
+    def deleted(self, key: str, obj: AnyObject) -> None:
         """Record an accepted delete of this cached object."""
-        self._pending.setdefault(key, _Pending()).deleted[o.uid(obj)] = o.key(obj)
+        pending = self._pending.setdefault(key, _Pending())
+        pending.deleted[objects.uid(obj)] = objects.key(obj)
 
     def settled(self, key: str) -> bool:
         """True when the store shows everything written for `key`."""
         pending = self._pending.get(key)
         if pending is None:
             return True
-        pending.deleted = {uid: at for uid, at in pending.deleted.items() if self._still_cached(uid, at)}
-        if pending.revision > int(self._source.resource_version or 0) or pending.deleted:
+        pending.deleted = {
+            uid: store_key for uid, store_key in pending.deleted.items() if self._looks_alive(uid, store_key)
+        }
+        if pending.deleted:
+            return False
+        if pending.revision > int(self._source.resource_version or 0):
             return False
         del self._pending[key]
         return True
@@ -75,6 +85,7 @@ class Written:
         """Drop the record of a key whose object was deleted."""
         self._pending.pop(key, None)
 
-    def _still_cached(self, uid: str, at: str) -> bool:
-        cached = self._source.store.get(at)
-        return cached is not None and o.uid(cached) == uid and not o.is_terminating(cached)
+    def _looks_alive(self, uid: str, store_key: str) -> bool:
+        """True if the store still shows the object as it was before we deleted it."""
+        cached = self._source.store.get(store_key)
+        return cached is not None and objects.uid(cached) == uid and not objects.is_terminating(cached)

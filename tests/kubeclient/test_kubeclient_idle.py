@@ -17,7 +17,7 @@ from kubeclient.store import DETECTOR_VARIABLE
 @pytest.mark.parametrize(("detector", "timers"), [("", 0), ("1", 1)])
 def test_timers(monkeypatch: pytest.MonkeyPatch, detector: str, timers: int) -> None:
     monkeypatch.setenv(DETECTOR_VARIABLE, detector)
-    monkeypatch.setattr(Informer, "_list", lambda _: asyncio.Event().wait())
+    monkeypatch.setattr("kubeclient.reflector.Reflector.run", lambda _: asyncio.Event().wait())
 
     async def scenario() -> None:
         clock = FakeClock()

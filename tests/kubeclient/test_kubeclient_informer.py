@@ -11,8 +11,7 @@ import pytest
 
 from apimachinery.objects import key
 from componentbase.clock import FakeClock
-from kubeclient import informer as informers
-from kubeclient.informer import Informer, InformerFactory, replace
+from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import NODES, PODS
 from kubeclient.rest import RestClient
 from kubeclient.store import CacheMutatedError, Store
@@ -56,7 +55,7 @@ async def informing(client: RestClient, **options: Any) -> AsyncIterator[tuple[I
 
 
 def test_lists_in_pages_then_follows(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(informers, "PAGE_SIZE", 2)
+    monkeypatch.setattr("kubeclient.reflector.PAGE_SIZE", 2)
 
     async def test() -> None:
         async with running() as (api, client):
@@ -229,7 +228,7 @@ def test_replacing_the_content(before: Any, after: Any, expected: list[str]) -> 
     for each in before:
         store.put(stored(*each))
     seen = []
-    for change in replace(store, [stored(*each) for each in after]):
+    for change in store.replace([stored(*each) for each in after]):
         sign = "-" if change.new is None else "+" if change.old is None else "~"
         seen.append(sign + (change.new or change.old or {})["metadata"]["name"])
     assert seen == expected

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import metrics
 from componentbase.clock import FakeClock
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.workqueue import FailureLimiter, QueueShutDown, WorkQueue
@@ -139,17 +140,17 @@ def test_many_workers_never_share_a_key() -> None:
 
 def test_failure_delays_are_those_of_client_go() -> None:
     limiter: FailureLimiter[str] = FailureLimiter(rate=1e6, burst=1000)
-    delays = [limiter.when("k", 0.0) for _ in range(20)]
+    delays = [limiter.delay_after_failure("k", 0.0) for _ in range(20)]
     assert delays[:4] == [0.005, 0.01, 0.02, 0.04]
     assert delays[-1] == 1000.0
     assert limiter.failures("k") == 20
     limiter.forget("k")
-    assert limiter.when("k", 0.0) == 0.005
+    assert limiter.delay_after_failure("k", 0.0) == 0.005
 
 
 def test_the_overall_rate_holds_back_a_crowd() -> None:
     limiter: FailureLimiter[int] = FailureLimiter()
-    delays = [limiter.when(key, 0.0) for key in range(102)]
+    delays = [limiter.delay_after_failure(key, 0.0) for key in range(102)]
     assert delays[99] == 0.005
     assert delays[100] == pytest.approx(0.1)
     assert delays[101] == pytest.approx(0.2)
@@ -163,3 +164,24 @@ def test_token_bucket() -> None:
     assert bucket.try_take(10.5)
     with pytest.raises(ValueError, match="positive rate"):
         TokenBucket(0, 1)
+
+
+def test_the_metrics_show_work_that_is_stuck() -> None:
+    def scraped(*names: str) -> list[float | None]:
+        return [metrics.REGISTRY.get_sample_value(f"workqueue_{name}", {"name": "stuck"}) for name in names]
+
+    async def scenario() -> None:
+        clock = FakeClock()
+        queue: WorkQueue[str] = WorkQueue(clock, name="stuck")
+        for key in "abcc":
+            queue.add(key)
+        for _ in "ab":
+            await queue.get()
+            clock.advance(2)
+        gauges = ("depth", "unfinished_work_seconds", "longest_running_processor_seconds")
+        assert scraped(*gauges, "adds_total", "queue_duration_seconds_sum") == [1, 6, 4, 3, 2]
+        queue.done("a")
+        queue.done("b")
+        assert scraped(*gauges, "work_duration_seconds_sum") == [1, 0, 0, 6]
+
+    asyncio.run(scenario())

@@ -1,0 +1,189 @@
+"""The reflector keeps a store equal to the API server's objects: it lists once, and then watches.
+
+A list is a snapshot at one resourceVersion, and a watch from that version delivers every later change in
+order. So the store misses nothing, and the server sends each object only when it changes.
+
+    LISTING --the list is in the store--> WATCHING --the watch ends or fails--> WATCHING, from where it was
+       ^                                     |
+       +------------- 410 Gone --------------+   the server no longer has the changes since that version
+
+Invariants:
+
+- The store has every change up to `resource_version`.
+- The store never goes back in time. A list names no resourceVersion, so even another API server must answer
+  with the newest state.
+
+Upstream: client-go's `tools/cache/reflector.go`. There a queue (DeltaFIFO) stands between the reflector and
+the store, because they run in different goroutines. One event loop needs none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import enum
+import logging
+from collections.abc import Callable
+from typing import Generic, NamedTuple, cast
+
+from apimachinery import objects
+from apimachinery.errors import StatusError, is_gone
+from apimachinery.objects import Object, ObjectT
+from componentbase.backoff import Backoff
+from componentbase.clock import Clock
+from kubeclient.resources import GVR
+from kubeclient.rest import ConnectionFailed, RestClient, WatchEvent
+from kubeclient.store import Change, Store
+
+log = logging.getLogger(__name__)
+
+PAGE_SIZE = 500
+_SHORT_WATCH_SECONDS = 1.0
+_HEALTHY_WATCH_SECONDS = 60.0
+
+
+class Selection(NamedTuple):
+    """The objects to list and watch: all of a resource, or those that match."""
+
+    gvr: GVR
+    namespace: str | None = None
+    label_selector: str | None = None
+    field_selector: str | None = None
+
+
+class _State(enum.Enum):
+    LISTING = enum.auto()
+    WATCHING = enum.auto()
+
+
+class Reflector(Generic[ObjectT]):
+    """The only writer of its store. It calls `on_change` after each change that it has made there."""
+
+    def __init__(
+        self,
+        client: RestClient,
+        selection: Selection,
+        *,
+        on_change: Callable[[Change[ObjectT]], None],
+        clock: Clock,
+        rng: Callable[[], float],
+    ) -> None:
+        self.store: Store[ObjectT] = Store()
+        self.resource_version = ""
+        self.has_listed = asyncio.Event()
+        self._client = client
+        self._selection = selection
+        self._on_change = on_change
+        self._clock = clock
+        # When an API server dies, all its watches fail at once. The jitter spreads their return.
+        self._backoff = Backoff(0.2, 5.0, jitter=0.5, rng=rng)
+        self._state = _State.LISTING
+
+    async def run(self) -> None:
+        """List and watch until cancelled (`ListAndWatch`). While that fails, readers see the last state."""
+        while True:
+            started = self._clock.monotonic()
+            try:
+                if self._state is _State.LISTING:
+                    await self._replace_store_with_list()
+                    self._state = _State.WATCHING
+                await self._apply_events_until_watch_ends()
+            except (StatusError, ConnectionFailed, OSError) as error:
+                await self._recover_from(error, lasted=self._clock.monotonic() - started)
+                continue
+
+            # A server ends each watch after some minutes. One that ends them at once must not make us spin.
+            self._backoff.reset()
+            if self._clock.monotonic() - started < _SHORT_WATCH_SECONDS:
+                await self._clock.sleep(self._backoff.next())
+
+    async def _recover_from(self, error: Exception, *, lasted: float) -> None:
+        """Go back to listing if the watch cannot be resumed. Otherwise wait before the next try."""
+        resource = self._selection.gvr.qualified
+        if self._state is _State.WATCHING and isinstance(error, StatusError) and is_gone(error):
+            log.info("Watch expired, listing again", extra={"resource": resource})
+            self._state = _State.LISTING
+            return
+        if lasted > _HEALTHY_WATCH_SECONDS:
+            # This is a new failure, so it does not inherit the delay of earlier ones.
+            self._backoff.reset()
+        delay = self._backoff.next()
+        log.warning(
+            "Failed to watch", extra={"err": str(error), "resource": resource, "retry": f"{delay:.1f}s"}
+        )
+        await self._clock.sleep(delay)
+
+    # -- listing ---------------------------------------------------------------------------------------------
+
+    async def _replace_store_with_list(self) -> None:
+        items, version = await self._list_all_pages()
+        gvr = self._selection.gvr
+        for item in items:
+            # Items of a list lack these two, but those of a watch have them. Readers must see no difference.
+            item.setdefault("apiVersion", gvr.api_version)
+            item.setdefault("kind", gvr.kind)
+        for change in self.store.replace(cast("list[ObjectT]", items)):
+            self._on_change(change)
+        self.resource_version = version
+        self.has_listed.set()
+
+    async def _list_all_pages(self) -> tuple[list[Object], str]:
+        """All objects and the version of their snapshot. Pages keep each response small for the server."""
+        page = await self._list_page(limit=PAGE_SIZE)
+        items: list[Object] = page.get("items") or []
+        while token := page["metadata"].get("continue"):
+            try:
+                page = await self._list_page(limit=PAGE_SIZE, token=token)
+            except StatusError as error:
+                if not is_gone(error):
+                    raise
+                # The snapshot was compacted while we read it. A list in one piece cannot expire half-way.
+                items = []
+                page = await self._list_page(limit=0)
+            items += page.get("items") or []
+        return items, page["metadata"]["resourceVersion"]
+
+    async def _list_page(self, *, limit: int, token: str | None = None) -> Object:
+        return await self._client.list(
+            self._selection.gvr,
+            self._selection.namespace,
+            label_selector=self._selection.label_selector,
+            field_selector=self._selection.field_selector,
+            limit=limit,
+            continue_=token,
+        )
+
+    # -- watching --------------------------------------------------------------------------------------------
+
+    async def _apply_events_until_watch_ends(self) -> None:
+        events = self._client.watch(
+            self._selection.gvr,
+            self._selection.namespace,
+            resource_version=self.resource_version,
+            label_selector=self._selection.label_selector,
+            field_selector=self._selection.field_selector,
+        )
+        # Without `aclosing`, a cancelled watch would stay open until the generator is collected.
+        async with contextlib.aclosing(events):
+            async for event in events:
+                self._apply_event(event)
+
+    def _apply_event(self, event: WatchEvent) -> None:
+        obj = cast("ObjectT", event.object)
+        match event.type:
+            case "ADDED" | "MODIFIED":
+                replaced = self.store.put(obj)
+                self._on_change(Change(old=replaced, new=obj))
+            case "DELETED":
+                # The event has the object's final state, which may be newer than the stored one.
+                self.store.remove(objects.key(obj))
+                self._on_change(Change(old=obj, new=None))
+            case "BOOKMARK":
+                # It only advances the version, so that the watch of a quiet resource can still be resumed.
+                pass
+            case _:
+                resource = self._selection.gvr.qualified
+                log.error("Unknown watch event", extra={"type": event.type, "resource": resource})
+                return
+        self.resource_version = obj["metadata"]["resourceVersion"]
+        self._backoff.reset()
