@@ -20,6 +20,8 @@ def lab(context: Context) -> int:
         return _list_labs(context.arguments)
     if context.arguments.output != "text":
         raise ValueError("lab: --output is only for `lab list`")
+    if chosen := labs.lab_that_changes_code(context.arguments.action):
+        return labs.prepare_copy(chosen)
     if context.topology.has_static_pods:
         raise ValueError("lab: the labs start daemons by hand, so they need `controlPlane: units`")
     if context.topology.runtime == "embedded":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -12,8 +13,9 @@ from deploy.bringup.plan import Plan
 from deploy.bringup.start import UpError
 from deploy.plan import steps
 from deploy.plan.state import State
+from deploy.system import invoker
 from deploy.topology import Topology
-from hardway.labs import executor, text
+from hardway.labs import executor, sourcecopy, text
 from hardway.labs.check import Check
 from hardway.labs.prepare import Prepare
 from hardway.labs.text import Lab
@@ -76,6 +78,23 @@ def prepare(topology: Topology, state: State, lab: Lab) -> int:
     return 0
 
 
+def lab_that_changes_code(word: str) -> Lab | None:
+    """The lab with this number, if it works on a copy of the source."""
+    if not word.isdecimal():
+        return None
+    return next((lab for lab in text.load() if lab.number == int(word) and lab.changes_code), None)
+
+
+def prepare_copy(lab: Lab) -> int:
+    """Make the reader's copy of the source; return the exit code."""
+    copy = sourcecopy.make()
+    if user := invoker.sudoer():  # whose editor must be able to save
+        invoker.give([*copy.root.rglob("*"), copy.root], user)
+    print(f"Ready for lab {lab.number:02}, {lab.title}: {lab.path}")
+    print(f"Enter your copy of the source with:\n\n    source {shlex.quote(str(copy.activate))}")
+    return 0
+
+
 def start_hosts(topology: Topology, state: State) -> int:
     """Start bare hosts; return the exit code."""
     with state.lock():
@@ -129,7 +148,8 @@ def run_labs(
     topology: Topology, state: State, labs: Sequence[Lab], topology_file: Path, patience: float
 ) -> int:
     """Run labs and print the table; return the exit code."""
-    if labs and labs[0].number > 2 and prepare(topology, state, labs[0]) != 0:
+    on_hosts = [lab for lab in labs if not lab.changes_code]
+    if on_hosts and on_hosts[0].number > 2 and prepare(topology, state, on_hosts[0]) != 0:
         return 1
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
     try:
@@ -159,6 +179,8 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     chosen = _numbers(words if what == "check" else [what], labs)
     if len(chosen) != 1:
         raise UpError(f"lab {what}: name one lab")
+    if chosen[0].changes_code:
+        raise UpError(f"lab {what}: this lab works on your copy of the source; its section Verify checks it")
     if what == "check":
         return check(topology, state, chosen[0], topology_file)
     return prepare(topology, state, chosen[0])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 import tempfile
@@ -13,9 +14,10 @@ from pathlib import Path
 from deploy import ROOT
 from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
+from hardway.labs import sourcecopy
 from hardway.labs.pattern import compare
 from hardway.labs.session import Outcome, Session, SessionLost
-from hardway.labs.text import GROUPS, WORKSTATION, Command, Lab
+from hardway.labs.text import COPY, GROUPS, WORKSTATION, Command, Lab
 
 TIMEOUT = 180.0
 POLL = 0.5
@@ -60,6 +62,7 @@ class Terminal:
         self._file, self._topology, self._state = topology_file, topology, state
         self.patience = patience
         self._sessions: dict[str, Session] = {}
+        self._copies = contextlib.ExitStack()
         self._home = tempfile.TemporaryDirectory(prefix="hardway-lab-")
 
     def environment(self) -> dict[str, str]:
@@ -110,16 +113,20 @@ class Terminal:
 
     def _open(self, host: str) -> Session:
         shell = ["bash", "--norc", "--noprofile"]
+        if host == COPY:
+            copy = self._copies.enter_context(sourcecopy.temporary())
+            return Session(shell, environment=self.environment() | copy.variables(), directory=str(copy.root))
         if host == WORKSTATION:
             return Session(shell, environment=self.environment(), directory=str(ROOT))
         enter = [sys.executable, "-m", "hardway", "exec", host, "--", *shell]
         return Session(enter, environment=self.environment(), directory=str(ROOT))
 
     def leave(self) -> None:
-        """Close every shell, as at the end of a lab."""
+        """Close every shell and remove the copy of the source, as at the end of a lab."""
         for session in self._sessions.values():
             session.close()
         self._sessions.clear()
+        self._copies.close()
 
     def close(self) -> None:
         """Close every shell and delete the home directory."""

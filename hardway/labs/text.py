@@ -3,6 +3,7 @@
 The info string of a command block begins with `sh` and the host (docs/labs/README.md):
 
     ```sh controller-0                    typed on that host; every command must succeed
+    ```sh copy                            typed on the workstation, in a copy of the source
     ```sh workers                         typed on each worker
     ```sh worker-1 verify                 the next block, `text expected`, is the expected output
     ```sh worker-1 verify within=30       repeated until the output matches, for at most 30 seconds
@@ -26,6 +27,7 @@ DIRECTORY = ROOT / "docs" / "labs"
 FENCE = re.compile(r"^```(.*)$")
 FILE = re.compile(r"(\d\d)-[a-z-]+\.md")
 WORKSTATION = "workstation"
+COPY = "copy"
 GROUPS = {
     "controllers": ("controller",),
     "workers": ("worker",),
@@ -59,6 +61,11 @@ class Lab:
     title: str
     path: Path
     commands: tuple[Command, ...]
+
+    @property
+    def changes_code(self) -> bool:
+        """Such a lab has its own copy of the source and its own cluster, so it needs no other lab."""
+        return any(command.where == COPY for command in self.commands)
 
 
 @dataclass(frozen=True)

@@ -87,7 +87,7 @@ def test_every_lab_has_the_parts_of_a_lab(lab: text.Lab) -> None:
 
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
 def test_every_command_names_a_host_there_is(lab: text.Lab) -> None:
-    known = {text.WORKSTATION, "router", *text.GROUPS, *(host.name for host in TOPOLOGY.hosts)}
+    known = {text.WORKSTATION, text.COPY, "router", *text.GROUPS, *(host.name for host in TOPOLOGY.hosts)}
     for command in lab.commands:
         assert set(command.where.split(",")) <= known | {"worker-3"}, f"{lab.path.name}:{command.line}"
 
@@ -105,6 +105,11 @@ def test_info_strings_are_legal_markdown(lab: text.Lab) -> None:
     """CommonMark does not allow backticks in the info string of a fence made of backticks."""
     for line in lab.path.read_text().splitlines():
         assert not (line.startswith("```") and "`" in line[3:]), line
+
+
+def test_a_lab_that_changes_the_code_types_nothing_in_the_checkout() -> None:
+    places = {command.where for lab in LABS if lab.changes_code for command in lab.commands}
+    assert places == {text.COPY}
 
 
 def test_the_index_lists_every_lab() -> None:
