@@ -41,14 +41,24 @@ class Images:
             raise standard.ImageError(error)
 
 
+def build_daemons_image(plan: Plan) -> None:
+    """Write the archive of our daemons that run in pods, if it is absent. Raises PackingError, OSError."""
+    build = standard.build_daemons if plan.topology.has_static_pods else standard.build_dns
+    build(plan.daemons_image, ROOT)
+
+
 @contextlib.contextmanager
 def building(plan: Plan) -> Iterator[Images]:
     """Build the archives that are absent while the block runs. Each has a process of its own."""
     directory, archive, all_daemons = plan.state.images, plan.daemons_image, plan.topology.has_static_pods
     name = "image of all daemons" if all_daemons else "image of cluster DNS"
-    build = standard.build_daemons if all_daemons else standard.build_dns
+
+    def replace_archive() -> None:
+        build_daemons_image(plan)
+        standard.remove_others(archive)
+
     basic = Background("building basic images", lambda: standard.build_basic(directory)).start()
-    dns = Background(f"building the {name}", lambda: build(archive, ROOT)).start()
+    dns = Background(f"building the {name}", replace_archive).start()
     try:
         yield Images(Building("basic images", basic, standard.basic(directory)), Building(name, dns, archive))
     finally:

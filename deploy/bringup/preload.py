@@ -11,8 +11,10 @@ import ssl
 import sys
 from collections.abc import Iterable
 
+from deploy.system import sources
+
 # Modules that a daemon imports when it runs. They are imported before the fork too: after
-# a change of the sources, a daemon that is restarted must not mix old and new code.
+# a change of the sources, a daemon that runs must not mix old and new code.
 LATER = {
     "apiserver": (
         "apiserver.auth.pb.externaljwt_pb2",
@@ -38,6 +40,7 @@ SINGLE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_N
 def import_daemons(packages: Iterable[str]) -> list[str]:
     """Import daemons with all that they need later. Returns a message for each that cannot be imported."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
+    sources.at_import()  # first, so that an edit during the imports counts as one
     problems = []
     gc.disable()  # imports make many objects and little garbage
     for package in packages:

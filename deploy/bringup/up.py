@@ -24,8 +24,9 @@ from deploy.bringup.start import Start, UpError
 from deploy.gateway import router
 from deploy.hosts import started
 from deploy.hosts.edits import Edits
-from deploy.images import stored
+from deploy.images import origins, stored
 from deploy.plan.units import static_units
+from deploy.system import sources
 from deploy.topology import Host, Topology
 
 DEFAULT_TIMEOUT = 90.0
@@ -66,6 +67,7 @@ class BringUp:
             goals = Goals(self.plan, images, now() if any(map(topology.runs_pods, down)) else "", holds)
             self._before_the_start(up, new_admin=any(name.startswith("admin.") for name in changed))
             start.run(down)
+            origins.remember(self.plan.state, self.plan.daemons_image.references[0], sources.at_import())
             if not self.plan.includes(leftout.METRICS):
                 self.plan.stop_metrics()
             updates.of_hosts(topology, self.plan.state, up)

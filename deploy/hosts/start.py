@@ -27,7 +27,7 @@ from deploy.plan import mounts
 from deploy.plan.configs import CNI_BIN
 from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.plan.units import ETC, ROUTER_NETNS, Unit
-from deploy.system import cgroups, namespaces, proctitle, rootless
+from deploy.system import cgroups, namespaces, proctitle, rootless, sources
 from deploy.topology import Host, Topology
 
 POD_NETWORKS = "/etc/cni/net.d"
@@ -295,6 +295,7 @@ class StartingHost:
 
 def begin(state: State, plan: HostPlan, groups: cgroups.Hierarchies) -> StartingHost:
     """Fork the host's first process. The caller must have one thread and have imported the daemons."""
+    sources.at_import()  # once for all hosts
     prepare(state, plan)
     cgroups.make(groups, state.host_cgroup(plan.host.name))
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)

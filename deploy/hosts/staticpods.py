@@ -187,13 +187,18 @@ def write_missing(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
     files.write_unedited(Edits(root, runs=True), missing)
 
 
-def restart(root: Path, units: Iterable[str], reason: str) -> None:
-    """Let the kubelet replace the pods of these units: an annotation of their manifests changes."""
+def restart(root: Path, units: Iterable[str], reason: str, image: str = "") -> None:
+    """Let the kubelet replace the pods of these units: an annotation of their manifests changes.
+
+    With `image`, the new pods run that one.
+    """
     for name in units:
         place = root / manifest_path(name).lstrip("/")
         with contextlib.suppress(FileNotFoundError):
             document = yaml.safe_load(place.read_bytes())
             document["metadata"].setdefault("annotations", {})[RESTARTED] = reason
+            if image:
+                document["spec"]["containers"][0]["image"] = image
             text = yaml.safe_dump(document, sort_keys=False)
             files.write_unedited(Edits(root, runs=True), {manifest_path(name): (text.encode(), 0o600)})
             files.write_file(root, place, text.encode(), 0o600)  # an edited one needs the annotation too

@@ -13,33 +13,28 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
-import gc
-import importlib
 import json
 import math
 import os
 import select
 import signal
 import socket
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from types import FrameType
-from typing import Any, NoReturn
+from typing import Any
 
-from componentbase import forks, linux, metrics
+from componentbase import forks
 from deploy import systemd
 from deploy.access.control import ASKS_FOR_A_SOCKET
-from deploy.hosts import programs
+from deploy.hosts import launch, programs
 from deploy.hosts.restarts import Life, Phase
 from deploy.hosts.tree import Tree
 from deploy.plan.units import Unit
-from deploy.system import proctitle
-from deploy.systemd import services, unitfile
+from deploy.systemd import services
 from deploy.systemd.unitfile import UnitFileError
 
 LOG_LIMIT = 16 << 20
@@ -102,54 +97,6 @@ def rotate(path: Path, limit: int = LOG_LIMIT) -> bool:
     return True
 
 
-def run_warm(unit: Unit) -> int:
-    """Call the daemon's `main` in this (forked) process, as its own command line would."""
-    sys.argv = [f"python -m {unit.package}", *unit.argv]
-    proctitle.show([systemd.REAL_NAMES.get(unit.name, unit.name), *unit.argv])
-    module = importlib.import_module(f"{unit.package}.app")
-    metrics.keep_own(str(unit.package))
-    result = module.main(list(unit.argv))
-    return int(result or 0)
-
-
-def execute(unit: Unit) -> NoReturn:
-    """Replace this process with the unit's program.
-
-    A unit with a package runs in a new interpreter, from the source on disk.
-    """
-    environment = {**os.environ, **unit.environment}
-    if unit.program is None:
-        name = systemd.REAL_NAMES.get(unit.name, unit.name)
-        argv = [sys.executable, "-m", proctitle.__name__, name, str(unit.package), *unit.argv]
-    else:
-        argv = [unit.program, *unit.argv]
-    if unit.program is None or unit.wrap:
-        # The source tree need not be installed, so the new interpreter gets this one's search path.
-        environment["PYTHONPATH"] = os.pathsep.join(
-            filter(None, [unit.environment.get("PYTHONPATH"), *sys.path])
-        )
-    argv = [*unit.wrap, *argv]
-    try:
-        os.execvpe(argv[0], argv, environment)
-    except OSError as error:
-        print(f"cannot run {argv[0]}: {error.strerror}", file=sys.stderr)
-        sys.exit(127)  # as a shell does
-
-
-def run_before(unit: Unit) -> int:
-    """Run the commands of ExecStartPre=. Returns the exit code of the first that stops the start, or 0."""
-    for program, *arguments in unit.rules.before:
-        code = subprocess.call(
-            [unitfile.ENV, program.removeprefix("-"), *arguments],
-            env={**os.environ, **unit.environment},
-            preexec_fn=lambda: linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL),
-        )
-        if code and not program.startswith("-"):
-            print(f"ExecStartPre={program} has failed", file=sys.stderr)
-            return max(code, 1)
-    return 0
-
-
 def changed_unit(unit: Unit, request: Mapping[str, Any]) -> Unit:
     """The unit with the `flags`, `environment` and `wrap` of one start request."""
     return replace(
@@ -186,6 +133,7 @@ class Supervisor:
         self.descriptors = descriptors or {}
         self.lives: dict[str, Life] = {unit.name: Life() for unit in units}
         self.fresh: set[str] = set()
+        self.code = launch.CodeVersions()
         # Units as the last explicit start changed them. A restart after a death uses them too.
         self.changed: dict[str, Unit] = {}
         self.listener = listener
@@ -268,7 +216,14 @@ class Supervisor:
     # -- processes ------------------------------------------------------------------------------------------
 
     def start(self, name: str) -> None:
-        """Start a unit's process. If that fails, it is tried again later."""
+        """Start a unit from the sources on disk. If that fails, it is tried again later."""
+        is_part_of_up = name in self.given and not self.lives[name].last_exit
+        if not is_part_of_up:  # `up` has only just read the sources
+            self.code.read_disk()
+        self.code.note_start(name)
+        self._start_process(name)
+
+    def _start_process(self, name: str) -> None:
         if self.has_files:
             programs.link_paths()
         try:
@@ -304,15 +259,10 @@ class Supervisor:
         for number in HANDLED:
             signal.signal(number, signal.SIG_DFL)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, HANDLED)
-        if code := run_before(unit):
-            return code
-        # A fork cannot take up the variables that the loader and the interpreter read at their start.
-        has_own_start = any(variable.startswith(("LD_", "PYTHON")) for variable in unit.environment)
-        if unit.package is None or unit.name in self.fresh or has_own_start:
-            execute(unit)
-        os.environ.update(unit.environment)
-        gc.enable()
-        return run_warm(unit)
+        return launch.run(unit, as_fork=self._is_fork(unit))
+
+    def _is_fork(self, unit: Unit) -> bool:
+        return launch.can_fork(unit) and unit.name not in self.fresh and self.code.is_in_memory(unit.name)
 
     def send(self, name: str, number: int) -> None:
         """Send a signal to the unit's main process, if it has one."""
@@ -388,19 +338,7 @@ class Supervisor:
         """Carry out one command. Errors are returned in the response."""
         action = request.get("command")
         if action == "status":
-            now = self.clock()
-            return {
-                "host": self.host,
-                "units": {
-                    name: {
-                        **life.to_json(now),
-                        "files": self.stamps.get(name, ""),
-                        "type": self.units[name].rules.type,
-                        "requires": self.units[name].rules.requires,
-                    }
-                    for name, life in self.lives.items()
-                },
-            }
+            return self._command_status()
         self.refresh()  # the program that starts next may have been edited on the machine
         if action == "refresh":
             return {}
@@ -411,7 +349,24 @@ class Supervisor:
             return self._command_release()
         if action == "reload":
             return self._command_reload()
+        if action == "code":
+            self.code.read_disk()
+            running = [name for name, life in self.lives.items() if life.pid is not None]
+            return self.code.to_json(self.units.values(), running)
         return self._command_on_unit(action, request)
+
+    def _command_status(self) -> dict[str, Any]:
+        now = self.clock()
+        units = {
+            name: {
+                **life.to_json(now),
+                "files": self.stamps.get(name, ""),
+                "type": self.units[name].rules.type,
+                "requires": self.units[name].rules.requires,
+            }
+            for name, life in self.lives.items()
+        }
+        return {"host": self.host, "units": units}
 
     def _command_on_unit(self, action: object, request: Mapping[str, Any]) -> dict[str, Any]:
         name = str(request.get("unit"))
@@ -427,6 +382,8 @@ class Supervisor:
         number = int(request.get("signal", signal.SIGTERM))
         if action == "start":
             return self._command_start(name, request)
+        if action == "describe":
+            return self._describe(name)
         if action == "stop":
             self.stop(name, number)
         elif action == "reset":
@@ -438,6 +395,11 @@ class Supervisor:
         else:
             return {"error": f"unknown command {action!r}"}
         return {"unit": name, **self.lives[name].to_json(self.clock())}
+
+    def _describe(self, name: str) -> dict[str, Any]:
+        """The unit as it runs, and the environment that it inherits."""
+        unit = self.changed.get(name, self.units[name])
+        return {"unit": unit.to_json(), "environment": dict(os.environ)}
 
     def _command_release(self) -> dict[str, Any]:
         """Let held units start."""

@@ -15,6 +15,7 @@ from deploy.access.host import HostAccess
 from deploy.images import stored
 from deploy.images.stored import Stored
 
+FILE_IMPORT_TIMEOUT = 120.0
 LIST_TIMEOUT = 10.0
 
 
@@ -58,6 +59,16 @@ def blobs(control: HostAccess) -> set[str]:
     return set(_output(control, "content", "list", "--quiet").split())
 
 
+def import_file(control: HostAccess, path: str) -> None:
+    """Import an archive that is on the host. Raises HostDown, Silent."""
+    _output(control, "images", "import", path, timeout=FILE_IMPORT_TIMEOUT)
+
+
+def remove(control: HostAccess, names: Iterable[str]) -> None:
+    """Remove names of images. Raises HostDown, Silent."""
+    _output(control, "images", "remove", *names)
+
+
 def copy_command(parts: Iterable[range]) -> list[str]:
     """A command line that copies these parts of its standard input, a file, to its output. Pure."""
     copies, position = [], 0
@@ -68,10 +79,10 @@ def copy_command(parts: Iterable[range]) -> list[str]:
     return ["sh", "-c", " && ".join(copies)]
 
 
-def _output(control: HostAccess, *arguments: str) -> str:
+def _output(control: HostAccess, *arguments: str, timeout: float = LIST_TIMEOUT) -> str:
     process = ctr(control, *arguments)
     try:
-        output, _ = process.communicate(timeout=LIST_TIMEOUT)
+        output, _ = process.communicate(timeout=timeout)
     except subprocess.TimeoutExpired:
         process.kill()
         process.communicate()

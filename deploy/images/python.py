@@ -28,6 +28,7 @@ from pathlib import Path
 from deploy.images import elf
 from deploy.images.oci import Entry, Image
 from deploy.system import proctitle, searchpath, statedir
+from deploy.system.sources import SUFFIXES
 
 HOME = "/usr/lib/hardway"
 VERSION = f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -46,7 +47,6 @@ UNUSED = re.compile(r"(_tkinter|_test\w*|_ctypes_test|_xx\w*|xx\w*)\.cpython-")
 # Parts of the standard library that no daemon in a pod needs. Most bring large shared libraries.
 NOT_IN_PODS = re.compile(rf"{STDLIB}/(distutils/|lib-dynload/(_g?dbm|nis|readline|_curses\w*|_crypt)\.)")
 LIBRARY = re.compile(r"\.so(\.\d+)*$")
-SOURCES = frozenset({".py", ".html", ".js", ".css"})
 TIMEOUT = 60.0
 # Where this machine has its programs.
 SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -347,7 +347,7 @@ def fingerprint(packages: Sequence[str], root: Path) -> str:
         digest.update("".join(sorted(path.name for path in site.glob("*.dist-info"))).encode())
     for package in packages:
         source = _source_of(package, root)
-        for path in sorted(path for path in source.rglob("*") if path.suffix in SOURCES):
+        for path in sorted(path for path in source.rglob("*") if path.suffix in SUFFIXES and path.is_file()):
             digest.update(f"{package}/{path.relative_to(source)}".encode())
             digest.update(path.read_bytes())
     for path in (
@@ -389,6 +389,7 @@ def daemon_image(
             "PYTHONPATH": SITE,
             "PYTHONUNBUFFERED": "1",
             "PYTHONDONTWRITEBYTECODE": "1",
+            "PYTHONBREAKPOINT": "0",
             "LD_LIBRARY_PATH": f"{HOME}/lib",
             "SSL_CERT_FILE": "/etc/ssl/none",
         },

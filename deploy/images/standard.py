@@ -9,6 +9,7 @@ from __future__ import annotations
 import platform
 import subprocess
 import tempfile
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -165,13 +166,13 @@ def basic(directory: Path) -> Archive:
 def dns(directory: Path, root: Path) -> Archive:
     """The archive of cluster DNS for the current sources."""
     reference = dns_reference(root)
-    return Archive((reference,), directory / f"clusterdns-{reference.rpartition(':')[2]}.tar")
+    return Archive((reference,), directory / f"clusterdns-{tag_of(reference)}.tar")
 
 
 def daemons(directory: Path, root: Path) -> Archive:
     """The archive with cluster DNS and the daemons of the controllers, for static pods."""
     reference = daemons_reference(root)
-    return Archive((reference,), directory / f"daemons-{reference.rpartition(':')[2]}.tar")
+    return Archive((reference,), directory / f"daemons-{tag_of(reference)}.tar")
 
 
 def build_basic(directory: Path) -> None:
@@ -182,18 +183,17 @@ def build_basic(directory: Path) -> None:
 
 
 def build_dns(archive: Archive, root: Path) -> None:
-    """Write the archive of cluster DNS if it is absent, and remove older ones. Raises PackingError."""
+    """Write the archive of cluster DNS if it is absent. Raises PackingError."""
     if not archive.path.exists() and not shared.fetch(archive.path):
         image = python.daemon_image(
             archive.references[0], "clusterdns", DNS_PACKAGES, root, others=DNS_MODULES
         )
         write_archive([image], archive.path)
         shared.keep(archive.path)
-    _remove_others(archive)
 
 
 def build_daemons(archive: Archive, root: Path) -> None:
-    """Write the archive with all daemons if it is absent, and remove older ones. Raises PackingError.
+    """Write the archive with all daemons if it is absent. Raises PackingError.
 
     Its entrypoint is cluster DNS, so that the add-ons can use it too. A second image would cost more time.
     """
@@ -209,14 +209,21 @@ def build_daemons(archive: Archive, root: Path) -> None:
         )
         write_archive([image], archive.path)
         shared.keep(archive.path)
-    _remove_others(archive)
 
 
-def _remove_others(archive: Archive) -> None:
-    """Remove the archives of other sources, and of the other form of the control plane."""
+def tag_of(reference: str) -> str:
+    return reference.rpartition(":")[2]
+
+
+def remove_others(archive: Archive, in_use: Collection[str] = ()) -> None:
+    """Remove the archives of other sources, and of the other form of the control plane.
+
+    Those of the images `in_use` stay.
+    """
+    kept_tags = {tag_of(reference) for reference in in_use}
     for pattern in ("clusterdns-*.tar", "daemons-*.tar"):
         for other in archive.path.parent.glob(pattern):
-            if other != archive.path:
+            if other != archive.path and other.stem.partition("-")[2] not in kept_tags:
                 other.unlink(missing_ok=True)
 
 

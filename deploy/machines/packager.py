@@ -52,6 +52,7 @@ class Packing:
         dns: Archive = self.common.daemons_image
         standard.build_basic(self.state.images)
         standard.build_dns(dns, ROOT)
+        standard.remove_others(dns)
         archives = [basic, dns]
         try:
             archives.append(substitutes.proxy_archive(self.state.images))

@@ -359,6 +359,7 @@ def run(state: Path, action: Callable[[], int]) -> int:
                 with contextlib.suppress(OSError):  # only the local registry needs it
                     _made_outside.append(accounts.new_socket())
                 _enter(holder)
+                linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)  # for `exit_with_caller`
                 os.environ[WHO] = str(outer)
                 code = _in_there(action)
             except OSError as error:
@@ -366,6 +367,12 @@ def run(state: Path, action: Callable[[], int]) -> int:
             finally:
                 os._exit(code)
         return _wait(pid)
+
+
+def exit_with_caller() -> None:
+    """Inside a rootless cluster, get SIGTERM when the process that the user has started is killed."""
+    if inside():
+        linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)
 
 
 def _in_there(action: Callable[[], int]) -> int:

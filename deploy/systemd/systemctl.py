@@ -17,8 +17,10 @@ from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any, NoReturn
 
+from deploy.access import code
 from deploy.access.control import Control, HostDown, Refused
 from deploy.plan.state import INIT_SOCKET
+from deploy.system.importcheck import BrokenCode
 from deploy.systemd import DIRECTORY, WANTS, is_name, journalctl, services, show
 from deploy.systemd.show import Service
 
@@ -60,7 +62,7 @@ def _states(control: Control) -> dict[str, dict[str, Any]]:
 
 def start(control: Control, name: str) -> None:
     """Start a service, unless it runs. One of the type `oneshot` has started when it has exited."""
-    control.call("start", unit=name)
+    code.start_from_disk(control, name)
     if _states(control)[name].get("type") == "oneshot":
         _wait_stopped(control, name)
         if _states(control)[name]["failed"]:
@@ -102,6 +104,8 @@ def _wait_stopped(control: Control, name: str) -> None:
 def restart(control: Control, name: str) -> None:
     """Stop a service if it runs, then start it. Those that require it restart too."""
     names = _with_dependents(control, name)
+    for restarted in names:
+        code.check_before_restart(control, restarted)
     if name in _states(control):
         stop(control, name)
     for each in names:
@@ -343,7 +347,7 @@ def main() -> int:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     try:
         return run(RetryingControl(socket.gethostname(), Path(INIT_SOCKET)), sys.argv[1:])
-    except (UsageError, HostDown, Refused, OSError, json.JSONDecodeError) as error:
+    except (UsageError, BrokenCode, HostDown, Refused, OSError, json.JSONDecodeError) as error:
         print(f"systemctl: {error}", file=sys.stderr)
         return 1
 

@@ -12,6 +12,7 @@ from deploy.system import statedir
 from deploy.topology import Topology
 from hardway.chaos import schema
 from hardway.cli import commandline, lookup
+from hardway.develop import daemons
 from hardway.drills import catalogue
 
 ASK = "__complete"  # `hardway __complete WORD...` prints what may stand for the last word
@@ -99,5 +100,9 @@ def _values(action: argparse.Action, line: commandline.Line) -> list[str]:
     if action.choices is not None:
         return [str(choice) for choice in action.choices]
     with contextlib.suppress(KeyError, ValueError, OSError):  # a wrong line gets no help here
-        return list(VALUES[action.dest](lookup.peek(line.shared), line))
+        topology = lookup.peek(line.shared)
+        values = list(VALUES[action.dest](topology, line))
+        if action.dest == "host" and line.path in (["restart"], ["debug"]):  # their host is optional
+            values += daemons.names(topology)
+        return values
     return []

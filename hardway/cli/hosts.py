@@ -1,4 +1,4 @@
-"""Commands for one host or one of its units: exec, shell, logs, kill, stop, start, restart."""
+"""Commands for one host or one of its units: exec, shell, logs, kill, stop, start."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from deploy import systemd
+from deploy.access.code import check_before_restart, start_from_disk
 from deploy.access.goals import tail
 from deploy.hosts import staticpods
 from deploy.machines import plan
@@ -26,7 +27,7 @@ ADMIN = f"{ETC}/admin.kubeconfig"
 
 
 def host_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("host")
+    parser.add_argument("host", help="such as controller-0 or worker-1")
 
 
 def exec_options(parser: argparse.ArgumentParser) -> None:
@@ -36,7 +37,7 @@ def exec_options(parser: argparse.ArgumentParser) -> None:
 
 def _unit_options(parser: argparse.ArgumentParser) -> None:
     host_options(parser)
-    parser.add_argument("unit")
+    parser.add_argument("unit", help="a daemon of that host, such as scheduler or kubelet")
 
 
 def kill_options(parser: argparse.ArgumentParser) -> None:
@@ -51,16 +52,13 @@ def stop_options(parser: argparse.ArgumentParser) -> None:
 
 def start_options(parser: argparse.ArgumentParser) -> None:
     _unit_options(parser)
-    _fresh(parser)
+    fresh_option(parser)
 
 
-def restart_options(parser: argparse.ArgumentParser) -> None:
-    stop_options(parser)
-    _fresh(parser)
-
-
-def _fresh(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--fresh", action="store_true", help="from the source on disk, in a new interpreter")
+def fresh_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--fresh", action="store_true", help="in a new interpreter, even if no source changed"
+    )
 
 
 # -- in a local cluster ------------------------------------------------------------------------------------
@@ -179,12 +177,9 @@ def stop(context: Context) -> int:
 
 def start(context: Context) -> int:
     staticpods.refuse(context.topology, context.host(), _local_unit(context))
-    context.control().call("start", unit=_local_unit(context), fresh=context.arguments.fresh)
+    check_before_restart(context.control(), _local_unit(context))
+    start_from_disk(context.control(), _local_unit(context), fresh=context.arguments.fresh)
     return 0
-
-
-def restart(context: Context) -> int:
-    return stop(context) or start(context)
 
 
 # -- on machines -------------------------------------------------------------------------------------------

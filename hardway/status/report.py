@@ -22,6 +22,7 @@ from deploy.gateway import urls
 from deploy.gateway.plan import router_host
 from deploy.plan.state import State
 from deploy.topology import API_PORT, ROUTER, Host, Topology
+from hardway.develop import outdated
 from pki import kubeconfig
 
 TIMEOUT = 3.0
@@ -171,10 +172,10 @@ class Inspector:
             rows.append((node["metadata"]["name"], ",".join(state), node.get("spec", {}).get("podCIDR", "-")))
         return rows
 
-    def pods(self, api: Api) -> list[Row]:
+    def pods(self, pods: Iterable[o.Object]) -> list[Row]:
         """The number of pods by namespace and phase."""
         counts: dict[tuple[str, str], int] = {}
-        for pod in api.get("/api/v1/pods")["items"]:
+        for pod in pods:
             key = (pod["metadata"]["namespace"], pod.get("status", {}).get("phase", "Unknown"))
             counts[key] = counts.get(key, 0) + 1
         return [(namespace, phase, str(count)) for (namespace, phase), count in sorted(counts.items())]
@@ -193,6 +194,7 @@ class Inspector:
             self._add_control_plane(report)
             self._add_forwards(report)
         if report.is_up:
+            report.problems += outdated.of_units(self.topology, self.state)
             report.problems += pressure.found(self.state.cgroup, is_troubled=report.state != "healthy")
         return report
 
@@ -209,7 +211,9 @@ class Inspector:
         add, api = report.sections.append, Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
         try:
             add(Section("nodes", ("NODE", "STATE", "PODS' RANGE"), self.nodes(api)))
-            add(Section("pods", ("NAMESPACE", "PODS", "COUNT"), self.pods(api)))
+            pods = api.get("/api/v1/pods")["items"]
+            add(Section("pods", ("NAMESPACE", "PODS", "COUNT"), self.pods(pods)))
+            report.problems += outdated.of_pods(pods, self.state)
             parts = leftout.find(self.topology, self.state, api)
             if rows := [(each.title, each.cause, each.state) for each in parts]:
                 add(Section("leftOut", ("LEFT OUT", "BY", "STATE"), rows))

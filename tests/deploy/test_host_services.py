@@ -14,7 +14,7 @@ import pytest
 
 from deploy import systemd
 from deploy.access.control import Refused
-from deploy.hosts import files, programs, supervisor
+from deploy.hosts import files, launch, programs
 from deploy.hosts.edits import Edits
 from deploy.plan.units import Unit, units_for
 from deploy.systemd import journalctl, services, systemctl
@@ -202,7 +202,7 @@ def test_commands_before_the_start_run_until_one_fails(
     commands = ("-/bin/false", "/bin/echo ${HOST}", "/bin/sh -c 'exit 7'", "/bin/echo never")
     drop_in(base, "kubelet", "\n".join(f"ExecStartPre={each}" for each in commands))
     run(host, "daemon-reload")
-    assert supervisor.run_before(host.units["kubelet"]) == 7
+    assert launch.run_before(host.units["kubelet"]) == 7
     assert capfd.readouterr().out == "h\n"
 
 

@@ -1,0 +1,142 @@
+"""How a child of the supervisor becomes a unit, and which code it then runs.
+
+The supervisor has the daemons in memory as `up` imported them, so a fork starts in milliseconds. A fork is
+right only while the sources on disk are the same. After any edit, a unit starts in a new interpreter.
+"""
+
+from __future__ import annotations
+
+import gc
+import importlib
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from typing import Any, NoReturn
+
+from componentbase import linux, metrics
+from deploy import ROOT, systemd
+from deploy.plan.units import Unit
+from deploy.system import proctitle, sources
+from deploy.systemd import unitfile
+
+
+def as_package(unit: Unit) -> Unit | None:
+    """The unit with its `package`, also if a service file starts it by `python -m`, as in the labs.
+
+    None if it runs another program, or sources from another place.
+    """
+    if "PYTHONPATH" in unit.environment:
+        return None
+    if unit.package is not None:
+        return unit
+    words = (str(unit.program), *unit.arguments)
+    length = len(unitfile.PYTHON)
+    if words[:length] != unitfile.PYTHON or len(words) == length:
+        return None
+    package, *arguments = words[length:]
+    if not ROOT.joinpath(*package.split("."), "app.py").exists():
+        return None
+    return replace(unit, program=None, package=package, arguments=tuple(arguments))
+
+
+class CodeVersions:
+    """The sources with which each unit of a host has started."""
+
+    def __init__(self) -> None:
+        self._in_memory = sources.at_import()
+        self._on_disk = self._in_memory
+        self._of_unit: dict[str, sources.Snapshot] = {}
+
+    def read_disk(self) -> None:
+        """Look for edits. Units that start from now on get them."""
+        before = self._on_disk
+        self._on_disk = sources.take_snapshot(earlier=before)
+        sources.drop_stale_bytecode(sources.changed_files(before, self._on_disk))
+
+    def note_start(self, name: str) -> None:
+        self._of_unit[name] = self._on_disk
+
+    def is_in_memory(self, name: str) -> bool:
+        """True if a fork would run the sources that were noted for this unit."""
+        noted = self._of_unit.get(name, self._in_memory)
+        return noted is self._in_memory or not sources.changed_files(self._in_memory, noted)
+
+    def to_json(self, units: Iterable[Unit], running: Collection[str]) -> dict[str, Any]:
+        """The response to the command `code` (`deploy.access.code`)."""
+        packages = {unit.name: unit.package for unit in map(as_package, units) if unit is not None}
+        changed = {
+            name: sources.changed_files(snapshot, self._on_disk)
+            for name, snapshot in self._of_unit.items()
+            if name in packages and name in running
+        }
+        edited = sources.changed_files(self._in_memory, self._on_disk)
+        return {"root": str(ROOT), "edited": edited, "packages": packages, "changed": changed}
+
+
+def can_fork(unit: Unit) -> bool:
+    """A fork cannot take up the variables that the loader and the interpreter read at their start."""
+    has_own_start = any(variable.startswith(("LD_", "PYTHON")) for variable in unit.environment)
+    return unit.package is not None and not has_own_start
+
+
+def run(unit: Unit, *, as_fork: bool) -> int:
+    """Run the unit in this process, and return its exit code."""
+    if code := run_before(unit):
+        return code
+    os.environ["PYTHONBREAKPOINT"] = "0"  # without a terminal, a forgotten `breakpoint()` would raise
+    if not as_fork:
+        execute(unit)
+    os.environ.update(unit.environment)
+    gc.enable()
+    return run_warm(unit)
+
+
+def run_warm(unit: Unit) -> int:
+    """Call the daemon's `main` in this (forked) process, as its own command line would."""
+    sys.argv = [f"python -m {unit.package}", *unit.argv]
+    proctitle.show([systemd.REAL_NAMES.get(unit.name, unit.name), *unit.argv])
+    module = importlib.import_module(f"{unit.package}.app")
+    metrics.keep_own(str(unit.package))
+    result = module.main(list(unit.argv))
+    return int(result or 0)
+
+
+def execute(unit: Unit) -> NoReturn:
+    """Replace this process with the unit's program.
+
+    A unit with a package runs in a new interpreter, from the source on disk.
+    """
+    environment = {**os.environ, **unit.environment}
+    if unit.program is None:
+        name = systemd.REAL_NAMES.get(unit.name, unit.name)
+        argv = [sys.executable, "-m", proctitle.__name__, name, str(unit.package), *unit.argv]
+    else:
+        argv = [unit.program, *unit.argv]
+    if unit.program is None or unit.wrap:
+        # The source tree need not be installed, so the new interpreter gets this one's search path.
+        environment["PYTHONPATH"] = os.pathsep.join(
+            filter(None, [unit.environment.get("PYTHONPATH"), *sys.path])
+        )
+    argv = [*unit.wrap, *argv]
+    try:
+        os.execvpe(argv[0], argv, environment)
+    except OSError as error:
+        print(f"cannot run {argv[0]}: {error.strerror}", file=sys.stderr)
+        sys.exit(127)  # as a shell does
+
+
+def run_before(unit: Unit) -> int:
+    """Run the commands of ExecStartPre=. Returns the exit code of the first that stops the start, or 0."""
+    for program, *arguments in unit.rules.before:
+        code = subprocess.call(
+            [unitfile.ENV, program.removeprefix("-"), *arguments],
+            env={**os.environ, **unit.environment},
+            preexec_fn=lambda: linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL),
+        )
+        if code and not program.startswith("-"):
+            print(f"ExecStartPre={program} has failed", file=sys.stderr)
+            return max(code, 1)
+    return 0

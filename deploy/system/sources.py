@@ -1,0 +1,153 @@
+"""Which of our source files have changed, and which daemons that concerns.
+
+A snapshot has a checksum of each file. So a file that was only touched, or edited and put back, has not
+changed. Files are named by their path below the root of the sources, such as `scheduler/app.py`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib.util
+import os
+import re
+import zlib
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path, PurePath
+from typing import NamedTuple
+
+from deploy import ROOT
+
+SUFFIXES = (".py", ".html", ".js", ".css", ".json", ".txt")  # code, and the data that it reads
+NOT_PRODUCT = ("tests", "bench")
+# Imports are found without a parser, which would take seconds and fail on a file that is being edited.
+PLAIN_IMPORT = re.compile(r"^[ \t]*import ([\w., ]+)", re.MULTILINE)
+FROM_IMPORT = re.compile(r"^[ \t]*from ([\w.]+) import (\([^)]*|.*)", re.MULTILINE)
+
+
+class Version(NamedTuple):
+    """The content of one file. While its `stamp` stays, the file need not be read again."""
+
+    stamp: tuple[int, int]  # the time of the last change, and the size
+    checksum: int
+
+
+Snapshot = Mapping[str, Version]
+
+
+def packages(root: Path) -> list[Path]:
+    """The folders of the product's packages."""
+    folders = [marker.parent for marker in root.glob("*/__init__.py")]
+    return [folder for folder in folders if folder.name not in NOT_PRODUCT]
+
+
+def _source_files(folder: str | Path) -> Iterator[os.DirEntry[str]]:
+    with contextlib.suppress(OSError), os.scandir(folder) as entries:
+        for entry in entries:
+            if entry.name.startswith(".") or entry.name == "__pycache__":  # editors keep locks in `.#x.py`
+                continue
+            if entry.is_dir(follow_symlinks=False):
+                yield from _source_files(entry.path)
+            elif entry.name.endswith(SUFFIXES):
+                yield entry
+
+
+def take_snapshot(root: Path = ROOT, earlier: Snapshot | None = None) -> Snapshot:
+    """The sources as they are now. With an `earlier` snapshot, only files written since then are read."""
+    snapshot = {}
+    for package in packages(root):
+        for entry in _source_files(package):
+            name = entry.path.removeprefix(f"{root}/")
+            version = earlier.get(name) if earlier else None
+            with contextlib.suppress(OSError):  # an editor is just replacing it
+                stamp = (entry.stat().st_ctime_ns, entry.stat().st_size)
+                if version is None or version.stamp != stamp:
+                    version = Version(stamp, zlib.crc32(Path(entry.path).read_bytes()))
+                snapshot[name] = version
+    return snapshot
+
+
+@functools.cache
+def at_import() -> Snapshot:
+    """The sources that this process and its forks run. The first call comes before daemons are imported."""
+    return take_snapshot()
+
+
+def changed_files(old: Snapshot, new: Snapshot) -> list[str]:
+    """The files that were added, removed or edited. Pure."""
+    edited = {name for name in old.keys() & new.keys() if old[name].checksum != new[name].checksum}
+    added_or_removed = old.keys() ^ new.keys()
+    return sorted(edited | added_or_removed)
+
+
+def drop_stale_bytecode(names: Iterable[str], root: Path = ROOT) -> None:
+    """Remove cached bytecode that is older than its source.
+
+    Python compares only the size and whole seconds, so it would miss the second of two quick saves.
+    """
+    for name in names:
+        source = root / name
+        cache = Path(importlib.util.cache_from_source(source))
+        with contextlib.suppress(OSError):
+            if source.suffix == ".py" and cache.stat().st_mtime_ns < source.stat().st_mtime_ns:
+                cache.unlink()
+
+
+def module_of(name: str) -> str:
+    """The module in a Python file. Pure."""
+    return name.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+
+
+def imports_in(text: str, package: str) -> Iterator[str]:
+    """All names that a module of `package` imports, also inside functions. Not all are modules. Pure."""
+    for listed in PLAIN_IMPORT.findall(text):
+        yield from re.findall(r"[\w.]+", listed)
+    for origin, listed in FROM_IMPORT.findall(text):
+        with contextlib.suppress(ImportError):  # it has too many dots
+            module = importlib.util.resolve_name(origin, package)
+            yield module
+            yield from (f"{module}.{name}" for name in re.findall(r"\w+", listed))
+
+
+class ImportGraph:
+    """The imports between our modules. Each file is read once, when it is first needed."""
+
+    def __init__(self, root: Path = ROOT) -> None:
+        self._root = root
+        self._imports: dict[str, set[str]] = {}
+
+    def used_by(self, package: str, names: Iterable[str]) -> list[str]:
+        """Those of the files that the daemon in `package` imports, or that are data beside its modules."""
+        names = list(names)
+        if not names:
+            return []
+        modules = self._reachable_from(f"{package}.__main__")
+        return [name for name in names if self._owner_of(name) in modules]
+
+    def _owner_of(self, name: str) -> str:
+        if name.endswith(".py"):
+            return module_of(name)
+        for folder in PurePath(name).parents:
+            if (self._root / folder / "__init__.py").exists():
+                return ".".join(folder.parts)
+        return name
+
+    def _reachable_from(self, first: str) -> set[str]:
+        reached: set[str] = set()
+        pending = {first}
+        while pending:
+            module = pending.pop()
+            reached.add(module)
+            if module not in self._imports:
+                self._imports[module] = self._read_imports(module)
+            pending |= self._imports[module] - reached
+        return reached
+
+    def _read_imports(self, module: str) -> set[str]:
+        path = module.replace(".", "/")
+        parent = module.rpartition(".")[0]
+        imported = {parent} if parent else set()
+        for name, package in ((f"{path}.py", parent), (f"{path}/__init__.py", module)):
+            with contextlib.suppress(OSError):  # it is a library, a name inside a module, or removed
+                imported.update(imports_in((self._root / name).read_text(errors="replace"), package))
+        return imported

@@ -1,0 +1,47 @@
+"""Commands for those who change the code: restart and debug."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+
+from deploy.bringup.plan import Plan
+from deploy.system import rootless
+from hardway.cli import hosts
+from hardway.cli.context import Context
+from hardway.develop.restart import Restart
+
+
+def restart_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("host", nargs="?", help="only on this host (default: on all, one after another)")
+    parser.add_argument("unit", help="the daemon, such as scheduler, kubelet or clusterdns")
+    parser.add_argument("--watch", action="store_true", help="restart again whenever its code is saved")
+    parser.add_argument("--signal", default="TERM", help="the signal that stops it (%(default)s)")
+    hosts.fresh_option(parser)
+
+
+def restart(context: Context) -> int:
+    arguments = context.arguments
+    work = Restart(
+        Plan(context.topology, context.state),
+        arguments.unit,
+        host=context.host() if arguments.host else None,
+        stop_signal=hosts.signal_number(arguments.signal),
+        fresh=arguments.fresh,
+    )
+    if not arguments.watch:
+        work.run()
+        return 0
+    rootless.exit_with_caller()
+    with contextlib.suppress(KeyboardInterrupt):
+        work.watch()
+    return 0
+
+
+def restart_on_machines(context: Context) -> int:
+    if context.arguments.watch or not context.arguments.host:
+        raise ValueError(
+            "restart: machines have their own copy of the code, which `hardway up` replaces; "
+            "name a host and a unit, without --watch"
+        )
+    return hosts.systemctl(context)

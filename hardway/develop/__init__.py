@@ -1,0 +1,1 @@
+"""Changing a running cluster's code: restarts from the sources on disk, and debugging."""

@@ -1,0 +1,117 @@
+"""Finds a daemon by its name: as units, as static pods, or as the pods of an add-on."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from apimachinery.objects import Object
+from deploy import systemd
+from deploy.access.control import HostDown
+from deploy.bringup.plan import Plan
+from deploy.gateway.plan import router_host
+from deploy.hosts import staticpods
+from deploy.images import standard
+from deploy.plan.units import Unit, unit_names
+from deploy.systemd import services
+from deploy.topology import Host, Topology
+
+NAMESPACE = "kube-system"
+_REPOSITORIES = "|".join(map(re.escape, (standard.DNS_REPOSITORY, standard.DAEMONS_REPOSITORY)))
+OUR_IMAGE = re.compile(rf"(?:{_REPOSITORIES}):[0-9a-f]{{12}}")
+
+
+@dataclass(frozen=True)
+class AddOnDaemon:
+    """A daemon that an add-on runs. An object of `kind`, with the daemon's name, describes its pods."""
+
+    package: str
+    addon: str
+    kind: str = "Deployment"
+
+
+IN_ADDONS: Mapping[str, AddOnDaemon] = {
+    "clusterdns": AddOnDaemon("clusterdns", "20-cluster-dns"),
+    "local-path-provisioner": AddOnDaemon("controllers.localpath", "30-local-path"),
+    "webui": AddOnDaemon("hardway.webui", "40-webui"),
+    "ingress": AddOnDaemon("controllers.ingress", "50-ingress", "PodTemplate"),
+}
+
+
+@dataclass(frozen=True)
+class Instance:
+    """A daemon on one host: a unit of its supervisor, or a static pod of its kubelet."""
+
+    host: Host
+    name: str
+    is_static_pod: bool = False
+    is_stopped: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.name} on {self.host.name}"
+
+
+def names(topology: Topology) -> list[str]:
+    """The daemons that a cluster has by its topology."""
+    known = {"gateway", *IN_ADDONS}
+    for host in topology.hosts:
+        known.update(unit_names(topology, host), staticpods.names(topology, host))
+    return sorted(known)
+
+
+def package_in_pod(name: str) -> str:
+    """The package of an add-on's daemon, or of a static pod."""
+    if name in IN_ADDONS:
+        return IN_ADDONS[name].package
+    return standard.DAEMONS_PROGRAMS[staticpods.COMPONENTS[name].name]
+
+
+def daemon_in(pod: Object) -> str | None:
+    """The daemon of ours after which a pod is named. Pure."""
+    if pod["metadata"]["namespace"] != NAMESPACE:
+        return None
+    for name in (*IN_ADDONS, *staticpods.COMPONENTS):
+        if pod["metadata"]["name"].startswith(f"{systemd.REAL_NAMES.get(name, name)}-"):
+            return name
+    return None
+
+
+def on_host(plan: Plan, host: Host, given_name: str) -> Instance | None:
+    """The daemon with this name, ours or the real one's, if the host has it. Raises HostDown."""
+    folder = plan.state.host(host.name) / "systemd"
+    name = services.resolve(given_name, folder)
+    if name in staticpods.names(plan.topology, host):
+        manifest = plan.root(host) / staticpods.manifest_path(name).lstrip("/")
+        return Instance(host, name, is_static_pod=True, is_stopped=not manifest.exists())
+    units = plan.control(host).call("status")["units"]
+    if name not in units:
+        return None
+    return Instance(host, name, is_stopped=units[name]["state"] == "stopped")
+
+
+def find(plan: Plan, name: str, only: Host | None = None) -> list[Instance]:
+    """The instances of a daemon on all hosts that are up, or `only` on one. Raises ValueError, HostDown."""
+    if only is not None:
+        instance = on_host(plan, only, name)
+        if instance is None:
+            units = [*plan.control(only).call("status")["units"], *staticpods.names(plan.topology, only)]
+            raise ValueError(f"{only.name}: no unit {name!r} (there are {', '.join(units) or 'none'})")
+        return [instance]
+    if not plan.state.router_netns.exists():
+        raise ValueError("the cluster is not up")
+    instances = []
+    for host in (*plan.topology.hosts, router_host(plan.topology)):
+        with contextlib.suppress(HostDown):
+            if instance := on_host(plan, host, name):
+                instances.append(instance)
+    if not instances:
+        known = ", ".join(names(plan.topology))
+        raise ValueError(f"no host that is up has a daemon {name!r} (the cluster has {known})")
+    return instances
+
+
+def describe(plan: Plan, instance: Instance) -> Unit:
+    """The command line with which a unit runs. Raises HostDown, Refused."""
+    return Unit.from_json(plan.control(instance.host).call("describe", unit=instance.name)["unit"])

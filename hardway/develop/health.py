@@ -1,0 +1,83 @@
+"""Waits until a daemon that has just started works."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from componentbase import wellknown
+from deploy.access import probes
+from deploy.access.goals import Goal, last_lines, pursue
+from deploy.bringup.plan import Plan
+from deploy.plan.units import METRICS_PORT
+from hardway.develop.daemons import Instance
+
+TIMEOUT = 120.0
+WITHOUT_CHECK = 2.0  # seconds that a unit without a health check must survive
+
+
+class NotWorking(ValueError):
+    """A daemon has started, and does not work. The message has the end of its log."""
+
+
+class Check(NamedTuple):
+    """The health endpoint of a daemon, unless its flags move it."""
+
+    port: int
+    path: str
+    has_tls: bool = True
+
+
+CHECKS: Mapping[str, Check] = {
+    "etcdlite": Check(wellknown.ETCD_METRICS_PORT, "/health", has_tls=False),
+    "apiserver": Check(wellknown.API_PORT, "/readyz"),
+    "controllers": Check(wellknown.CONTROLLER_MANAGER_PORT, "/healthz"),
+    "scheduler": Check(wellknown.SCHEDULER_PORT, "/healthz"),
+    "cloudcontroller": Check(wellknown.CLOUD_CONTROLLER_PORT, "/healthz"),
+    "metricsserver": Check(METRICS_PORT, "/livez"),
+    "kubelet": Check(wellknown.KUBELET_HEALTH_PORT, "/healthz", has_tls=False),
+    "kubeproxy": Check(wellknown.PROXY_HEALTH_PORT, "/livez", has_tls=False),
+}
+
+
+def wait_for(what: str, probe: Callable[[], str | None], log: Path | None = None) -> None:
+    """Call `probe` until it no longer names a problem. Raises NotWorking."""
+    if missed := pursue([Goal(what, probe)], timeout=TIMEOUT, on_reached=lambda goal: None):
+        end_of_log = last_lines(log) if log else ""
+        raise NotWorking(f"{what}, after {TIMEOUT:.0f} s: {missed[0].lacking}{end_of_log}")
+
+
+def check_lacking(plan: Plan, instance: Instance, argv: Sequence[str]) -> str | None:
+    """The problem that a daemon's health endpoint shows, or None. Raises HostDown."""
+    check = CHECKS[instance.name]
+    network = f"/proc/{plan.control(instance.host).pid()}/ns/net"
+    flags = dict(word.split("=", 1) for word in argv if "=" in word)
+    port = int(flags.get("--secure-port") or flags.get("--healthz-port") or check.port)
+    if port == 0:  # the endpoint is switched off
+        return None
+    if not check.has_tls:
+        return probes.lacking(network, "127.0.0.1", port, check.path)
+    # Most daemons sign their own certificate. So a kubelet's probes do not verify it either.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    if instance.name == "apiserver":  # it may refuse anonymous requests
+        context.load_cert_chain(plan.inventory.path("admin.pem"), plan.inventory.path("admin-key.pem"))
+    return probes.lacking(network, flags.get("--bind-address", "127.0.0.1"), port, check.path, context)
+
+
+def wait_for_unit(plan: Plan, instance: Instance, argv: Sequence[str]) -> None:
+    """Wait until a unit works. Raises NotWorking at once if it exits, and HostDown."""
+    log = plan.state.log(instance.host.name, instance.name)
+
+    def lacking() -> str | None:
+        life = plan.control(instance.host).call("status")["units"][instance.name]
+        if life["failures"] or life["failed"]:
+            raise NotWorking(f"{instance} has exited ({life['last_exit']}){last_lines(log)}")
+        if instance.name in CHECKS:
+            return check_lacking(plan, instance, argv)
+        return None if life["seconds"] >= WITHOUT_CHECK else f"it is {life['state']}"
+
+    wait_for(str(instance), lacking, log)

@@ -1,0 +1,164 @@
+"""`hardway restart`: replaces the instances of a daemon by ones that run the code on disk.
+
+Nothing is stopped until the code is known to import. Then one instance after another restarts, and must work
+before the next is touched. So etcd keeps its quorum, and code that fails at its start costs one instance.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from deploy import ROOT
+from deploy.access import code
+from deploy.access.api import APIError, Unreachable
+from deploy.access.control import HostDown, Refused
+from deploy.access.goals import Reporter
+from deploy.bringup.plan import Plan
+from deploy.images.nodes import Silent
+from deploy.images.python import PackingError
+from deploy.plan.state import Busy
+from deploy.system import sources
+from deploy.topology import Host
+from hardway.develop import daemons, health
+from hardway.develop.daemons import IN_ADDONS, Instance
+from hardway.develop.outdated import summarize
+from hardway.develop.pods import PodRestart
+
+WATCH_INTERVAL = 0.2
+FAILURES = (ValueError, OSError, HostDown, Refused, Unreachable, APIError, Busy)
+
+
+@contextlib.contextmanager
+def _uninterrupted() -> Iterator[None]:
+    """Delay Ctrl-C until the end of the block, so that it leaves no unit stopped."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+@dataclass(frozen=True)
+class Restart:
+    """The restart of a daemon on one `host`, or on all. Its methods raise FAILURES."""
+
+    plan: Plan
+    name: str
+    host: Host | None = None
+    stop_signal: int = signal.SIGTERM
+    fresh: bool = False
+
+    @property
+    def _is_addon(self) -> bool:
+        return self.host is None and self.name in IN_ADDONS
+
+    def run(self) -> None:
+        report = Reporter()
+        if self._is_addon:
+            with self._new_image(self.name, report) as restart:
+                report.step(f"{self.name}: restarted (pods: {restart.roll_out_addon()})")
+            return
+        instances = self._instances(report)
+        if not instances[0].is_static_pod:
+            self._restart_units(instances, report)
+            return
+        with self._new_image(instances[0].name, report) as restart:
+            for instance in instances:
+                restart.replace_static_pod(instance)
+                report.step(f"{instance}: restarted")
+
+    def _instances(self, report: Reporter) -> list[Instance]:
+        """The instances to restart. A unit that someone has stopped starts only if its host is named."""
+        instances = []
+        for instance in daemons.find(self.plan, self.name, self.host):
+            if instance.is_stopped and (self.host is None or instance.is_static_pod):
+                report.step(f"{instance}: is stopped, and stays so")
+            else:
+                instances.append(instance)
+        if not instances:
+            raise ValueError(f"{self.name}: nothing runs that could be restarted")
+        return instances
+
+    def _restart_units(self, instances: Sequence[Instance], report: Reporter) -> None:
+        code.check_before_restart(self.plan.control(instances[0].host), instances[0].name)
+        for instance in instances:
+            control = self.plan.control(instance.host)
+            with _uninterrupted():
+                control.stop(instance.name, self.stop_signal)
+                code.start_from_disk(control, instance.name, fresh=self.fresh)
+            if self.host is None:  # one unit alone returns at once, as with systemctl
+                health.wait_for_unit(self.plan, instance, self._arguments_of(instance))
+                report.step(f"{instance}: restarted")
+
+    def _arguments_of(self, instance: Instance) -> Sequence[str]:
+        try:
+            return daemons.describe(self.plan, instance).argv
+        except Refused:  # an earlier version has started the host
+            planned = {unit.name: unit.argv for unit in self.plan.units(instance.host)}
+            return planned.get(instance.name, ())
+
+    @contextlib.contextmanager
+    def _new_image(self, name: str, report: Reporter) -> Iterator[PodRestart]:
+        if not self.plan.state.router_netns.exists():
+            raise ValueError("the cluster is not up")
+        if self.stop_signal != signal.SIGTERM:
+            raise ValueError(f"--signal: {name} runs in pods, which their kubelet stops")
+        with self.plan.state.lock(), contextlib.closing(PodRestart(self.plan, name)) as restart:
+            try:
+                restart.deliver_image()
+                report.step("the nodes have an image of the code on disk")
+                yield restart
+                restart.remove_unused_images()
+            except (PackingError, Silent) as error:
+                raise ValueError(f"the image of {name}: {error}") from error
+
+    def watch(self) -> None:
+        """Restart now, and whenever a file of the daemon is saved. A failure waits for the next save."""
+        package, root = self._sources()
+        snapshot = sources.take_snapshot(root)
+        while True:
+            try:
+                self.run()
+            except FAILURES as error:
+                print(error, *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr, flush=True)
+            print(f"Watching the code of {self.name}. Ctrl-C ends this.", flush=True)
+            snapshot, files = wait_for_save(package, root, snapshot)
+            print(f"\n{summarize(files)} changed", flush=True)
+
+    def _sources(self) -> tuple[str, Path]:
+        """The daemon's package, and the folder that has it."""
+        if self._is_addon:
+            return daemons.package_in_pod(self.name), ROOT
+        instance = daemons.find(self.plan, self.name, self.host)[0]
+        if instance.is_static_pod:
+            return daemons.package_in_pod(instance.name), ROOT
+        host_code = code.ask(self.plan.control(instance.host))
+        if host_code is None or instance.name not in host_code.packages:
+            raise ValueError(f"--watch: {instance} does not run the Python sources of this version")
+        return host_code.packages[instance.name], host_code.root
+
+
+def wait_for_save(
+    package: str, root: Path, handled: sources.Snapshot, sleep: Callable[[float], None] = time.sleep
+) -> tuple[sources.Snapshot, list[str]]:
+    """Wait until files of a daemon differ from the snapshot `handled`. Returns a new one, and the files.
+
+    It polls, because the folders that virtual machines share with an editor often send no notifications.
+    """
+    latest = handled
+    while True:
+        sleep(WATCH_INTERVAL)
+        previous = latest
+        latest = sources.take_snapshot(root, previous)
+        if latest != previous:  # an editor or git may still be writing
+            continue
+        files = sources.ImportGraph(root).used_by(package, sources.changed_files(handled, latest))
+        if files:
+            return latest, files
+        handled = latest
