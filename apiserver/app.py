@@ -261,7 +261,7 @@ class Server:
                 raise RuntimeError("the first list of etcd is not complete")
 
         def all_readable() -> None:
-            if found := self.cacher.unreadable():
+            if found := self.cacher.count_unreadable():
                 counts = ", ".join(f"{count} of {resource}" for resource, count in sorted(found.items()))
                 raise RuntimeError(f"stored objects cannot be decrypted or decoded: {counts}")
 
@@ -384,7 +384,7 @@ class Server:
 
     def _forget(self, revision: int) -> None:
         """Remove old events from the caches, and give their memory back to the system."""
-        self.cacher.forget(revision)
+        self.cacher.forget_events_up_to(revision)
         linux.release_free_memory()
 
     @contextlib.asynccontextmanager

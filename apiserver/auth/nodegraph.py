@@ -48,12 +48,12 @@ class _Index:
         self._targets: dict[Ref, Counter[Ref]] = {}
 
     def targets(self, source: Ref) -> Collection[Ref]:
-        if self._follower.behind:
+        if self._follower.is_behind:
             self._catch_up()
         return self._targets.get(source, ())
 
     def _catch_up(self) -> None:
-        events = self._follower.news()
+        events = self._follower.take_new_events()
         if events is None:
             self._edges, self._targets = {}, {}
             for entry in self._follower.cache.scan():

@@ -118,12 +118,12 @@ class RBAC:
     @property
     def index(self) -> Index:
         """The current index."""
-        if not self._whole or any(follower.behind for follower in self._followers):
+        if not self._whole or any(follower.is_behind for follower in self._followers):
             self._catch_up()
         return self._index
 
     def _catch_up(self) -> None:
-        news = [follower.news() for follower in self._followers]
+        news = [follower.take_new_events() for follower in self._followers]
         whole, self._whole = self._whole, False
         if None in news or not whole:
             self._build()

@@ -18,8 +18,9 @@ from apimachinery.scheme import Kind
 from apiserver.registry import storageerrors
 from apiserver.request.options import ListOptions, parse_version
 from apiserver.storage import continuation
-from apiserver.storage.cacher import Cacher, decode_converted, make_entry
+from apiserver.storage.cacher import Cacher
 from apiserver.storage.continuation import Continuation
+from apiserver.storage.entries import decode_converted, make_entry
 from apiserver.storage.interface import PREFIX, Compacted, StorageError, Store, Stored
 from apiserver.storage.watchcache import NODE, Entry, ResourceCache
 from componentbase.pacing import paced
@@ -101,7 +102,7 @@ class Reader:
         """Wait until the cache has reached `version`. "" is the most recent revision of etcd."""
         if version == "":
             try:
-                wanted = await self._cacher.confirm()
+                wanted = await self._cacher.revisions.fetch_current()
             except StorageError as error:
                 raise storageerrors.as_status(error) from error
         else:
@@ -141,7 +142,7 @@ class Reader:
             entry = cache.get(relative_key(kind, at, name))
             found: Iterable[Entry] = [entry] if entry else []
         elif node := selectors.parse_field_selector(options.field_selector).exact(NODE):
-            found = cache.on_node(node, prefix, prefix + start)
+            found = cache.scan_node(node, prefix, prefix + start)
         else:
             found = cache.scan(prefix, prefix + start if start else "")
         return [*islice(filter(accepts, found) if accepts else found, most)]
@@ -158,7 +159,7 @@ class Reader:
             return await self._at(kind, namespace, options, accepts, int(options.resource_version))
         await self.reach(options.resource_version)
         limit = 0 if options.resource_version == "0" else options.limit
-        revision = self._cacher.shown_by(await self.settled(kind))
+        revision = self._cacher.revision_of(await self.settled(kind))
         return self._from_cache(kind, namespace, options, limit, "", revision)
 
     async def _go_on(
@@ -171,7 +172,7 @@ class Reader:
     ) -> Listing:
         if token.revision == continuation.INCONSISTENT:
             await self.reach("")
-            revision = self._cacher.shown_by(await self.settled(kind))
+            revision = self._cacher.revision_of(await self.settled(kind))
             return self._from_cache(kind, namespace, options, options.limit, token.start, revision)
         if self._shows(kind, token.revision):
             await self._check_history(kind, token)
@@ -182,7 +183,7 @@ class Reader:
     def _shows(self, kind: Kind, revision: int) -> bool:
         """True if the cache has the objects of a kind as they were at `revision`."""
         cache = self._cacher.of(kind)
-        return cache.latest <= revision <= self._cacher.shown_by(cache)
+        return cache.latest <= revision <= self._cacher.revision_of(cache)
 
     async def _check_history(self, kind: Kind, token: Continuation) -> None:
         """Raises 410 if etcd has compacted the token's revision, even if

@@ -29,7 +29,8 @@ from apiserver.registry.patching import clone
 from apiserver.registry.reading import Listing, Reader, relative_key, selector_filter, storage_key
 from apiserver.request.ids import new_uid
 from apiserver.request.options import DeleteOptions, ListOptions
-from apiserver.storage.cacher import Cacher, decode_converted, encode_converted
+from apiserver.storage.cacher import Cacher
+from apiserver.storage.entries import decode_converted, encode_converted
 from apiserver.storage.interface import KeyExists, RevisionMismatch, StorageError, Store
 from apiserver.storage.watchcache import Entry
 from componentbase import tasks

@@ -1,133 +1,202 @@
-"""Delivers the new events of a resource to the watches that keep up. Their tasks sleep meanwhile.
+"""Delivers each new event to the watches that it concerns, without waking their tasks.
 
-Watchers are indexed by a value that their selection demands, such as a node's name. So an event costs nothing
-for the watchers that it cannot concern.
+A cluster has thousands of watches, and most care for few events: each kubelet watches only its own pods. To
+wake every task for every event would cost more than the write itself. Two ideas avoid that:
+
+- A watcher that has sent everything goes to *sleep* at the `Dispatcher` of its resource, which then writes
+  new events straight to its connection. Only if that fails is the watcher woken, to read the log by itself.
+- Sleepers are indexed by their *topic*: one value that their selection demands, such as the name of a node.
+  An event costs nothing for the sleepers of other topics.
+
+Invariants:
+
+- Either its task or the dispatcher writes for a watcher, never both. So events stay in order.
+- All sleepers of a dispatcher have got the events before its position. One that leaves takes this position
+  along, so it misses no event and gets none twice.
+- A topic only rules events out. The watcher still applies its whole selection to the others.
+
+Upstream: `dispatchEvent` and `indexedWatchers` in `storage/cacher/cacher.go`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Container, Iterator
 from typing import Any, NamedTuple, Protocol
 
 from apimachinery import selectors
 from apiserver.request.options import ListOptions
 from apiserver.storage.watchcache import Entry, Event, ResourceCache
 
+NAME = "metadata.name"
+NAMESPACE = "metadata.namespace"
 
-class Source(NamedTuple):
-    """A field or a label of objects."""
+
+class Attribute(NamedTuple):
+    """A field or a label, by which objects can be selected."""
 
     name: str
     is_label: bool = False
 
     def value_in(self, entry: Entry) -> str:
-        return (entry.labels if self.is_label else entry.fields).get(self.name, "")
+        values = entry.labels if self.is_label else entry.fields
+        return values.get(self.name, "")
 
 
-Topic = tuple[Source, str]
-"""A value that every object in a watcher's selection has."""
-EVERYTHING: Topic = (Source(""), "")  # no object has a field without a name
-NAMESPACE = "metadata.namespace"
+class Topic(NamedTuple):
+    """A value that every object in a watcher's selection has, such as `spec.nodeName` = `worker-0`."""
+
+    attribute: Attribute
+    value: str
 
 
-def topic_of(namespace: str, options: ListOptions) -> Topic:
-    """The narrowest topic of a selection. Its selectors must be valid."""
+EVERYTHING = Topic(Attribute(""), "")
+"""The topic of all objects: none has a field without a name, so its value is always empty."""
+
+SharedChunks = dict[Any, Any]
+"""For one delivery. A sleeper leaves its encoded events here, for others with equal selection and format."""
+
+
+def choose_topic(namespace: str, options: ListOptions) -> Topic:
+    """The topic of a selection that is likely to have the fewest objects. Its selectors must be valid.
+
+    A name is best, then another field, then a label, then the namespace.
+    """
     fields = selectors.parse_field_selector(options.field_selector)
-    for name in ("metadata.name", *(each.field for each in fields.requirements if each.field != NAMESPACE)):
-        if (value := fields.exact(name)) is not None:
-            return Source(name), value
+    field_names = [requirement.field for requirement in fields.requirements if requirement.field != NAMESPACE]
+    for name in (NAME, *field_names):
+        value = fields.exact(name)
+        if value is not None:
+            return Topic(Attribute(name), value)
     for label in selectors.parse_label_selector(options.label_selector).requirements:
-        if label.operator == selectors.IN and len(label.values) == 1:
-            return Source(label.key, is_label=True), min(label.values)
-    if namespace := namespace or fields.exact(NAMESPACE) or "":
-        return Source(NAMESPACE), namespace
+        if label.operator == selectors.IN and len(label.values) == 1:  # that is how `app=web` is parsed
+            (value,) = label.values
+            return Topic(Attribute(label.key, is_label=True), value)
+    only_namespace = namespace or fields.exact(NAMESPACE)
+    if only_namespace:
+        return Topic(Attribute(NAMESPACE), only_namespace)
     return EVERYTHING
 
 
 class Sleeper(Protocol):
-    """A watcher whose task sleeps."""
+    """What a dispatcher needs of a watcher (watch.py)."""
 
     topic: Topic
-    position: int  # in the log of the cache; the dispatcher sets it when the watcher leaves
-    wake: Callable[[], None]
+    position: int  # in the log of the cache; out of date during the sleep
 
-    def take(self, events: list[Event], shared: dict[Any, Any]) -> bool:
-        """Write the events to the client. False if the task must do it. Equal watchers share their bytes."""
+    def try_push_events(self, events: list[Event], shared: SharedChunks) -> bool:
+        """Write all these events to the client at once. If that is not possible, write none: False."""
+
+    def wake_task(self) -> None: ...
+
+
+SleepersByValue = dict[str, dict[Sleeper, None]]  # the inner dict is a set that keeps its order
 
 
 class Dispatcher:
-    """The sleeping watchers of one cache. They have all got the events up to the dispatcher's position."""
+    """The sleeping watchers of one resource."""
 
     def __init__(self, cache: ResourceCache) -> None:
         self._cache = cache
-        self._position, self._generation = cache.end, cache.generation
-        self._index: dict[Source, dict[str, dict[Sleeper, None]]] = {}
-        self._due = False
-        self.watchers = 0  # also those that are awake
-        self.close = cache.on_change(self._changed)
+        self._position = cache.end_position
+        self._generation = cache.generation
+        self._sleepers: dict[Attribute, SleepersByValue] = {}
+        self._delivery_is_scheduled = False
+        self.watcher_count = 0  # also of those that are awake
+        self.stop_listening = cache.on_change(self._schedule_delivery)
 
-    def join(self, watcher: Sleeper) -> None:
-        """Add a watcher that has got all events of the cache."""
-        self._deliver()
-        source, value = watcher.topic
-        self._index.setdefault(source, {}).setdefault(value, {})[watcher] = None
+    def add_sleeper(self, watcher: Sleeper) -> None:
+        """Take over a watcher that has got all events of the cache."""
+        # The others may still be due events that this one has read by itself. Bring them level first.
+        self._deliver_new_events()
+        by_value = self._sleepers.setdefault(watcher.topic.attribute, {})
+        group = by_value.setdefault(watcher.topic.value, {})
+        group[watcher] = None
 
-    def leave(self, watcher: Sleeper) -> None:
-        """Remove a watcher, unless it has left already."""
-        source, value = watcher.topic
-        groups = self._index.get(source, {})
-        if watcher in groups.get(value, ()):
-            watcher.position = self._position
-            del groups[value][watcher]
-            if not groups[value]:
-                del groups[value]
-            if not groups:
-                del self._index[source]
+    def remove_sleeper(self, watcher: Sleeper) -> None:
+        """Hand a watcher back to its task, and tell it where to go on. A second call changes nothing."""
+        attribute, value = watcher.topic
+        by_value = self._sleepers.get(attribute, {})
+        group = by_value.get(value, {})
+        if watcher not in group:
+            return
+        watcher.position = self._position
+        del group[watcher]
+        # Clients choose the topics, so empty ones must not pile up.
+        if not group:
+            del by_value[value]
+        if not by_value:
+            del self._sleepers[attribute]
 
-    def _changed(self) -> None:
-        """Deliver in the next turn of the loop, when all changes of a batch are applied."""
-        if self._index and not self._due:
-            self._due = True
-            asyncio.get_running_loop().call_soon(self._deliver)
+    def _schedule_delivery(self) -> None:
+        """Deliver in the next turn of the event loop. All changes of one batch then leave in one write."""
+        if self._sleepers and not self._delivery_is_scheduled:
+            self._delivery_is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._deliver_new_events)
 
-    def _deliver(self) -> None:
-        cache, self._due = self._cache, False
-        if self._index:
-            events = cache.since(self._position) if cache.generation == self._generation else None
-            for watcher in self._everyone() if events is None else self._dispatch(events):
-                self.leave(watcher)
-                watcher.wake()
-        self._position, self._generation = cache.end, cache.generation
+    def _deliver_new_events(self) -> None:
+        """Bring every sleeper to the end of the log, or wake it."""
+        self._delivery_is_scheduled = False
+        if self._sleepers:
+            # These leave before our position moves, so their tasks start with the events that they missed.
+            for watcher in self._push_to_sleepers():
+                self.remove_sleeper(watcher)
+                watcher.wake_task()
+        self._position = self._cache.end_position
+        self._generation = self._cache.generation
 
-    def _everyone(self) -> list[Sleeper]:
-        return [watcher for groups in self._index.values() for group in groups.values() for watcher in group]
+    def _push_to_sleepers(self) -> list[Sleeper]:
+        """Give each sleeper the new events of its topic. Returns the sleepers that did not get them."""
+        events = self._cache.events_since(self._position)
+        if events is None or self._cache.generation != self._generation:
+            return list(self._all_sleepers())  # the history has a gap, and their tasks will close the watches
+        left_behind = []
+        for attribute, by_value in self._sleepers.items():
+            for value, topic_events in _group_by_value(events, attribute, by_value).items():
+                shared: SharedChunks = {}
+                for watcher in by_value[value]:
+                    pushed = _push_without_raising(watcher, topic_events, shared)
+                    if not pushed:
+                        left_behind.append(watcher)
+        return left_behind
 
-    def _dispatch(self, events: list[Event]) -> list[Sleeper]:
-        """Give each watcher the events of its topic. Returns those that could not take them."""
-        refused = []
-        for source, groups in self._index.items():
-            concerned: dict[str, list[Event]] = {}
-            for event in events:
-                for value in {source.value_in(entry) for entry in (event.entry, event.previous) if entry}:
-                    if value in groups:
-                        concerned.setdefault(value, []).append(event)
-            for value, found in concerned.items():
-                shared: dict[Any, Any] = {}
-                refused += [watcher for watcher in groups[value] if not _takes(watcher, found, shared)]
-        return refused
+    def _all_sleepers(self) -> Iterator[Sleeper]:
+        for by_value in self._sleepers.values():
+            for group in by_value.values():
+                yield from group
 
 
-def _takes(watcher: Sleeper, events: list[Event], shared: dict[Any, Any]) -> bool:
+def _group_by_value(
+    events: list[Event], attribute: Attribute, watched: Container[str]
+) -> dict[str, list[Event]]:
+    """The events for each watched value of an attribute.
+
+    An event that changes the value belongs to two topics: the object leaves one and enters the other.
+    """
+    groups: dict[str, list[Event]] = {}
+    for event in events:
+        values = set()
+        if event.previous is not None:
+            values.add(attribute.value_in(event.previous))
+        if event.entry is not None:
+            values.add(attribute.value_in(event.entry))
+        for value in values:
+            if value in watched:
+                groups.setdefault(value, []).append(event)
+    return groups
+
+
+def _push_without_raising(watcher: Sleeper, events: list[Event], shared: SharedChunks) -> bool:
+    """The error of one watcher must not cost the others their events."""
     try:
-        return watcher.take(events, shared)
+        return watcher.try_push_events(events, shared)
     except Exception:
-        return False  # its task gets the same error, and exits
+        return False  # its task encodes the same events next, meets the same error, and reports it
 
 
 class Watches:
-    """All watches of the server, so that a shutdown can close them cleanly."""
+    """All watches of the server, and the dispatchers of the resources that have some."""
 
     def __init__(self) -> None:
         self.stopping = False
@@ -138,21 +207,24 @@ class Watches:
         return len(self._watchers)
 
     @contextlib.contextmanager
-    def following(self, cache: ResourceCache, watcher: Sleeper) -> Iterator[Dispatcher]:
-        """The dispatcher of a cache, for the time of one watch."""
-        dispatcher = self._dispatchers[cache] = self._dispatchers.get(cache) or Dispatcher(cache)
-        dispatcher.watchers += 1
+    def register(self, cache: ResourceCache, watcher: Sleeper) -> Iterator[Dispatcher]:
+        """Keep track of a watch while it runs, and give it the dispatcher of its cache."""
+        if cache not in self._dispatchers:
+            self._dispatchers[cache] = Dispatcher(cache)
+        dispatcher = self._dispatchers[cache]
+        dispatcher.watcher_count += 1
         self._watchers.add(watcher)
         try:
             yield dispatcher
         finally:
             self._watchers.discard(watcher)
-            dispatcher.watchers -= 1
-            if not dispatcher.watchers:
-                self._dispatchers.pop(cache).close()
+            dispatcher.watcher_count -= 1
+            if dispatcher.watcher_count == 0:  # or we would hold the cache of a deleted CRD for ever
+                dispatcher.stop_listening()
+                del self._dispatchers[cache]
 
     def stop(self) -> None:
-        """Close every watch after its pending events are sent."""
+        """At a shutdown, close every watch after its pending events. Its client resumes at another server."""
         self.stopping = True
         for watcher in self._watchers:
-            watcher.wake()
+            watcher.wake_task()

@@ -40,7 +40,7 @@ class Framer:
         key = (event_type, self.name)
         frame = event.frames.get(key)
         if frame is None:
-            frame = event.frames[key] = self.of_object(event_type, event.shown(event_type))
+            frame = event.frames[key] = self.of_object(event_type, event.object_for(event_type))
         return frame
 
     def of_entry(self, event_type: str, entry: Entry) -> bytes:

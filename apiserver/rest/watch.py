@@ -1,19 +1,26 @@
-"""A watch: the initial state if requested, then events from the cache's log and bookmarks, until the timeout.
+"""One watch request: a response that stays open, and tells every change of the selected objects.
 
-A watcher is a position in the log (see storage/watchcache.py) and has no queue. One that is behind gets its
-events in pieces, as fast as its client reads. If its position has left the log's window by then, the watch
-is closed and the client has to list again.
+A watcher has no queue. It is a position in the log of the watch cache (storage/watchcache.py), and reads on
+as fast as its client does. After the initial objects, if the client wants them, it moves between the states
+of `_State`. Nearly always it is CAUGHT_UP: its task sleeps, and the dispatcher (dispatch.py) writes for it.
 
-The task of a watch sleeps while its client keeps up. A `Dispatcher` (dispatch.py) then writes the new events.
+Invariants:
+
+- The client gets every selected change after its starting revision, once and in order. If that has become
+  impossible, the watch is closed; it never skips. The client tries to resume, gets "410 Gone", and lists.
+- A bookmark says "you have everything up to this revision". So it is sent only at the end of the log.
+- No watcher holds up other requests. It encodes a chunk of limited size and time, then lets them run.
+
+Upstream: `endpoints/handlers/watch.go` and `storage/cacher/cache_watcher.go`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import enum
 import random
 import time
 from collections.abc import AsyncIterator
-from typing import Any
 
 from apimachinery import errors
 from apimachinery.objects import Object
@@ -21,7 +28,7 @@ from apimachinery.scheme import Kind
 from apiserver.registry.reading import FRESH_TIMEOUT, Reader, selector_filter
 from apiserver.request.message import PIECE
 from apiserver.request.options import ListOptions, parse_version
-from apiserver.rest.dispatch import Dispatcher, Watches, topic_of
+from apiserver.rest.dispatch import Dispatcher, SharedChunks, Watches, choose_topic
 from apiserver.rest.frames import Framer
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import Entry, Event, ResourceCache
@@ -29,12 +36,22 @@ from componentbase.http.server import Push
 from componentbase.pacing import SLICE, paced
 
 BOOKMARK_SECONDS = 60.0
-MIN_TIMEOUT = 1800.0  # without a timeout, a watch is closed at a random time between this and twice this
+MIN_TIMEOUT = 1800.0  # a watch without a timeout lasts between this and twice this
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 
 
+class _State(enum.Enum):
+    """Where a running watch stands. If several apply, the first one counts."""
+
+    LOST = enum.auto()  # the log no longer has all events that the client needs
+    BEHIND = enum.auto()  # the log has events that the client has not got
+    ENDING = enum.auto()  # the time is over, or the server shuts down
+    BOOKMARK_DUE = enum.auto()
+    CAUGHT_UP = enum.auto()
+
+
 class Watcher:
-    """One watch request."""
+    """One watch request. `start` returns the body of its response."""
 
     def __init__(
         self,
@@ -48,143 +65,217 @@ class Watcher:
         watches: Watches,
         push: Push | None = None,
     ) -> None:
-        """`push` writes to the client without the task of the watch. None if that is not possible."""
+        """`push` writes to the connection without waiting, or refuses. A WebSocket has none."""
         self._kind = kind
         self._namespace = namespace if kind.namespaced else ""
-        self._push = push
         self._options = options
-        self._framer = framer
+        self._framer = framer  # encodes the next event in the format that the client asked for
         self._reader = reader
         self._cacher = cacher
         self._watches = watches
+        self._push = push
         self._accepts = selector_filter(kind, options, self._namespace)
         self._selection = (self._namespace, options.label_selector, options.field_selector)
         self._cache: ResourceCache = cacher.of(kind)
-        self._wake = asyncio.Event()
-        self._generation = 0
-        self._after = 0  # events up to this revision are left out
-        self.topic = topic_of(self._namespace, options)
-        self.position = 0
-        self.wake = self._wake.set
+        self._woken = asyncio.Event()
+        self._generation = 0  # that of the cache at the start
+        # The client knows all changes up to here. If it listed at another server, our cache may be behind.
+        self._start_revision = 0
+        self.topic = choose_topic(self._namespace, options)
+        self.position = 0  # of the next event to look at
+
+    # The start.
 
     async def start(self) -> AsyncIterator[bytes]:
-        """Wait for the state that the watch starts from (raises StatusError), then return the stream."""
-        options = self._options
-        wants_state = options.send_initial_events or (
-            options.send_initial_events is None and options.resource_version in ("", "0")
-        )
-        if wants_state or not options.resource_version:
-            await self._reader.reach(options.resource_version)
-            self._after = self._cacher.shown_by(await self._reader.settled(self._kind))
-        else:
-            self._after = parse_version(options.resource_version)  # list_options has validated it
-            await self._cacher.wait_for(self._after, FRESH_TIMEOUT)
-        self._reader.check_readable(self._kind, self._namespace, options)
-        cache = self._cache = self._cacher.of(self._kind)  # a changed CRD may have replaced it
-        self._generation = cache.generation
-        if wants_state:
-            self.position = cache.end
-            return self._stream(self._reader.selected(self._kind, self._namespace, options))
-        if self._after < cache.floor:
-            return self._failure(errors.gone(f"too old resource version: {self._after} ({cache.floor})"))
-        self.position = cache.position_after(self._after)
-        return self._stream([])
+        """Find the place in the history where the watch begins, and return the stream from there.
 
-    async def _failure(self, error: errors.StatusError) -> AsyncIterator[bytes]:
+        This runs before the response's headers are sent, so a StatusError still becomes its status.
+        """
+        self._start_revision = await self._wait_for_start_revision()
+        # Nothing awaits from here on, so no event can fall between the initial objects and the position.
+        self._reader.check_readable(self._kind, self._namespace, self._options)
+        self._cache = self._cacher.of(self._kind)  # a changed CRD may have replaced it during the wait
+        self._generation = self._cache.generation
+        if self._wants_initial_objects():
+            self.position = self._cache.end_position
+            return self._stream_events(self._reader.selected(self._kind, self._namespace, self._options))
+        if self._start_revision < self._cache.floor:
+            why = f"too old resource version: {self._start_revision} ({self._cache.floor})"
+            return self._stream_error(errors.gone(why))
+        self.position = self._cache.position_after(self._start_revision)
+        return self._stream_events([])
+
+    def _wants_initial_objects(self) -> bool:
+        """True if the watch begins with an ADDED event for each existing object."""
+        if self._options.send_initial_events is not None:
+            return self._options.send_initial_events
+        return self._options.resource_version in ("", "0")  # a client that names no version has not listed
+
+    async def _wait_for_start_revision(self) -> int:
+        """The revision after which the client gets events: its own if it resumes, else the cache's."""
+        version = self._options.resource_version
+        if version and not self._wants_initial_objects():
+            revision = parse_version(version)
+            # A cache that stays behind is no error: `_encode_chunk` leaves out what the client knows.
+            await self._cacher.wait_for(revision, FRESH_TIMEOUT)
+            return revision
+        await self._reader.reach(version)
+        cache = await self._reader.settled(self._kind)
+        return self._cacher.revision_of(cache)
+
+    # The task of the watch. Each `yield` returns when the connection can take more.
+
+    async def _stream_error(self, error: errors.StatusError) -> AsyncIterator[bytes]:
+        """Clients expect "410 Gone" as an ERROR event, in a response with the status 200."""
         yield self._framer.of_error(error.status)
 
-    async def _stream(self, state: list[Entry]) -> AsyncIterator[bytes]:
-        piece = bytearray()
-        async for entry in paced(state):
-            piece += self._next_framer().of_entry("ADDED", entry)
-            if len(piece) >= PIECE:
-                yield bytes(piece)
-                piece.clear()
+    async def _stream_events(self, initial_objects: list[Entry]) -> AsyncIterator[bytes]:
+        """The whole body: the initial objects, and then the changes."""
+        buffer = bytearray()
+        async for entry in paced(initial_objects):
+            buffer += self._take_framer().of_entry("ADDED", entry)
+            if len(buffer) >= PIECE:
+                yield bytes(buffer)
+                buffer.clear()
         if self._options.send_initial_events and self._options.bookmarks:
-            piece += self._bookmark(self._after, initial_end=True)
-        if piece:
-            yield bytes(piece)
-        del state, piece
-        with self._watches.following(self._cache, self) as dispatcher:
-            async for chunk in self._follow(dispatcher):
-                yield chunk
-                del chunk
-
-    async def _follow(self, dispatcher: Dispatcher) -> AsyncIterator[bytes]:
-        now = asyncio.get_running_loop().time
-        seconds = self._options.timeout_seconds
-        end = now() + (seconds if seconds else MIN_TIMEOUT * (1 + random.random()))
-        next_bookmark = now() + BOOKMARK_SECONDS * (0.8 + 0.4 * random.random())
-        while self._cache.generation == self._generation and self._cache.has(self.position):
-            self._wake.clear()
-            if self.position < self._cache.end:
-                if chunk := self._catch_up():
+            buffer += self._encode_bookmark(self._start_revision, ends_initial_objects=True)
+        if buffer:
+            yield bytes(buffer)
+        # A generator keeps its variables alive, and thousands of these sleep for up to an hour.
+        del initial_objects, buffer
+        with self._watches.register(self._cache, self) as dispatcher:
+            async for chunk in self._follow_log(dispatcher):
+                if chunk:
                     yield chunk
                 del chunk
-                await asyncio.sleep(0)
-                continue
-            over = self._watches.stopping or now() >= end
-            if not over and now() < next_bookmark:
-                await self._sleep(dispatcher, min(end, next_bookmark) - now())
-                continue
-            next_bookmark = now() + BOOKMARK_SECONDS
-            if self._options.bookmarks:
-                yield self._bookmark(max(self._after, self._cacher.shown_by(self._cache)))
-            if over:
-                return
 
-    def _catch_up(self) -> bytes:
-        """The next piece of the events that the client has not got."""
-        chunk, count, self._framer = self._piece(self._cache.since(self.position) or [])
-        self.position += count
+    async def _follow_log(self, dispatcher: Dispatcher) -> AsyncIterator[bytes]:
+        """Do what each state calls for, until the watch ends. A chunk may be empty."""
+        now = asyncio.get_running_loop().time
+        # After a restart all clients connect at once. Random times keep them from acting in step for ever.
+        end_time = now() + (self._options.timeout_seconds or MIN_TIMEOUT * random.uniform(1, 2))
+        bookmark_time = now() + BOOKMARK_SECONDS * random.uniform(0.8, 1.2)
+        while True:
+            match self._find_state(now(), end_time, bookmark_time):
+                case _State.LOST:
+                    return
+                case _State.BEHIND:
+                    yield self._read_next_chunk()
+                    await asyncio.sleep(0)  # a fast client never makes us wait, so give others their turn
+                case _State.ENDING:
+                    yield self._report_progress()
+                    return
+                case _State.BOOKMARK_DUE:
+                    bookmark_time = now() + BOOKMARK_SECONDS
+                    yield self._report_progress()
+                case _State.CAUGHT_UP:
+                    await self._sleep_at_dispatcher(dispatcher, until=min(end_time, bookmark_time))
+
+    def _find_state(self, now: float, end_time: float, bookmark_time: float) -> _State:
+        if self._cache.generation != self._generation or not self._cache.has_position(self.position):
+            return _State.LOST
+        if self.position < self._cache.end_position:
+            return _State.BEHIND
+        if self._watches.stopping or now >= end_time:
+            return _State.ENDING
+        if now >= bookmark_time:
+            return _State.BOOKMARK_DUE
+        return _State.CAUGHT_UP
+
+    def _read_next_chunk(self) -> bytes:
+        """Encode the next events of the log, and move past them."""
+        events = self._cache.events_since(self.position)
+        assert events is not None  # or the state would be LOST
+        chunk, consumed, next_framer = self._encode_chunk(events)
+        self.position += consumed
+        self._framer = next_framer
         return chunk
 
-    def take(self, events: list[Event], shared: dict[Any, Any]) -> bool:
-        """Write new events while the task sleeps. Returns False if the task must do it."""
-        key = (self._selection, self._framer.name, self._after)
-        made = shared.get(key)
-        if made is None:
-            made = shared[key] = self._piece(events)
-        chunk, count, framer = made
-        if count < len(events) or (chunk and (self._push is None or not self._push(chunk))):
-            return False
-        self._framer = framer
-        return True
+    def _report_progress(self) -> bytes:
+        """A bookmark with the newest revision, if the client takes bookmarks.
 
-    def _piece(self, events: list[Event]) -> tuple[bytes, int, Framer]:
-        """The frames of the first events, up to a size and a time; their number; and the next framer."""
-        framer, frames, size, count = self._framer, [], 0, 0
-        due = time.perf_counter() + SLICE
-        for event in events:
-            count += 1
-            if event.revision > self._after and (event_type := event.type_for(self._accepts)):
-                frames.append(framer.of_event(event_type, event))
-                framer, size = framer.later, size + len(frames[-1])
-                if size >= PIECE or time.perf_counter() >= due:
-                    break
-        return b"".join(frames), count, framer
+        A client whose objects never change would otherwise resume from a revision that is long forgotten.
+        """
+        if not self._options.bookmarks:
+            return b""
+        revision = max(self._start_revision, self._cacher.revision_of(self._cache))
+        return self._encode_bookmark(revision)
 
-    async def _sleep(self, dispatcher: Dispatcher, seconds: float) -> None:
-        """Wait until the task has to do something itself."""
-        if self._after <= self._cacher.shown_by(self._cache):
-            self._after = 0  # later events are newer anyway
-        dispatcher.join(self)
+    async def _sleep_at_dispatcher(self, dispatcher: Dispatcher, *, until: float) -> None:
+        """Let the dispatcher write the events, until the time has come or the task is woken."""
+        if self._start_revision <= self._cacher.revision_of(self._cache):
+            # All further events are newer anyway. Watchers that began at different times now share chunks.
+            self._start_revision = 0
+        self._woken.clear()
+        dispatcher.add_sleeper(self)
         try:
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
+            async with asyncio.timeout_at(until):
+                await self._woken.wait()
         except TimeoutError:
             return
         finally:
-            dispatcher.leave(self)
+            dispatcher.remove_sleeper(self)
 
-    def _bookmark(self, revision: int, *, initial_end: bool = False) -> bytes:
-        """A bookmark event with the current revision. The one after the initial events has an annotation."""
-        fields: Object = {"resourceVersion": str(revision)}
-        if initial_end:
-            fields["annotations"] = {INITIAL_EVENTS_END: "true"}
-        obj = {"kind": self._kind.kind, "apiVersion": self._kind.api_version, "metadata": fields}
-        return self._next_framer().of_object("BOOKMARK", obj)
+    # What the dispatcher calls while the task sleeps.
 
-    def _next_framer(self) -> Framer:
-        framer, self._framer = self._framer, self._framer.later
+    def try_push_events(self, events: list[Event], shared: SharedChunks) -> bool:
+        """Write all these events to the client at once. If that is not possible, write none: False."""
+        key = (self._selection, self._framer.name, self._start_revision)  # all that the bytes depend on
+        encoded = shared.get(key)
+        if encoded is None:
+            encoded = self._encode_chunk(events)
+            shared[key] = encoded
+        chunk, consumed, next_framer = encoded
+        if consumed < len(events):
+            return False  # several chunks need pauses between them, and only the task can wait
+        if not chunk:
+            return True
+        if self._push is None or not self._push(chunk):
+            return False
+        self._framer = next_framer
+        return True
+
+    def wake_task(self) -> None:
+        self._woken.set()
+
+    # Encoding.
+
+    def _encode_chunk(self, events: list[Event]) -> tuple[bytes, int, Framer]:
+        """Encode the selected events, until the chunk has `PIECE` bytes or has taken `SLICE` seconds.
+
+        Returns the chunk, the number of events looked at, and the framer for the next chunk. It leaves the
+        watcher as it is, because a push may yet be refused.
+        """
+        framer = self._framer
+        frames = []
+        size = 0
+        consumed = 0
+        deadline = time.perf_counter() + SLICE
+        for event in events:
+            consumed += 1
+            if event.revision <= self._start_revision:
+                continue
+            event_type = event.type_for(self._accepts)
+            if not event_type:
+                continue
+            frame = framer.of_event(event_type, event)
+            frames.append(frame)
+            size += len(frame)
+            framer = framer.later
+            if size >= PIECE or time.perf_counter() >= deadline:
+                break
+        return b"".join(frames), consumed, framer
+
+    def _encode_bookmark(self, revision: int, *, ends_initial_objects: bool = False) -> bytes:
+        """A BOOKMARK event: an empty object of the watched kind, with only a resourceVersion."""
+        metadata: Object = {"resourceVersion": str(revision)}
+        if ends_initial_objects:  # tells an informer that it is synced (KEP-3157)
+            metadata["annotations"] = {INITIAL_EVENTS_END: "true"}
+        obj = {"kind": self._kind.kind, "apiVersion": self._kind.api_version, "metadata": metadata}
+        return self._take_framer().of_object("BOOKMARK", obj)
+
+    def _take_framer(self) -> Framer:
+        """The framer for one frame. In a watch of Tables the first differs: only it names the columns."""
+        framer = self._framer
+        self._framer = framer.later
         return framer

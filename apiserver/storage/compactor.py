@@ -19,7 +19,7 @@ logger = logging.getLogger("apiserver.compactor")
 
 
 class Compactable(Protocol):
-    async def compaction_turn(self, seen_turn: int) -> tuple[int, int]: ...
+    async def claim_compaction_turn(self, seen_turn: int) -> tuple[int, int]: ...
     async def compact(self, revision: int) -> None: ...
 
 
@@ -32,7 +32,7 @@ async def compact_forever(store: Compactable, interval: float, forget: Callable[
     while True:
         await asyncio.sleep(interval)
         try:
-            before, (won, current) = turn, await store.compaction_turn(turn)
+            before, (won, current) = turn, await store.claim_compaction_turn(turn)
             if won == before + 1 and revision:
                 await store.compact(revision)
                 logger.info("compacted etcd up to revision %d", revision)

@@ -1,10 +1,18 @@
-"""The storage on etcd v3: keys below /registry/. Every write is a compare-and-swap on the key's mod revision.
+"""The `Store` on etcd: the only code of the cluster that reads and writes etcd's keys.
 
-If the response to a write is lost, `_swap` finds out whether the write succeeded. If it
-cannot, the client gets a 504.
+Each object is one key below /registry/. etcd gives every write the next number of one sequence, its
+*revision*, and remembers that of each key's last write. Kubernetes shows this number as resourceVersion.
 
-The watch covers all keys, not only /registry/. Every new revision of etcd therefore arrives as an event,
-and the cache needs no progress requests.
+Nothing is ever locked. Every write is a *compare-and-swap*: "store this value if the key still has the
+revision that I read". Of two writers that read the same version, one wins and the other must read again.
+
+Invariants:
+
+- A write takes effect at most once, however often it is sent: after the first, the comparison fails.
+- `Unavailable` means that nothing was written. If we cannot know, the error is `WriteOutcomeUnknown`.
+- Values are encrypted and decrypted here, so the layers above see only plain ones.
+
+`interface.py` describes the public methods. Upstream: `storage/etcd3/store.go` and `watcher.go`.
 """
 
 from __future__ import annotations
@@ -13,7 +21,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from apiserver.storage.interface import (
     PREFIX,
@@ -32,18 +40,21 @@ from apiserver.storage.interface import (
 )
 from apiserver.storage.transform import Transformer
 from etcdlite import client as etcd
-from etcdlite.pb import kv_pb2
+from etcdlite.pb import kv_pb2, rpc_pb2
 
 T = TypeVar("T")
 
-DEADLINE = 10.0
-ATTEMPT = 3.0
+WRITE_SECONDS = 10.0  # for all attempts of a write together; enough for etcd to elect a new leader
+ATTEMPT_SECONDS = 3.0
+SHORTEST_ATTEMPT_SECONDS = 0.1
 RETRY_DELAY = 0.05
-LEASE_REUSE_SECONDS = 60.0
-SHARED_LEASE_TTL = 300
-_DELETE = kv_pb2.Event.DELETE
-ALL_KEYS = b"\0"
+LEASE_REUSE_SECONDS = 60
+SHARED_LEASE_TTL = 300  # keys that live at least this long may expire a minute late
+
+ABSENT = 0  # in a comparison, the revision of a key that does not exist
+ALL_KEYS = b"\0"  # as both ends of a range
 COMPACT_KEY = b"compact_rev_key"
+_DELETE = kv_pb2.Event.DELETE
 NO_SPACE = {
     "the disk of this member is full": "etcd's disk is full",
     "alarm:NOSPACE": "etcd's database is over its quota (alarm NOSPACE)",
@@ -51,10 +62,13 @@ NO_SPACE = {
 """Words in the status of a member, and their meaning."""
 
 
+class _SharedLease(NamedTuple):
+    id: int
+    granted_at: float
+
+
 class EtcdStore:
-    """The storage on etcd v3. `transformer_of` returns the encryption for a storage key.
-    `clock` (monotonic seconds) is for the leases of events.
-    """
+    """The storage on etcd v3."""
 
     def __init__(
         self,
@@ -63,189 +77,250 @@ class EtcdStore:
         *,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
+        """`transformer_of` returns the encryption for a key: Secrets usually have one, and pods none."""
         self._client = client
         self._transformer_of = transformer_of
         self._clock = clock
-        self._leases: dict[int, tuple[int, float]] = {}
+        self._leases_by_ttl: dict[int, _SharedLease] = {}
+
+    # Reads. They are linearizable: etcd answers only after a majority has confirmed its leader.
 
     async def current_revision(self) -> int:
-        response = await self._read(self._client.range(PREFIX.encode(), count_only=True))
+        # Every response has the revision in its header, so we ask the cheapest question.
+        response = await _await_etcd(self._client.range(PREFIX.encode(), count_only=True))
         return int(response.header.revision)
 
-    async def lack_of_space(self) -> str:
-        try:
-            problems = " ".join((await self._client.status(timeout=ATTEMPT)).errors)
-        except etcd.EtcdError:
-            return ""
-        return next((why for sign, why in NO_SPACE.items() if sign in problems), "")
-
     async def get(self, key: str) -> tuple[Stored | None, int]:
-        response = await self._read(self._client.range(key.encode()))
-        found = self._open(response.kvs[0]) if response.kvs else None
-        return found, int(response.header.revision)
+        response = await _await_etcd(self._client.range(key.encode()))
+        stored = self._decrypt(response.kvs[0]) if response.kvs else None
+        return stored, int(response.header.revision)
 
     async def is_current(self, key: str, revision: int) -> bool:
-        response = await self._read(self._client.range(key.encode()))
+        response = await _await_etcd(self._client.range(key.encode()))
         if not response.kvs or response.kvs[0].mod_revision != revision:
             return False
+        # Administrators rotate an encryption key by writing each Secret back unchanged. That must be a write.
         return not self._transformer_of(key).is_stale(bytes(response.kvs[0].value))
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
-        request = self._client.range(
-            (start or prefix).encode(), prefix_end(prefix.encode()), limit=limit, revision=revision
-        )
-        response = await self._read(request)
-        items = [self._listed(kv) for kv in response.kvs]
+        first_key = (start or prefix).encode()
+        end_key = _key_after_prefix(prefix.encode())
+        response = await _await_etcd(self._client.range(first_key, end_key, limit=limit, revision=revision))
+        items = [self._decrypt_or_note_fault(pair) for pair in response.kvs]
+        # The header has etcd's newest revision, even if we asked for an older one.
         return Page(items, revision or int(response.header.revision), int(response.count))
+
+    async def watch(self, start: int) -> AsyncIterator[Batch]:
+        """The changes of all keys, also of those outside /registry/.
+
+        So every revision of etcd arrives as an event, and the cache reaches any revision that a read waits
+        for. A narrower watch would need progress requests, which etcd 3.4 does not handle reliably.
+        """
+        while True:
+            try:
+                watch = self._client.watch(ALL_KEYS, ALL_KEYS, start_revision=start, prev_kv=False)
+                async with watch as responses:
+                    async for response in responses:
+                        if response.compacted:
+                            raise Compacted(response.compacted)
+                        if not response.events:
+                            continue
+                        changes = list(map(self._event_to_change, response.events))
+                        # The revision in the header may be ahead of the events that were sent so far.
+                        revision = changes[-1].revision
+                        start = revision + 1
+                        yield Batch(revision, changes)
+                return
+            except etcd.WatchMoved:
+                continue  # the client now talks to another member; no failure, so no back-off
+            except etcd.EtcdError as error:
+                raise _to_storage_error(error) from error
+
+    # Writes.
 
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
         try:
-            return Stored(key, value, await self._swap(key, 0, value, ttl, reads=False))
+            revision = await self._compare_and_swap(key, ABSENT, value, ttl)
         except RevisionMismatch:
             raise KeyExists(key) from None
+        return Stored(key, value, revision)
 
     async def update(self, key: str, value: bytes, expected: int, *, ttl: int = 0) -> Stored:
-        return Stored(key, value, await self._swap(key, expected, value, ttl))
+        revision = await self._compare_and_swap(key, expected, value, ttl)
+        return Stored(key, value, revision)
 
     async def delete(self, key: str, expected: int) -> int:
-        return await self._swap(key, expected, None)
+        return await self._compare_and_swap(key, expected, None)
 
-    async def watch(self, start: int) -> AsyncIterator[Batch]:
-        while True:
-            try:
-                async with self._client.watch(
-                    ALL_KEYS, ALL_KEYS, start_revision=start, prev_kv=False
-                ) as batches:
-                    async for batch in batches:
-                        if batch.compacted:
-                            raise Compacted(batch.compacted)
-                        # The revision in the header may be ahead of the events delivered so far;
-                        # that of the events is not.
-                        if batch.events:
-                            changes = list(map(self._change, batch.events))
-                            start = changes[-1].revision + 1
-                            yield Batch(changes[-1].revision, changes)
-                return
-            except etcd.WatchMoved:
-                continue
-            except etcd.EtcdError as error:
-                raise translate(error) from error
-
-    async def compact(self, revision: int) -> None:
-        """Compact the history up to `revision`. It is no error if that has already happened."""
-        with contextlib.suppress(Compacted):
-            await self._read(self._client.compact(revision))
-
-    async def compaction_turn(self, seen_turn: int) -> tuple[int, int]:
-        """Try to take the turn after `seen_turn` (storage/compactor.py).
-        Returns the newest turn and etcd's revision.
-        """
-        revision = str(await self.current_revision()).encode()
-        response = await self._read(
-            self._client.txn(
-                [etcd.compare_version(COMPACT_KEY, seen_turn)],
-                [etcd.op_put(COMPACT_KEY, revision)],
-                [etcd.op_get(COMPACT_KEY)],
-            )
-        )
-        if response.succeeded:
-            return seen_turn + 1, int(revision)
-        return int(response.responses[0].response_range.kvs[0].version), int(revision)
-
-    @staticmethod
-    async def _read(request: Awaitable[T]) -> T:
-        """The response to a request. The client limits its time."""
+    async def _compare_and_swap(self, key: str, expected: int, value: bytes | None, ttl: int = 0) -> int:
+        """Write `value`, or delete if it is None, if the key is at `expected`. Returns the new revision."""
+        # Encryption gives other bytes each time. It happens once, so that we can recognize our own value.
+        encrypted = None if value is None else self._transformer_of(key).to_storage(key, value)
+        lease = await self._obtain_lease(ttl) if ttl else 0
+        deadline = self._clock() + WRITE_SECONDS
+        # An update that loses starts again from the winner's value. A creation has no use for it.
+        wants_winner = expected != ABSENT
         try:
-            return await request
+            response = await self._client.swap(
+                key.encode(), expected, encrypted, lease=lease, timeout=ATTEMPT_SECONDS, or_read=wants_winner
+            )
+        except etcd.OutcomeUnknown as error:
+            return await self._repeat_unanswered_swap(key, expected, encrypted, lease, deadline, error)
         except etcd.EtcdError as error:
-            raise translate(error) from error
+            raise _to_storage_error(error) from error
+        if response.succeeded:
+            return int(response.header.revision)
+        # Even if the winner wrote the same bytes, it was not us: we have sent nothing before.
+        raise self._make_mismatch(_current_pair(response))
 
-    async def _swap(
-        self, key: str, expected: int, value: bytes | None, ttl: int = 0, *, reads: bool = True
+    async def _repeat_unanswered_swap(
+        self, key: str, expected: int, encrypted: bytes | None, lease: int, deadline: float, cause: Exception
     ) -> int:
-        """Make one change if the key is still at `expected`, and return its revision.
+        """Find out what became of a swap without a response, as when etcd's leader dies, by sending it again.
 
-        `value` is None for a deletion. If a response is lost, the same swap is sent again: at most one of
-        several equal swaps succeeds, and a later one that fails shows the current value. If a response was
-        lost and the current value is ours, the write has succeeded. Without a lost response it is a mismatch,
-        because two writers may write equal bytes. With `reads`, the mismatch has the current value.
+        A read could not tell: the first swap might still commit after it. The second swap either succeeds,
+        and then the first never can, or it fails and shows the value that won.
         """
-        sealed = None if value is None else self._transformer_of(key).to_storage(key, value)
-        lease = await self._lease(ttl) if ttl else 0
-        deadline, lost = self._clock() + DEADLINE, False
-        while True:
+        while self._clock() < deadline:
+            await asyncio.sleep(RETRY_DELAY)
+            seconds_left = max(deadline - self._clock(), SHORTEST_ATTEMPT_SECONDS)
+            timeout = min(ATTEMPT_SECONDS, seconds_left)
             try:
-                timeout = max(min(ATTEMPT, deadline - self._clock()), 0.1)
                 response = await self._client.swap(
-                    key.encode(), expected, sealed, lease=lease, timeout=timeout, or_read=reads or lost
+                    key.encode(), expected, encrypted, lease=lease, timeout=timeout, or_read=True
                 )
             except etcd.OutcomeUnknown as error:
-                lost = True
-                if self._clock() >= deadline:
-                    raise WriteOutcomeUnknown(f"the write of {key}: {error}") from None
-                await asyncio.sleep(RETRY_DELAY)
+                cause = error
                 continue
             except etcd.EtcdError as error:
-                if lost:
-                    raise WriteOutcomeUnknown(f"the write of {key}: {error}") from None
-                raise translate(error) from error
+                cause = error  # this attempt has failed for certain, but that says nothing about the first
+                break
             if response.succeeded:
                 return int(response.header.revision)
-            kvs = response.responses[0].response_range.kvs if response.responses else ()
-            found = kvs[0] if kvs else None
-            if lost and _is_outcome(found, sealed, expected):
-                return int(found.mod_revision if found else response.header.revision)
-            raise RevisionMismatch(self._open(found) if found else None)
+            current = _current_pair(response)
+            if not _is_our_write(current, encrypted, expected):
+                raise self._make_mismatch(current)
+            # A deleted key has no revision. That of the header is not older than the deletion.
+            return int(current.mod_revision if current else response.header.revision)
+        raise WriteOutcomeUnknown(f"the write of {key}: {cause}") from None
 
-    async def _lease(self, ttl: int) -> int:
-        """A lease for keys that expire.
-        Keys with a long ttl that are written within a minute share one lease, which is a minute longer.
+    def _make_mismatch(self, current: kv_pb2.KeyValue | None) -> RevisionMismatch:
+        return RevisionMismatch(self._decrypt(current) if current else None)
+
+    async def _obtain_lease(self, ttl: int) -> int:
+        """A lease for a key that etcd is to delete after `ttl` seconds, such as an Event.
+
+        Granting a lease is a write of its own. So the long-lived keys of one minute share a lease, which
+        lasts a minute longer, so that none of them expires early. Upstream: `leaseManager`.
         """
         if ttl < SHARED_LEASE_TTL:
-            return int((await self._read(self._client.lease_grant(ttl))).ID)
+            return await self._grant_lease(ttl)
         now = self._clock()
-        lease, made = self._leases.get(ttl, (0, 0.0))
-        if not lease or now - made > LEASE_REUSE_SECONDS:
-            response = await self._read(self._client.lease_grant(ttl + int(LEASE_REUSE_SECONDS)))
-            lease = int(response.ID)
-            self._leases[ttl] = (lease, now)
-        return lease
+        lease = self._leases_by_ttl.get(ttl)
+        if lease is None or now - lease.granted_at > LEASE_REUSE_SECONDS:
+            lease = _SharedLease(await self._grant_lease(ttl + LEASE_REUSE_SECONDS), now)
+            self._leases_by_ttl[ttl] = lease
+        return lease.id
 
-    def _open(self, kv: kv_pb2.KeyValue) -> Stored:
-        key = kv.key.decode()
-        return Stored(key, self._transformer_of(key).from_storage(key, kv.value), int(kv.mod_revision))
+    async def _grant_lease(self, ttl: int) -> int:
+        response = await _await_etcd(self._client.lease_grant(ttl))
+        return int(response.ID)
 
-    def _listed(self, kv: kv_pb2.KeyValue) -> Stored:
+    # Maintenance.
+
+    async def lack_of_space(self) -> str:
         try:
-            return self._open(kv)
-        except Undecodable as error:
-            return Stored(kv.key.decode(), b"", int(kv.mod_revision), str(error))
+            status = await self._client.status(timeout=ATTEMPT_SECONDS)
+        except etcd.EtcdError:
+            return ""  # another health check reports an etcd that does not respond
+        problems = " ".join(status.errors)
+        for words, meaning in NO_SPACE.items():
+            if words in problems:
+                return meaning
+        return ""
 
-    def _change(self, event: kv_pb2.Event) -> Change:
-        kv = event.kv
-        key, revision = kv.key.decode(errors="replace"), kv.mod_revision
+    async def compact(self, revision: int) -> None:
+        """Let etcd forget its history up to `revision`. It is no error if another server was faster."""
+        with contextlib.suppress(Compacted):
+            await _await_etcd(self._client.compact(revision))
+
+    async def claim_compaction_turn(self, seen_turn: int) -> tuple[int, int]:
+        """Compete with the other API servers for the turn after `seen_turn` (see compactor.py).
+
+        etcd counts the writes of each key as its *version*. That of `COMPACT_KEY` is the number of the turn.
+        Returns the newest turn, whoever has won it, and etcd's revision.
+        """
+        revision = await self.current_revision()
+        claim = self._client.txn(
+            [etcd.compare_version(COMPACT_KEY, seen_turn)],
+            [etcd.op_put(COMPACT_KEY, str(revision).encode())],
+            [etcd.op_get(COMPACT_KEY)],
+        )
+        response = await _await_etcd(claim)
+        if response.succeeded:
+            return seen_turn + 1, revision
+        current = _current_pair(response)  # the key may be gone, after a restore of etcd
+        newest_turn = int(current.version) if current else 0
+        return newest_turn, revision
+
+    # Decryption.
+
+    def _decrypt(self, pair: kv_pb2.KeyValue) -> Stored:
+        """Raises Undecodable if no configured key fits."""
+        key = pair.key.decode()
+        value = self._transformer_of(key).from_storage(key, pair.value)
+        return Stored(key, value, int(pair.mod_revision))
+
+    def _decrypt_or_note_fault(self, pair: kv_pb2.KeyValue) -> Stored:
+        """For lists: one Secret whose key was lost must not keep the server from reading all the rest."""
+        try:
+            return self._decrypt(pair)
+        except Undecodable as error:
+            return Stored(pair.key.decode(), b"", int(pair.mod_revision), str(error))
+
+    def _event_to_change(self, event: kv_pb2.Event) -> Change:
+        pair = event.kv
+        key = pair.key.decode(errors="replace")  # the keys of other programs may be any bytes
+        # Of another program's write, only the revision matters.
         if event.type == _DELETE or not key.startswith(PREFIX):
-            return Change(key, None, revision)
+            return Change(key, None, pair.mod_revision)
         try:
-            return Change(key, self._transformer_of(key).from_storage(key, kv.value), revision)
+            value = self._transformer_of(key).from_storage(key, pair.value)
         except Undecodable as error:
-            return Change(key, b"", revision, str(error))
+            return Change(key, b"", pair.mod_revision, str(error))
+        return Change(key, value, pair.mod_revision)
 
 
-def _is_outcome(found: kv_pb2.KeyValue | None, sealed: bytes | None, expected: int) -> bool:
-    """True if the key is in the state that our change would have left."""
-    if found is None or sealed is None:
-        return found is None and sealed is None
-    return found.value == sealed and found.mod_revision > expected
+def _current_pair(response: rpc_pb2.TxnResponse) -> kv_pb2.KeyValue | None:
+    """What a transaction read after its comparison had failed. None if it did not read, or found no key."""
+    if not response.responses:
+        return None
+    pairs = response.responses[0].response_range.kvs
+    return pairs[0] if pairs else None
 
 
-def prefix_end(prefix: bytes) -> bytes:
-    """The first key after all keys with `prefix`, which must not end in 0xff."""
+def _is_our_write(current: kv_pb2.KeyValue | None, encrypted: bytes | None, expected: int) -> bool:
+    """True if the key is in the state that our unanswered swap would have left."""
+    if encrypted is None:
+        return current is None
+    return current is not None and current.value == encrypted and current.mod_revision > expected
+
+
+def _key_after_prefix(prefix: bytes) -> bytes:
+    """etcd knows only ranges, not prefixes: the keys below "pods/" are those from "pods/" up to "pods0"."""
     return prefix[:-1] + bytes([prefix[-1] + 1])
 
 
-def translate(error: etcd.EtcdError) -> StorageError:
-    """The storage error for an error of the client."""
+async def _await_etcd(request: Awaitable[T]) -> T:
+    """The response to a request, whose time the client limits. Raises StorageError."""
+    try:
+        return await request
+    except etcd.EtcdError as error:
+        raise _to_storage_error(error) from error
+
+
+def _to_storage_error(error: etcd.EtcdError) -> StorageError:
+    """Translate an error of the client, so that the layers above need not know etcd."""
     if isinstance(error, etcd.Compacted):
         return Compacted(0)
     if isinstance(error, etcd.FutureRevision):

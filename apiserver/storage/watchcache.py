@@ -1,11 +1,29 @@
-"""The state and recent history of one resource, as encoded bytes. Pure: it uses no clock, tasks or store.
+"""The watch cache of one resource: its objects as they are now, and a log of their recent changes.
 
-Entries are sorted by key relative to the resource (`<namespace>/<name>`, or `<name>` for cluster scope), like
-in etcd. The log is a window of recent events; a watcher is a position in it.
+Gets and lists read the objects. Watches read the log. Both hold encoded bytes, which can be sent to any
+number of clients as they are. `cacher.py` fills one `ResourceCache` for each resource from etcd.
+
+The log is a window that slides over the resource's history. Two numbers describe a place in it:
+
+- A *revision* is etcd's, and clients know it as resourceVersion. All resources share one sequence, so the
+  revisions in one log have gaps.
+- A *position* counts the events of this log, without gaps. A watcher remembers only its position. So a slow
+  client costs no memory: it has no queue that could grow.
+
+    position     0    1  |  2    3    4  |  5 = end_position
+    revision    11   14  | 15   23   30  |
+               forgotten |    window     |       floor = 14, latest = 30
+
 Invariants:
 
-- `floor` is the oldest revision that a watch may start from. The log has every later event of this resource.
-- The object of an entry never changes; an update replaces the entry.
+- The log has every event of this resource after the revision `floor`, in the order of revisions.
+- An event keeps its position when older events are forgotten.
+- The object of an entry never changes; an update replaces the entry. A list that is being sent therefore
+  stays consistent without a copy.
+- If the entries change in a way that the log does not tell, `generation` rises. Whoever follows the log must
+  then start again from the entries.
+
+This module is pure: it uses no clock, tasks or store. Upstream: `storage/cacher/watch_cache.go`.
 """
 
 from __future__ import annotations
@@ -23,245 +41,287 @@ from apimachinery.objects import Object
 T = TypeVar("T")
 
 LOG_CAPACITY = 4096
-NODE = "spec.nodeName"  # the one indexed field: every kubelet lists its own pods
-NOTHING: Mapping[str, str] = {}
+"""The number of events that a busy log keeps at least. It holds at most twice as many."""
+NODE = "spec.nodeName"
+"""The one indexed field. Every kubelet lists its own pods, and that must not scan all the others."""
+NO_LABELS: Mapping[str, str] = {}
 
 
 @dataclass(slots=True)
 class Entry:
-    """One object: its bytes in the API's format, and the values that selectors compare.
+    """One version of one object: its JSON, and the values that selectors compare without decoding it."""
 
-    The bytes are in two parts. `head` has kind and apiVersion and is shared by all objects of a kind. `rest`
-    is an item in a list, without its opening brace.
-    """
-
-    key: str
+    key: str  # `<namespace>/<name>`, or `<name>` for a kind without namespaces
     namespace: str
     name: str
     revision: int
-    head: bytes
-    rest: bytes
+    # The JSON is in two parts, because the items of a list have no kind and apiVersion.
+    head: bytes  # `{"kind":"Pod","apiVersion":"v1",`, shared by all objects of a kind
+    rest: bytes  # `"metadata":{...},"spec":{...}}`
     labels: Mapping[str, str]
     fields: Mapping[str, str]
-    protobuf: bytes | None = field(default=None, compare=False)  # made by the first reader that wants it
-    row: tuple[object, Object] | None = field(default=None, compare=False)  # likewise: key and row of a Table
+    # Other forms of the object. The first reader that wants one makes it, and leaves it here for the next.
+    protobuf: bytes | None = field(default=None, compare=False)
+    row: tuple[object, Object] | None = field(default=None, compare=False)  # a Table's row, after its key
 
     @property
     def data(self) -> bytes:
-        """The whole object."""
+        """The whole object in JSON."""
         return self.head + self.rest
 
     def decoded(self) -> Object:
-        """A new copy, which the caller may change."""
+        """A new copy of the object, which the caller may change."""
         obj: Object = orjson.loads(self.data)
         return obj
 
 
 Filter = Callable[[Entry], bool]
+"""The namespace and the selectors of a request, as a function."""
 
 
 class Event:
-    """A change of one key. `entry` is the new state (None: deleted), `previous`
-    the old one (None: created).
-    """
+    """A change of one object. It has both states, because its type depends on who watches (`type_for`)."""
 
     __slots__ = ("entry", "frames", "previous", "revision")
 
     def __init__(self, revision: int, entry: Entry | None, previous: Entry | None) -> None:
         self.revision = revision
-        self.entry = entry
-        self.previous = previous
-        self.frames: dict[tuple[str, str], bytes] = {}  # converted encodings, which all watchers share
+        self.entry = entry  # None if the object was deleted
+        self.previous = previous  # None if the object was created
+        # Encodings that took work, by event type and format. All watchers share them (rest/frames.py).
+        self.frames: dict[tuple[str, str], bytes] = {}
 
     def type_for(self, accepts: Filter | None) -> str:
         """ADDED, MODIFIED or DELETED for a watcher with this filter; "" if it does not get the event.
 
-        An object that begins to match the filter is added for this watcher; one that no
-        longer matches is deleted.
+        The type says what happened to the watcher's selection, not to the object. When a pod is bound, the
+        kubelet of its node sees ADDED, and a watcher of unbound pods sees DELETED.
         """
-        now = self.entry is not None and (accepts is None or accepts(self.entry))
-        before = self.previous is not None and (accepts is None or accepts(self.previous))
-        if now:
-            return "MODIFIED" if before else "ADDED"
-        return "DELETED" if before else ""
+        is_selected = self.entry is not None and (accepts is None or accepts(self.entry))
+        was_selected = self.previous is not None and (accepts is None or accepts(self.previous))
+        if is_selected and was_selected:
+            return "MODIFIED"
+        if is_selected:
+            return "ADDED"
+        if was_selected:
+            return "DELETED"
+        return ""
 
-    def shown(self, event_type: str) -> Object:
-        """The object that a watcher gets. If it is deleted, that is its last state with this revision."""
+    def object_for(self, event_type: str) -> Object:
+        """The object that a watcher gets. For DELETED, that is the last state in its selection."""
         entry = self.previous if event_type == "DELETED" else self.entry
         assert entry is not None
         obj = entry.decoded()
+        # A client resumes from the last version that it saw. With the old one, it would get this event again.
         obj["metadata"]["resourceVersion"] = str(self.revision)
         return obj
 
 
 class ResourceCache:
-    """The state of one resource and the window of its recent events."""
+    """The objects of one resource, and the window of its recent events."""
 
     def __init__(self, capacity: int = LOG_CAPACITY) -> None:
+        # Sorted by key as in etcd, so that either of the two can serve the next page of a list.
         self.entries: SortedDict = SortedDict()
         self.unreadable: dict[str, str] = {}  # key -> why its stored value cannot be read
-        self.floor = 0
-        self.latest = 0  # revision of the newest change
-        self.generation = 0  # number of resets; watchers of an older generation must start again
-        self.changes = 0  # number of applied events; indexes of the entries compare it
+        self.floor = 0  # the oldest revision that a watch may start from
+        self.latest = 0  # the revision of the newest change
+        self.generation = 0  # 0 until the first list; see the invariants
+        self.changes = 0  # rises with every change, so that a reader sees cheaply if its results are stale
+        self.converter: Any = None  # a CacheConverter (converter.py), if a webhook converts this kind
         self._capacity = capacity
-        self._on_node: dict[str, set[str]] = {}  # keys, by the value of NODE
+        self._keys_by_node: dict[str, set[str]] = {}
         self._log: list[Event] = []
-        self._offset = 0
-        self._waiting: set[Callable[[], None]] = set()
-        self.converter: Any = None  # storage/converter.py, for a kind whose objects are converted
+        self._first_position = 0  # that of `_log[0]`
+        self._listeners: set[Callable[[], None]] = set()
+
+    # Changing the cache. Only the cacher and its converters do that.
 
     def reset(self, entries: Mapping[str, Entry], revision: int) -> None:
-        """Replace all entries with a list read at `revision`."""
+        """Replace all entries with a list that was read at `revision`."""
         self.entries = SortedDict(entries)
-        self._on_node = {}
+        self._keys_by_node = {}
         for key, entry in entries.items():
-            self._index(key, None, entry)
-        self.floor = self.latest = revision
+            self._update_node_index(key, None, entry)
+        # Nobody knows which events lead from the old entries to the new ones, so the history starts here.
+        self._first_position += len(self._log)
+        self._log = []
+        self.floor = revision
+        self.latest = revision
         self.generation += 1
         self.changes += 1
-        self._offset += len(self._log)
-        self._log = []
-        self._wake()
+        self._notify_listeners()
 
     def apply(self, key: str, revision: int, entry: Entry | None) -> Event | None:
-        """Set `key` to `entry` at `revision`. Returns None if a deleted key did not exist."""
+        """Set `key` to `entry`, or delete it if that is None. Returns the event, if anything has changed."""
         previous: Entry | None = self.entries.get(key)
-        if entry is None:
-            if previous is None:
-                return None
+        if entry is not None:
+            self.entries[key] = entry
+        elif previous is not None:
             del self.entries[key]
         else:
-            self.entries[key] = entry
-        self._index(key, previous, entry)
+            return None
+        self._update_node_index(key, previous, entry)
         if previous is not None:
-            previous.protobuf = previous.row = None  # the log keeps the entry, but few will read it
+            # The log keeps the old entry for minutes, but hardly anyone will want its other forms again.
+            previous.protobuf = None
+            previous.row = None
         event = Event(revision, entry, previous)
         self._log.append(event)
         self.latest = revision
         self.changes += 1
+        # Removing from the front of a list moves all the rest. So we do it seldom, for many events at once.
         if len(self._log) > 2 * self._capacity:
-            self._drop(len(self._log) - self._capacity)
-        self._wake()
+            self._forget_oldest_events(len(self._log) - self._capacity)
+        self._notify_listeners()
         return event
 
-    def _index(self, key: str, previous: Entry | None, entry: Entry | None) -> None:
-        if previous is not None and (node := previous.fields.get(NODE)):
-            self._on_node[node].discard(key)
-            if not self._on_node[node]:
-                del self._on_node[node]
-        if entry is not None and (node := entry.fields.get(NODE)):
-            self._on_node.setdefault(node, set()).add(key)
+    def mark_unreadable(self, key: str, why: str) -> None:
+        """Note that the new value of `key` cannot be decrypted or decoded.
 
-    def spoil(self, key: str, why: str) -> None:
-        """Note that the value of `key` cannot be read. Watchers must start again: they would miss it."""
+        No event can tell this change. Watches must not skip it in silence, so a new generation closes them.
+        """
         self.unreadable[key] = why
         self.generation += 1
-        self._wake()
+        self._notify_listeners()
 
-    def forget(self, revision: int) -> None:
-        """Remove the events up to `revision` from the window. Without this, rare events stay for days."""
-        if count := self.position_after(revision) - self._offset:
-            self._drop(count)
+    def forget_events_up_to(self, revision: int) -> None:
+        """Shorten the window. Without this, the events of a quiet resource would hold memory for days."""
+        count = self.position_after(revision) - self._first_position
+        if count:
+            self._forget_oldest_events(count)
 
-    def _drop(self, count: int) -> None:
-        """Remove the oldest events."""
+    def _forget_oldest_events(self, count: int) -> None:
+        # A client that has seen the last forgotten event needs only later ones, so it may still resume.
         self.floor = self._log[count - 1].revision
         del self._log[:count]
-        self._offset += count
+        self._first_position += count
+
+    def _update_node_index(self, key: str, previous: Entry | None, entry: Entry | None) -> None:
+        old_node = previous.fields.get(NODE) if previous is not None else None
+        if old_node:
+            self._keys_by_node[old_node].discard(key)
+            if not self._keys_by_node[old_node]:
+                del self._keys_by_node[old_node]
+        new_node = entry.fields.get(NODE) if entry is not None else None
+        if new_node:
+            self._keys_by_node.setdefault(new_node, set()).add(key)
+
+    # Reading the log, for watches.
 
     @property
-    def end(self) -> int:
-        """The position after the newest event."""
-        return self._offset + len(self._log)
+    def end_position(self) -> int:
+        """The position that the next event will get. A watcher at this position has seen everything."""
+        return self._first_position + len(self._log)
 
     def position_after(self, revision: int) -> int:
         """The position of the first event after `revision`, which must not be below `floor`."""
-        return self._offset + bisect_right(self._log, revision, key=lambda event: event.revision)
+        return self._first_position + bisect_right(self._log, revision, key=lambda event: event.revision)
 
-    def has(self, position: int) -> bool:
+    def has_position(self, position: int) -> bool:
         """True if the window still has all events from `position` on."""
-        return position >= self._offset
+        return position >= self._first_position
 
-    def since(self, position: int) -> list[Event] | None:
-        """The events from `position` on.
-        None if some are no longer in the window, because the watcher is too slow.
-        """
-        return self._log[position - self._offset :] if self.has(position) else None
+    def events_since(self, position: int) -> list[Event] | None:
+        """The events from `position` on. None if some are forgotten: the reader was too slow."""
+        if not self.has_position(position):
+            return None
+        return self._log[position - self._first_position :]
+
+    def on_change(self, listener: Callable[[], None]) -> Callable[[], None]:
+        """Call `listener` at every change, until the returned function is called."""
+        self._listeners.add(listener)
+        return lambda: self._listeners.discard(listener)
+
+    def _notify_listeners(self) -> None:
+        for listener in self._listeners:
+            listener()
+
+    # Reading the objects, for gets and lists.
 
     def get(self, key: str) -> Entry | None:
         entry: Entry | None = self.entries.get(key)
         return entry
 
     def scan(self, prefix: str = "", start: str = "") -> Iterator[Entry]:
-        """The entries below `prefix`, from key `start` on, in order."""
-        entries = self.entries
-        if not prefix and not start:
-            return map(entries.__getitem__, entries)
-        return map(entries.__getitem__, entries.islice(*self._span(prefix, start)))
+        """The entries whose keys begin with `prefix` (a namespace), from the key `start` on, in order."""
+        keys = self.entries
+        if prefix or start:
+            first, end = self._find_index_range(prefix, start)
+            keys = self.entries.islice(first, end)
+        return map(self.entries.__getitem__, keys)  # unlike a loop, this runs no Python code for each entry
 
     def count(self, prefix: str, start: str) -> int:
         """The number of entries that `scan` gives, without a look at them."""
-        return len(range(*self._span(prefix, start)))
+        first, end = self._find_index_range(prefix, start)
+        return max(end - first, 0)
 
-    def _span(self, prefix: str, start: str) -> tuple[int, int]:
-        index = self.entries.bisect_left
-        stop = index(prefix[:-1] + chr(ord(prefix[-1]) + 1)) if prefix else len(self.entries)
-        return index(start or prefix), stop
-
-    def on_node(self, node: str, prefix: str = "", start: str = "") -> Iterator[Entry]:
-        """Like `scan`, for the entries of one node."""
-        keys = sorted(self._on_node.get(node, ()))
+    def scan_node(self, node: str, prefix: str = "", start: str = "") -> Iterator[Entry]:
+        """Like `scan`, for the pods of one node."""
+        keys = sorted(self._keys_by_node.get(node, ()))
         return (self.entries[key] for key in keys if key.startswith(prefix) and key >= start)
 
-    def on_change(self, wake: Callable[[], None]) -> Callable[[], None]:
-        """Call `wake` at every change, until the returned function is called."""
-        self._waiting.add(wake)
-        return lambda: self._waiting.discard(wake)
-
-    def _wake(self) -> None:
-        for wake in self._waiting:
-            wake()
+    def _find_index_range(self, prefix: str, start: str) -> tuple[int, int]:
+        """The index of a scan's first key among all keys, and the index after its last."""
+        first = self.entries.bisect_left(start or prefix)
+        if not prefix:
+            return first, len(self.entries)
+        after_prefix = prefix[:-1] + chr(ord(prefix[-1]) + 1)  # all keys below "web/" come before "web0"
+        return first, self.entries.bisect_left(after_prefix)
 
 
 class Follower:
-    """Returns the changes of a cache since the last call, so that an index of its entries can be updated."""
+    """A reader of the log inside this server. With it, an index such as RBAC's handles only what changed."""
 
     def __init__(self, cache: ResourceCache) -> None:
         self.cache = cache
-        self._position, self._generation = 0, -1
+        self._position = 0
+        # No cache has these values, so the first call asks for a whole new index.
+        self._generation = -1
         self._changes = -1
 
     @property
-    def behind(self) -> bool:
-        """True if there are changes since the last call of `news`."""
+    def is_behind(self) -> bool:
+        """True if the cache has changed since the last call of `take_new_events`."""
         return self.cache.changes != self._changes or self.cache.generation != self._generation
 
-    def news(self) -> list[Event] | None:
+    def take_new_events(self) -> list[Event] | None:
         """The events since the last call; None if the index must be built again from all entries."""
-        cache = self.cache
-        found = cache.since(self._position) if cache.generation == self._generation else None
-        self._position, self._generation, self._changes = cache.end, cache.generation, cache.changes
-        return found
+        events = None
+        if self.cache.generation == self._generation:
+            events = self.cache.events_since(self._position)
+        self._position = self.cache.end_position
+        self._generation = self.cache.generation
+        self._changes = self.cache.changes
+        return events
 
 
 class Derived(Generic[T]):
-    """A value for each entry of a cache. It is computed again only when its entry has changed."""
+    """A value for each entry, such as its parsed rules. It is computed again only if its entry changes."""
 
     def __init__(self, cache: ResourceCache, derive: Callable[[Entry], T]) -> None:
-        self._follower, self._derive = Follower(cache), derive
+        self._follower = Follower(cache)
+        self._derive = derive
         self.values: dict[str, T] = {}
 
     def update(self) -> set[str]:
         """Bring `values` up to date. Returns the keys that were added, changed or removed."""
-        cache, events = self._follower.cache, self._follower.news()
-        if events is None:
-            keys = {*self.values, *cache.entries}
-        else:
-            keys = {entry.key for event in events if (entry := event.entry or event.previous)}
-        for key in keys:
-            if (entry := cache.get(key)) is None:
+        changed_keys = self._take_changed_keys()
+        for key in changed_keys:
+            entry = self._follower.cache.get(key)
+            if entry is None:
                 self.values.pop(key, None)
             else:
                 self.values[key] = self._derive(entry)
+        return changed_keys
+
+    def _take_changed_keys(self) -> set[str]:
+        events = self._follower.take_new_events()
+        if events is None:  # anything may have come or gone
+            return {*self.values, *self._follower.cache.entries}
+        keys = set()
+        for event in events:
+            entry = event.entry or event.previous
+            assert entry is not None
+            keys.add(entry.key)
         return keys

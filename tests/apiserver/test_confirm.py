@@ -46,7 +46,7 @@ async def running(store: Queried) -> AsyncIterator[tuple[Cacher, asyncio.TaskGro
 async def confirmed(cacher: Cacher) -> int:
     """The revision, 0 if etcd gives none."""
     try:
-        return await cacher.confirm()
+        return await cacher.revisions.fetch_current()
     except Unavailable:
         return 0
 

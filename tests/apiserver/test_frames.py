@@ -168,7 +168,7 @@ def test_watches_and_streaming_lists(path: str) -> None:
                 ("BOOKMARK", "k8s.io/initial-events-end"),
                 end,
             ]
-        api.server.cacher.forget(api.server.cacher.revision)
+        api.server.cacher.forget_events_up_to(api.server.cacher.revision)
         for case in CASES:
             if case.media != YAML and is_served(case, path):
                 assert await watched(api, case, f"&resourceVersion={since}") == [("ERROR", "Status 410")]

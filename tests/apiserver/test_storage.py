@@ -259,9 +259,9 @@ def test_two_servers_take_turns_at_compaction(etcd: str) -> None:
     async def main() -> None:
         async with EtcdClient([etcd], timeout=15) as client:
             store = EtcdStore(client, lambda key: transform.PLAIN)
-            turn, _ = await store.compaction_turn(0)
-            mine, _ = await store.compaction_turn(turn)
-            theirs, _ = await store.compaction_turn(turn)
+            turn, _ = await store.claim_compaction_turn(0)
+            mine, _ = await store.claim_compaction_turn(turn)
+            theirs, _ = await store.claim_compaction_turn(turn)
             assert mine == turn + 1 and theirs == mine
 
     asyncio.run(main())
@@ -276,7 +276,7 @@ def test_caches_forget_at_the_pace_of_compaction() -> None:
         def __init__(self, *wins: bool) -> None:
             self.wins, self.revision, self.compacted = list(wins), 0, list[int]()
 
-        async def compaction_turn(self, seen_turn: int) -> tuple[int, int]:
+        async def claim_compaction_turn(self, seen_turn: int) -> tuple[int, int]:
             if not self.wins:
                 raise asyncio.CancelledError
             self.revision += 10
@@ -389,10 +389,10 @@ def test_the_window_of_a_watch_cache_slides_and_reports_it() -> None:
     position = cache.position_after(10)
     for revision in range(11, 30):
         cache.apply("a", revision, entry("a", revision))
-    assert cache.since(position) is None and cache.floor > 10
-    after = cache.since(cache.position_after(cache.floor))
+    assert cache.events_since(position) is None and cache.floor > 10
+    after = cache.events_since(cache.position_after(cache.floor))
     assert after is not None and [event.revision for event in after] == list(range(cache.floor + 1, 30))
-    assert cache.since(cache.end) == [] and cache.latest == 29
+    assert cache.events_since(cache.end_position) == [] and cache.latest == 29
 
 
 def test_a_watch_cache_forgets_old_events() -> None:
@@ -401,18 +401,18 @@ def test_a_watch_cache_forgets_old_events() -> None:
     for revision in (11, 13, 15):
         cache.apply("a", revision, entry("a", revision))
     slow = cache.position_after(11)
-    cache.forget(9)
-    assert cache.floor == 10 and len(cache.since(cache.position_after(10)) or ()) == 3
-    cache.forget(14)
-    assert cache.floor == 13 and cache.since(slow) is None and cache.get("a") == entry("a", 15)
-    cache.forget(100)
+    cache.forget_events_up_to(9)
+    assert cache.floor == 10 and len(cache.events_since(cache.position_after(10)) or ()) == 3
+    cache.forget_events_up_to(14)
+    assert cache.floor == 13 and cache.events_since(slow) is None and cache.get("a") == entry("a", 15)
+    cache.forget_events_up_to(100)
     assert cache.floor == 15, "a watch may still start from the newest event"
-    assert cache.since(cache.end) == [] and cache.position_after(15) == cache.end
+    assert cache.events_since(cache.end_position) == [] and cache.position_after(15) == cache.end_position
 
 
 def test_a_deletion_shows_the_last_state_with_its_own_revision() -> None:
     cache = ResourceCache()
     cache.apply("a", 5, entry("a", 5))
     gone = cache.apply("a", 6, None)
-    assert gone is not None and gone.shown("DELETED") == {"metadata": {"resourceVersion": "6"}}
+    assert gone is not None and gone.object_for("DELETED") == {"metadata": {"resourceVersion": "6"}}
     assert cache.apply("a", 7, None) is None

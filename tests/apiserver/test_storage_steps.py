@@ -21,6 +21,7 @@ from apiserver.kinds import SCHEME
 from apiserver.storage import cacher, continuation, etcd, transform
 from apiserver.storage import interface as storage
 from apiserver.storage.converter import CacheConverter, Item
+from apiserver.storage.entries import make_entry_or_log
 from apiserver.storage.watchcache import NODE, Derived, Entry, Follower, ResourceCache
 from etcdlite import client as wire
 from tests.apiserver.memory import MemoryStore
@@ -64,13 +65,13 @@ def test_a_swap_from_revision_5(
 ) -> None:
     monkeypatch.setattr(etcd, "RETRY_DELAY", 0)
     swap = AsyncMock(side_effect=responses)
-    store = store_on(SimpleNamespace(swap=swap), lambda: swap.call_count * etcd.DEADLINE / 2)
+    store = store_on(SimpleNamespace(swap=swap), lambda: swap.call_count * etcd.WRITE_SECONDS / 2)
     with contextlib.nullcontext() if isinstance(expected, int) else pytest.raises(expected):
         found = (
             asyncio.run(store.update(KEY, value, 5)).revision if value else asyncio.run(store.delete(KEY, 5))
         )
         assert found == expected
-    assert swap.call_args.kwargs == {"lease": 0, "timeout": etcd.ATTEMPT, "or_read": True}
+    assert swap.call_args.kwargs == {"lease": 0, "timeout": etcd.ATTEMPT_SECONDS, "or_read": True}
 
 
 @pytest.mark.parametrize(
@@ -155,7 +156,7 @@ def entry(key: str, node: str = "") -> Entry:
 def test_a_scan_keeps_to_its_range(prefix: str, start: str, keys: str) -> None:
     (cache := ResourceCache()).reset({key: entry(key, "n") for key in ("a/1", "a/2", "a/3", "a0")}, 1)
     cache.apply("a/3", 2, None)
-    for found in (cache.scan(prefix, start), cache.on_node("n", prefix, start)):
+    for found in (cache.scan(prefix, start), cache.scan_node("n", prefix, start)):
         assert " ".join(each.key for each in found) == keys
 
 
@@ -163,13 +164,13 @@ def test_a_follower_sees_each_change_and_each_reset() -> None:
     follower = Follower(cache := ResourceCache(capacity=1))
     derived = Derived(cache, lambda each: each.key)
     cache.reset({"old": entry("old")}, 1)
-    assert (follower.news(), derived.update()) == (None, {"old"})
+    assert (follower.take_new_events(), derived.update()) == (None, {"old"})
     for revision, new in ((2, entry("a")), (3, None)):
         cache.apply("a", revision, new)
-        assert follower.behind and len(follower.news()) == 1 and not follower.behind
+        assert follower.is_behind and len(follower.take_new_events()) == 1 and not follower.is_behind
         assert (derived.update(), "a" in derived.values, cache.floor) == ({"a"}, bool(new), 1)
-    cache.spoil("a", "")
-    assert follower.behind and follower.news() is None
+    cache.mark_unreadable("a", "")
+    assert follower.is_behind and follower.take_new_events() is None
 
 
 def value(name: str, version: str = "v1") -> bytes:
@@ -211,8 +212,8 @@ def test_a_cache_reads_all_pages_and_then_each_change_once(
         assert not waiting.done()
         await store.create("/registry/configmaps/n/c", value("c"))
         assert await waiting and await caches.wait_for(6, 0)
-        assert ([each.name for each in cache.scan()], caches.unreadable()) == (["a", "b", "c"], {})
-        assert [each.revision for each in cache.since(0)] == ([6] if late else [4, 6])
+        assert ([each.name for each in cache.scan()], caches.count_unreadable()) == (["a", "b", "c"], {})
+        assert [each.revision for each in cache.events_since(0)] == ([6] if late else [4, 6])
         assert cache.get("n/c").rest.startswith(b'"metadata"')
 
     beside(caches, test)
@@ -225,7 +226,7 @@ def test_a_kind_without_a_cache_is_not_found() -> None:
 
 def test_changes_wait_in_order_behind_a_conversion() -> None:
     hook, cache = AsyncMock(side_effect=errors.internal_error("down")), ResourceCache()
-    converter = CacheConverter(CONFIGMAPS, Mock(convert=hook), cache, cacher.read_entry)
+    converter = CacheConverter(CONFIGMAPS, Mock(convert=hook), cache, make_entry_or_log)
     nameless = b'{"apiVersion": "v1", "metadata": {}}'
 
     async def test(_: asyncio.TaskGroup) -> None:
@@ -257,5 +258,5 @@ def test_a_new_list_outdates_a_running_conversion(version: str) -> None:
         await converter.wait(60)
         assert list(cache.entries) == ["new"]
 
-    converter = CacheConverter(CONFIGMAPS, Mock(convert=convert), cache := ResourceCache(), cacher.read_entry)
+    converter = CacheConverter(CONFIGMAPS, Mock(convert=convert), cache := ResourceCache(), make_entry_or_log)
     beside(converter, test)

@@ -16,7 +16,7 @@ from apiserver.kinds import SCHEME
 from apiserver.registry.reading import Listing
 from apiserver.request.negotiate import TABLE, MediaType
 from apiserver.rest import render
-from apiserver.storage.cacher import make_entry
+from apiserver.storage.entries import make_entry
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
 MADE = "2026-01-01T00:00:00Z"

@@ -1,0 +1,81 @@
+"""The three forms of an object, and the steps between them.
+
+    value in etcd  --decode-->  object (a dict)  --make_entry-->  entry of the watch cache
+                   <--encode--
+
+A kind may be served in several versions, but etcd has only one: the storage version. Built-in kinds convert
+with their functions `to_storage` and `from_storage`. A custom resource may need a webhook, which is why two
+functions here are asynchronous. Upstream: the storage codec of `runtime/serializer/versioning`.
+"""
+
+from __future__ import annotations
+
+import logging
+from functools import lru_cache
+
+from apimachinery.objects import Object
+from apimachinery.scheme import Kind
+from apiserver.storage import codec
+from apiserver.storage.interface import PREFIX
+from apiserver.storage.watchcache import NO_LABELS, Entry
+
+logger = logging.getLogger("apiserver.cacher")
+
+MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
+"""What the functions here raise for a value that is no object of its kind. Others can write to etcd too."""
+
+
+def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:
+    """A stored value as an object of this kind, which must not need a webhook."""
+    obj = codec.from_storage(value, revision)
+    return kind.from_storage(obj) if kind.from_storage else obj
+
+
+async def decode_converted(kind: Kind, value: bytes, revision: int) -> Object:
+    """A stored value as an object of this kind. Raises StatusError if the kind's webhook fails."""
+    if kind.converter is None:
+        return decode_stored(kind, value, revision)
+    stored = codec.from_storage(value, revision)
+    (obj,) = await kind.converter.convert([stored], kind.api_version)
+    return kind.from_storage(obj) if kind.from_storage else obj
+
+
+async def encode_converted(kind: Kind, obj: Object) -> bytes:
+    """The value to store for an object. Raises StatusError if the kind's webhook fails."""
+    if kind.converter is not None and kind.api_version != kind.converter.storage_version:
+        (obj,) = await kind.converter.convert([codec.clone(obj)], kind.converter.storage_version)
+    if kind.to_storage:
+        obj = kind.to_storage(obj)
+    return codec.to_storage(obj)
+
+
+def make_entry(kind: Kind, key: str, obj: Object, revision: int) -> Entry:
+    """Encode an object once for all its readers, and copy out what selectors compare."""
+    metadata = obj["metadata"]
+    name = metadata["name"]
+    namespace = metadata.get("namespace", "")
+    labels = metadata.get("labels") or NO_LABELS
+    fields = {"metadata.name": name, "metadata.namespace": namespace, **kind.strategy.fields(obj)}
+    # With these two fields in front, a list can leave them out of its items by cutting the bytes.
+    if list(obj)[:2] != ["kind", "apiVersion"]:
+        obj = {"kind": kind.kind, "apiVersion": kind.api_version, **obj}
+    data = codec.encode(obj)
+    head = _encode_head(obj["kind"], obj["apiVersion"])
+    if not data.startswith(head):  # one of the two is no plain string
+        head = b"{"
+    return Entry(key, namespace, name, revision, head, data[len(head) :], labels, fields)
+
+
+def make_entry_or_log(kind: Kind, key: str, obj: Object, revision: int) -> Entry | None:
+    """Like `make_entry`, but a malformed object gives None and a line in the log."""
+    try:
+        return make_entry(kind, key, obj, revision)
+    except MALFORMED as error:
+        logger.error("cannot read stored object %s%s/%s: %r", PREFIX, kind.storage_prefix, key, error)
+        return None
+
+
+@lru_cache(1024)
+def _encode_head(kind: str, version: str) -> bytes:
+    """The first bytes of every object of a kind. All its entries share the one copy that is cached here."""
+    return f'{{"kind":"{kind}","apiVersion":"{version}",'.encode()
