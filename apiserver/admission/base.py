@@ -1,10 +1,18 @@
-"""The base class of admission plugins, and the context that plugins read from."""
+"""What an admission plugin is made of: its base class, and its view of the cluster.
+
+A plugin runs within a write, so it reads other objects from the watch cache and not from etcd. The cache may
+lag. A plugin that refuses because an object is missing must therefore look with `Context.current`.
+
+chain.py explains the two phases. Upstream: `admission/interfaces.go` and `admission/initializer`.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import cast
 
 from apimachinery import errors
+from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
@@ -21,6 +29,8 @@ from apiserver.storage.watchcache import ResourceCache
 
 @dataclass(frozen=True, slots=True)
 class Context:
+    """The parts of the server that plugins may use, and their settings."""
+
     cacher: Cacher
     registry: Registry
     scheme: Scheme
@@ -33,7 +43,9 @@ class Context:
     def cached(self, group: str, resource: str, namespace: str, name: str) -> Object | None:
         """An object from the watch cache; None if it is not there or if the kind is not served."""
         kind = self.scheme.resource(group, "v1", resource)
-        entry = self.cacher.of(kind).get(relative_key(kind, namespace, name)) if kind else None
+        if kind is None:
+            return None
+        entry = self.cacher.of(kind).get(relative_key(kind, namespace, name))
         return entry.decoded() if entry else None
 
     def objects(self, group: str, resource: str) -> ResourceCache:
@@ -43,8 +55,10 @@ class Context:
 
     async def current(self, group: str, resource: str, namespace: str, name: str) -> Object | None:
         """An object from the watch cache, or from etcd if the cache does not have it yet."""
-        found = self.cached(group, resource, namespace, name)
-        return found if found is not None else await self.live(group, resource, namespace, name)
+        obj = self.cached(group, resource, namespace, name)
+        if obj is None:
+            return await self.live(group, resource, namespace, name)
+        return obj
 
     async def live(self, group: str, resource: str, namespace: str, name: str) -> Object | None:
         """The object as it is in etcd now; None if there is none."""
@@ -60,33 +74,41 @@ class Context:
 
 
 class Plugin:
-    """The base class. Both methods may raise StatusError; only `mutate` may change `call.obj`.
+    """The base class. A plugin overrides `mutate`, `validate` or both, and refuses by raising StatusError."""
 
-    If `connects` is set, the plugin also sees connections (exec, attach, portforward, proxy). If it names
-    `resources`, the chain does not call it for others. If it has a `configuration`, the chain does not call
-    it while that cache is empty.
-    """
-
-    connects = False
     resources: tuple[str, ...] = ()
+    """If this names resources, the plugin gets no calls for others."""
+    connects = False
+    """True if the plugin also wants to see exec, attach, portforward and proxy, which write nothing."""
 
     def __init__(self, context: Context) -> None:
         self.context = context
+        # The cache of the objects that hold the plugin's rules, such as quotas. While it is empty, the chain
+        # skips the plugin.
         self.configuration: ResourceCache | None = None
 
     def handles(self, call: Call) -> bool:
+        """False if the call does not concern the plugin, in either phase."""
         return True
 
     async def mutate(self, call: Call) -> None:
-        return None
+        """Change or replace `call.obj`. It fits its schema, but is not validated yet."""
 
     async def validate(self, call: Call) -> None:
-        return None
+        """Judge the final, valid object, or a deletion. It must change nothing."""
 
 
 def forbid(call: Call, why: str) -> StatusError:
+    """The 403 with which a plugin refuses a call."""
     return errors.forbidden(call.kind.group, call.kind.resource, call.name, why)
 
 
 def is_create(call: Call) -> bool:
+    """True if the call makes a new object, by whichever verb."""
     return call.old is None and call.obj is not None and not call.subresource
+
+
+def pod_of(call: Call) -> Pod:
+    """The object of a call that writes a pod. The schema has checked its fields (rest/bodies.py)."""
+    assert call.obj is not None
+    return cast("Pod", call.obj)

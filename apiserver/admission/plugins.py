@@ -1,10 +1,13 @@
-"""The admission plugins by name, their order, and the chain that the registry calls."""
+"""The admission plugins by name, and their order. chain.py runs them.
+
+The order is that of Kubernetes, and it matters: each plugin sees what those before it have changed. Built-in
+plugins come first, so that webhooks see a complete pod. Upstream: `pkg/kubeapiserver/options/plugins.go`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from apimachinery import errors
 from apiserver.admission.base import Context, Plugin
 from apiserver.admission.certificates import (
     CertificateApproval,
@@ -12,6 +15,7 @@ from apiserver.admission.certificates import (
     CertificateSigning,
     CertificateSubjectRestriction,
 )
+from apiserver.admission.chain import AdmissionChain
 from apiserver.admission.devices import AdminAccess
 from apiserver.admission.escalation import EscalationCheck
 from apiserver.admission.lifecycle import NamespaceLifecycle
@@ -44,10 +48,7 @@ from apiserver.admission.storage import (
     StorageObjectInUseProtection,
 )
 from apiserver.admission.webhooks import MutatingAdmissionWebhook, ValidatingAdmissionWebhook
-from apiserver.registry.call import Call
-from apiserver.storage.watchcache import ResourceCache
 
-# In the order of Kubernetes.
 ORDER: tuple[type[Plugin], ...] = (
     NamespaceLifecycle,
     LimitPodHardAntiAffinityTopology,
@@ -87,85 +88,25 @@ DEFAULT_OFF = frozenset(
         "NodeRestriction",
     }
 )
+# Upstream has these checks inside its registry, so no flag names them.
+ALWAYS_FIRST: tuple[type[Plugin], ...] = (CertificateRequestor, Privileged)
+ALWAYS_LAST: tuple[type[Plugin], ...] = (AdminAccess, EscalationCheck)
 
 
 def unknown(enabled: Sequence[str], disabled: Sequence[str]) -> list[str]:
-    """A message for each name that is not a plugin here."""
-    names = {plugin.__name__ for plugin in ORDER}
-    out = [
-        f'--enable-admission-plugins: unknown admission plugin "{name}"'
-        for name in enabled
-        if name not in names
-    ]
-    out += [
-        f'--disable-admission-plugins: unknown admission plugin "{name}"'
-        for name in disabled
-        if name not in names
-    ]
-    return out
+    """A message for each name in the two flags that is not a plugin."""
+    known = {plugin.__name__ for plugin in ORDER}
+    messages = []
+    for flag, names in (("--enable-admission-plugins", enabled), ("--disable-admission-plugins", disabled)):
+        messages += [f'{flag}: unknown admission plugin "{name}"' for name in names if name not in known]
+    return messages
 
 
 def build(enabled: Sequence[str], disabled: Sequence[str], context: Context) -> AdmissionChain:
-    chosen = [
-        plugin(context)
-        for plugin in ORDER
-        if plugin.__name__ in enabled
-        or (plugin.__name__ not in DEFAULT_OFF and plugin.__name__ not in disabled)
-    ]
-    first, last = (CertificateRequestor, Privileged), (AdminAccess, EscalationCheck)
-    return AdmissionChain(
-        [*(plugin(context) for plugin in first), *chosen, *(plugin(context) for plugin in last)]
-    )
-
-
-class _ByResource:
-    """Plugins in order, for each resource."""
-
-    def __init__(self, plugins: Sequence[Plugin]) -> None:
-        self._general = [each for each in plugins if not each.resources]
-        self._named = {
-            name: [each for each in plugins if not each.resources or name in each.resources]
-            for plugin in plugins
-            for name in plugin.resources
-        }
-
-    def of(self, call: Call) -> Sequence[Plugin]:
-        """The plugins that may concern a call."""
-        return self._named.get(call.kind.resource, self._general)
-
-
-def _configured(configuration: ResourceCache, call: Call) -> bool:
-    """False if a plugin has nothing to do. Raises 500 if a rule cannot be read: it might refuse the call."""
-    for key, why in configuration.unreadable.items():
-        if key.rpartition("/")[0] in ("", call.namespace):
-            raise errors.internal_error(f"admission cannot read its configuration: {why}")
-    return bool(configuration.entries)
-
-
-class AdmissionChain:
-    """All enabled plugins in order."""
-
-    def __init__(self, members: Sequence[Plugin]) -> None:
-        self._mutating = _ByResource([each for each in members if type(each).mutate is not Plugin.mutate])
-        self._validating = _ByResource(
-            [each for each in members if type(each).validate is not Plugin.validate]
-        )
-
-    async def mutate(self, call: Call) -> None:
-        connects = call.verb == "connect"
-        for plugin in self._mutating.of(call):
-            if plugin.configuration is not None and not _configured(plugin.configuration, call):
-                continue
-            if (plugin.connects or not connects) and plugin.handles(call):
-                await plugin.mutate(call)
-
-    async def validate(self, call: Call) -> None:
-        connects = call.verb == "connect"
-        for plugin in self._validating.of(call):
-            if plugin.configuration is not None and not _configured(plugin.configuration, call):
-                continue
-            if (plugin.connects or not connects) and plugin.handles(call):
-                await plugin.validate(call)
+    """The chain for the two flags. They choose plugins, but never change their order."""
+    turned_off = (DEFAULT_OFF | set(disabled)) - set(enabled)
+    chosen = [plugin for plugin in ORDER if plugin.__name__ not in turned_off]
+    return AdmissionChain([plugin(context) for plugin in (*ALWAYS_FIRST, *chosen, *ALWAYS_LAST)])
 
 
 __all__ = ["AdmissionChain", "Context", "build", "unknown"]

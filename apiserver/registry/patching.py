@@ -56,7 +56,7 @@ STRICT = "strict decoding error: "
 
 def parse(body: bytes, header: str, kind: Kind, strictness: str = "Ignore") -> Patch:
     """Parse the body of a PATCH. Raises 400 for a malformed one, 415 for an unknown type."""
-    media = negotiate.content_type(header)
+    media = negotiate.strip_parameters(header)
     if media not in SUPPORTED or media == APPLY_PATCH:
         listed = ", ".join(SUPPORTED)
         raise errors.unsupported_media_type(
@@ -78,7 +78,7 @@ def parse(body: bytes, header: str, kind: Kind, strictness: str = "Ignore") -> P
 
 def is_apply(header: str) -> bool:
     """True if a PATCH is a server-side apply."""
-    return negotiate.content_type(header) == APPLY_PATCH
+    return negotiate.strip_parameters(header) == APPLY_PATCH
 
 
 def parse_apply(body: bytes, strictness: str, warnings: list[str]) -> Object:

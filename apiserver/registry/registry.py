@@ -1,49 +1,63 @@
-"""Writes: create, update, delete and deletecollection for every kind.
+"""Create, update and delete, for every kind. Reads are in reading.py.
 
-Every write is a compare-and-swap loop: read the object (first from the cache, which is usually
-current), compute the next state, swap. If the computation fails on a cached object, it runs again on
-the stored one, because the cache may lag. The steps of a write run in the order of the code below.
-Kinds differ only in their `Strategy`.
+An object passes these steps on its way to etcd:
+
+    defaults -> managedFields -> mutating admission -> the kind's rules -> validating admission -> write
+
+All that may change the object comes before all that may only refuse it. So what was checked is what is stored.
+
+An update or a deletion takes no lock. It reads the object, decides, and writes only if the object still has
+the version that it read. If another writer was faster, it begins again with that writer's result. The first
+attempt reads the watch cache, which is nearly always current, and so saves a round trip to etcd.
+
+Invariants:
+
+- No answer rests on the cache alone. A write confirms what was read by its compare-and-swap. An outcome
+  without a write (a refusal, "not found", "nothing to do", a dry run) is confirmed by a read of etcd.
+- Each attempt passes all steps again, because they all depend on the old object.
+- When the write of a rule returns (a role, a quota, a webhook), this server applies it: see `DECIDING`.
+
+Upstream: `registry/generic/registry/store.go`, and `GuaranteedUpdate` in `storage/etcd3`.
 """
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random
 from typing import Protocol
 
 from apimachinery import errors, meta
-from apimachinery import objects as o
-from apimachinery.errors import Cause, StatusError
+from apimachinery.api import ObjectMeta
+from apimachinery.errors import StatusError
 from apimachinery.managedfields import manager
 from apimachinery.objects import Object
-from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind
 from apiserver.cel.timeouts import with_timeout
 from apiserver.options import EVENT_TTL
-from apiserver.registry import deletion, metadata, storageerrors
+from apiserver.registry import deletion, kindrules, metadata, storageerrors
 from apiserver.registry.call import Call
 from apiserver.registry.ownership import Ownership
 from apiserver.registry.patching import clone
 from apiserver.registry.reading import Listing, Reader, relative_key, selector_filter, storage_key
+from apiserver.registry.reservations import Allocator, Reservation, commit_or_roll_back
 from apiserver.request.ids import new_uid
 from apiserver.request.options import DeleteOptions, ListOptions
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.entries import decode_converted, encode_converted
-from apiserver.storage.interface import KeyExists, RevisionMismatch, StorageError, Store
+from apiserver.storage.interface import KeyExists, RevisionMismatch, StorageError, Store, Stored
 from apiserver.storage.watchcache import Entry
 from componentbase import tasks
 from componentbase.clock import RealClock
 
 Compute = Callable[[Object], Awaitable[Object]]
+"""Makes the wanted state of an object from a copy of the stored one. It runs once for each attempt."""
 
-MAX_SWAPS = 32
-DELETERS = 16
-"""The number of parallel deletions in a deletecollection."""
-NAME_ATTEMPTS = 8
-STATUS_LIKE = ("status", "approval")
-OWN_RULES = ("binding", "finalize", "ephemeralcontainers", "resize")
+MAX_ATTEMPTS = 32  # of an update or a deletion that keeps losing against other writers
+NAME_ATTEMPTS = 8  # to find a free name for `generateName`
+PARALLEL_DELETIONS = 16
+
 DECIDING = frozenset(
     {
         "admissionregistration.k8s.io",
@@ -59,25 +73,28 @@ DECIDING = frozenset(
         "storageclasses.storage.k8s.io",
     }
 )
-"""The resources, and whole groups, whose cached objects decide about other requests."""
-EFFECT_SECONDS = 1.0
+"""The resources, and whole groups, that authorization and admission read from the cache.
+
+Their writes wait for the cache. A script that creates a RoleBinding may use it in its very next request.
+"""
+CACHE_WAIT_SECONDS = 1.0
 
 
 @dataclass(slots=True)
 class Replacement:
-    """The `Compute` of a PUT. It needs no copy of the stored object. `on_create` may refuse a creation."""
+    """The `Compute` of a PUT: the client's object, whatever is stored."""
 
     obj: Object
-    on_create: Callable[[], None]
+    authorize_creation: Callable[[], None]  # the request was authorized only as an update
 
     async def __call__(self, stored: Object) -> Object:
         if not stored:
-            self.on_create()
-        return clone(self.obj)
+            self.authorize_creation()
+        return clone(self.obj)  # the later steps change it, and the next attempt needs it as it was sent
 
 
 class Admission(Protocol):
-    """The admission chain. It mutates before validation and validates before the write."""
+    """The two phases of the admission chain (admission/chain.py). Both may raise StatusError."""
 
     async def mutate(self, call: Call) -> None: ...
     async def validate(self, call: Call) -> None: ...
@@ -94,36 +111,31 @@ class NoAdmission:
 NO_ADMISSION = NoAdmission()
 
 
-class Reservation(Protocol):
-    """Values that are taken for a write (addresses, ports). One of the two methods is called at its end."""
-
-    async def commit(self) -> None: ...
-    async def rollback(self) -> None: ...
-
-
-class Allocator(Protocol):
-    """An allocator for fields that are unique in the cluster.
-    `old` is None at creation, `new` at deletion.
-    """
-
-    async def reserve(self, new: Object | None, old: Object | None, dry_run: bool) -> Reservation: ...
-
-
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Clock, uids, randomness and the lifetime of events. `now` returns Unix seconds."""
+    """Clock, uids, randomness and the lifetime of Events. Tests replace them."""
 
-    now: Callable[[], float] = RealClock().now
+    now: Callable[[], float] = RealClock().now  # Unix seconds
     new_uid: Callable[[], str] = new_uid
     rng: Random = field(default_factory=Random)
     event_ttl: int = EVENT_TTL
 
 
-class Registry:
-    """The write operations for all kinds. `reader` has the read operations.
+class _Source(enum.Enum):
+    CACHE = enum.auto()  # may be out of date
+    ETCD = enum.auto()
 
-    `admission` is set later, because the plugins need the registry.
-    """
+
+@dataclass(slots=True)
+class _Observed:
+    """The state of an object from which one attempt starts."""
+
+    obj: Object | None  # None if it does not exist, which only etcd can tell
+    source: _Source
+
+
+class Registry:
+    """The write operations of all kinds. `reader` has the read operations."""
 
     def __init__(
         self,
@@ -136,86 +148,133 @@ class Registry:
         self.store = store
         self.cacher = cacher
         self.reader = Reader(store, cacher)
-        self.admission: Admission = NoAdmission()
-        self._allocators = dict(allocators or {})
+        self.admission: Admission = NO_ADMISSION  # replaced later, because the plugins need the registry
         self.settings = settings or Settings()
         self.ownership = Ownership()
+        self._allocators = dict(allocators or {})
+
+    # Create.
 
     async def create(self, call: Call, obj: Object) -> Object:
-        """Store a new object. Raises 409 AlreadyExists, 422, 403 and 5xx."""
-        kind, now, uid = call.kind, self.settings.now(), self.settings.new_uid()
-        generated = self._identify(call, obj, now, uid)
-        # In managedFields the writer owns defaulted fields; nobody owns what admission adds.
-        kind.strategy.default(obj)
-        obj = call.obj = self.ownership.track(call, obj, None, now)
-        await self._admission_of(call).mutate(call)
-        if call.obj is not obj:  # a webhook or a policy has made it, perhaps with another name
-            obj, name = call.obj, call.name
-            generated = self._identify(call, obj, now, uid) or (generated and call.name == name)
-        kind.strategy.default(obj)
-        reservation = await self._reserve(kind, obj, None, call.dry_run)
-        return await _settled(reservation, self._create_checked(call, obj, generated))
-
-    def _identify(self, call: Call, obj: Object, now: float, uid: str) -> bool:
-        """Give a new object its namespace, name and uid, and the call that name. True if it is generated."""
-        kind, fields = call.kind, metadata.metadata(obj)
-        metadata.check_namespace(kind, obj, call.namespace)
-        generated = not fields.get("name")
-        if generated and not fields.get("generateName"):
-            raise errors.invalid(kind.group, kind.kind, "", meta.validate_object_meta(obj, kind)[:1])
-        metadata.fill_new(kind, obj, now=now, uid=uid, rng=self.settings.rng)
-        call.obj, call.name = obj, fields["name"]
-        return generated
-
-    async def _create_checked(self, call: Call, obj: Object, generated: bool) -> Object:
+        """Store a new object, and return it. Raises 409 if its name is taken, 422, 403 and 5xx."""
         kind = call.kind
-        kind.strategy.prepare_create(obj)
-        kind.strategy.stamp(obj, None, o.format_time(self.settings.now()))
-        complete(kind, obj)
-        causes = await with_timeout(lambda: [*metadata.causes(obj, kind), *kind.strategy.validate(obj)])
+        now = self.settings.now()
+        uid = self.settings.new_uid()
+        generated_name = self._assign_identity(call, obj, now, uid)
+        # By this order the writer owns the defaulted fields, and nobody owns what admission adds.
+        kind.strategy.default(obj)
+        obj = self.ownership.track(call, obj, None, now)
+        call.obj = obj
+        await self._admission_for(call).mutate(call)
+        if call.obj is not obj:
+            # A webhook or a policy has replaced the object. It may change the name, but not the uid.
+            obj = call.obj
+            generated_name = self._assign_identity(call, obj, now, uid) or generated_name
+        kind.strategy.default(obj)  # for what admission has added, such as a sidecar
+        reservation = await self._reserve_unique_values(call, obj, None)
+        write = self._validate_and_insert(call, obj, may_rename=call.name == generated_name)
+        if reservation is not None:
+            return await commit_or_roll_back(reservation, write)
+        return await write
+
+    def _assign_identity(self, call: Call, obj: Object, now: float, uid: str) -> str | None:
+        """Give a new object its namespace, name, uid and time. Returns the name if it had to be generated."""
+        kind = call.kind
+        metadata.check_namespace(kind, obj, call.namespace)
+        fields: ObjectMeta = obj["metadata"]
+        given_name = fields.get("name")
+        if not given_name and not fields.get("generateName"):
+            name_is_required = meta.validate_object_meta(obj, kind)[0]
+            raise errors.invalid(kind.group, kind.kind, "", [name_is_required])
+        metadata.fill_new(kind, obj, now=now, uid=uid, rng=self.settings.rng)
+        call.obj = obj
+        call.name = fields["name"]
+        return None if given_name else call.name
+
+    async def _validate_and_insert(self, call: Call, obj: Object, *, may_rename: bool) -> Object:
+        """The steps of a creation after which a failure must give back the reserved values."""
+        kind = call.kind
+        kindrules.prepare_create(kind, obj, self.settings.now())
+        # The rules of a custom resource are the user's CEL expressions, which may run for long.
+        causes = await with_timeout(lambda: kindrules.validate_create(kind, obj))
         if causes:
             raise errors.invalid(kind.group, kind.kind, call.name, causes)
         call.warn(kind.strategy.warnings(obj, None))
-        await self._admission_of(call).validate(call)
-        return await self._create(call, obj, generated)
+        await self._admission_for(call).validate(call)
+        sent_version = metadata.take_version(obj)
+        if call.dry_run:
+            existing = await self._read_from_etcd(call)
+            if existing.obj is not None:
+                raise errors.already_exists(kind.group, kind.resource, call.name)
+            return obj
+        if sent_version and call.verb == "create":  # the client's fault, but upstream's status
+            raise errors.status(500, "", "resourceVersion should not be set on objects to be created")
+        try:
+            return await self._insert(call, obj, attempts=NAME_ATTEMPTS if may_rename else 1)
+        except StorageError as error:
+            raise storageerrors.as_status(error, kind, call.name) from error
+
+    async def _insert(self, call: Call, obj: Object, *, attempts: int) -> Object:
+        """Write a new key. If the random name that we gave the object is taken, draw another."""
+        kind = call.kind
+        fields: ObjectMeta = obj["metadata"]
+        while True:
+            key = storage_key(kind, call.namespace, call.name)
+            value = await encode_converted(kind, obj)
+            try:
+                stored = await self.store.create(key, value, ttl=self._time_to_live(kind))
+                break
+            except KeyExists:
+                attempts -= 1
+                if attempts == 0:
+                    raise
+                call.name = meta.generate_name(fields["generateName"], self.settings.rng)
+                fields["name"] = call.name
+        await self._set_version_and_await_cache(call, obj, stored.revision)
+        return await _convert_back(kind, obj, stored)
+
+    # Update.
 
     async def update(
         self, call: Call, compute: Compute, *, create_missing: bool = False
     ) -> tuple[Object, bool]:
-        """Replace an object by the result of `compute`, which gets a copy of the stored one.
+        """Replace an object by the result of `compute`. Returns the object, and True if it was created.
 
-        `compute` may run several times. It gets an empty object if none is stored and the update may create
-        one (if the kind allows it, or with `create_missing`). Returns the object, and True if it was created.
+        A PUT, a patch and an apply differ only in their `compute`. It gets an empty object if none is stored
+        and the update may create one: with `create_missing` (an apply), or if the kind allows it.
         """
         kind = call.kind
-        current, live = await self._stored(call)
-        for _ in range(MAX_SWAPS):
-            if current is None:
-                made = await self._make_missing(call, compute, create_missing)
-                if made is not None:
-                    return made, True
-                current, live = await self._live(kind, call.namespace, call.name), True
+        observed = await self._read_for_first_attempt(call)
+        for _ in range(MAX_ATTEMPTS):
+            if observed.obj is None:
+                created = await self._create_on_update(call, compute, create_missing=create_missing)
+                if created is not None:
+                    return created, True
+                observed = await self._read_from_etcd(call)
                 continue
             try:
-                new, reservation = await self._next_state(call, current, compute)
+                new, reservation = await self._compute_next_state(call, observed.obj, compute)
             except StatusError:
-                if live or _is_at(fresh := await self._live(kind, call.namespace, call.name), current):
+                newer = await self._read_again_if_stale(call, observed)
+                if newer is None:
                     raise
-                current, live = fresh, True
+                observed = newer
                 continue
-            removes = deletion.is_finished(kind, new)
+            write = self._write_next_state(call, new, observed.obj)
+            if reservation is not None:
+                write = commit_or_roll_back(reservation, write)
             try:
-                return await _settled(reservation, self._swap(call, new, current, removes)), False
-            except RevisionMismatch as lost:
-                current = await _current(kind, lost)
-                live = True
+                return await write, False
+            except RevisionMismatch as mismatch:
+                observed = await _decode_observed(kind, mismatch.current)
             except StorageError as error:
                 raise storageerrors.as_status(error, kind, call.name) from error
         raise errors.conflict(kind.group, kind.resource, call.name, storageerrors.MODIFIED)
 
-    async def _make_missing(self, call: Call, compute: Compute, create_missing: bool) -> Object | None:
+    async def _create_on_update(self, call: Call, compute: Compute, *, create_missing: bool) -> Object | None:
         """Create the object that an update did not find. Raises 404 if an update may not create it.
-        Returns None if another client has created it meanwhile; an apply then continues with that object.
+
+        Returns None if another client was faster. An apply then goes on as an update of that object.
         """
         allowed = create_missing or call.kind.strategy.allow_create_on_update
         if not allowed or call.subresource:
@@ -228,270 +287,230 @@ class Registry:
                 return None
             raise
 
-    async def delete(self, call: Call, options: DeleteOptions) -> tuple[Object, bool]:
-        """Delete or mark an object. Returns its last state, and True if it is gone."""
-        kind = call.kind
-        current, live = await self._stored(call)
-        for _ in range(MAX_SWAPS):
-            if current is None:
-                raise errors.not_found(kind.group, kind.resource, call.name)
-            call.old, call.obj = current, None
-            try:
-                deletion.check_preconditions(kind, current, options.uid, options.resource_version)
-                await self._admission_of(call).validate(call)
-            except StatusError:
-                if live or _is_at(fresh := await self._live(kind, call.namespace, call.name), current):
-                    raise
-                current, live = fresh, True
-                continue
-            plan = deletion.plan(kind, current, options, self.settings.now())
-            if plan.action == "keep":
-                if live:
-                    return current, False
-                current, live = await self._live(kind, call.namespace, call.name), True
-                continue
-            if options.dry_run:
-                return plan.obj, plan.action == "remove"
-            try:
-                await self._replace(call, plan.obj, current, removes=plan.action == "remove")
-                return plan.obj, plan.action == "remove"
-            except RevisionMismatch as lost:
-                current = await _current(call.kind, lost)
-                live = True
-            except StorageError as error:
-                raise storageerrors.as_status(error, kind, call.name) from error
-        raise errors.conflict(kind.group, kind.resource, call.name, storageerrors.MODIFIED)
-
-    async def delete_collection(self, call: Call, which: ListOptions, options: DeleteOptions) -> Listing:
-        """Delete all objects that match and return them. Objects that disappear
-        meanwhile are not an error.
-        """
-        selector_filter(call.kind, which)
-        listing = await self.reader.list(call.kind, call.namespace, which)
-        entries = iter(listing.entries)
-
-        async def work() -> None:
-            for entry in entries:
-                await self._delete_listed(call, entry, options)
-
-        # Deletions mostly wait for etcd, so several run at once.
-        await tasks.all_of([work() for _ in range(min(DELETERS, len(listing.entries)))])
-        return listing
-
-    async def _delete_listed(self, call: Call, entry: Entry, options: DeleteOptions) -> None:
-        single = Call("delete", call.kind, entry.namespace, entry.name, call.user)
-        single.dry_run, single.options = options.dry_run, options
-        try:
-            await self.delete(single, options)
-        except StatusError as error:
-            if not errors.is_not_found(error):
-                raise
-
-    async def _stored(self, call: Call) -> tuple[Object | None, bool]:
-        """The object, and True if it was read from etcd instead of the cache.
-
-        A dry run reads etcd, because it has no swap that would notice an old object.
-        """
-        kind, namespace, name = call.kind, call.namespace, call.name
-        cache, key = self.cacher.of(kind), relative_key(kind, namespace, name)
-        entry = cache.get(key)
-        if key in cache.unreadable:
-            raise storageerrors.unreadable(kind, [cache.unreadable[key]])
-        if entry is not None and not call.dry_run:
-            return entry.decoded(), False
-        return await self._live(kind, namespace, name), True
-
-    async def _live(self, kind: Kind, namespace: str, name: str) -> Object | None:
-        try:
-            stored, _ = await self.store.get(storage_key(kind, namespace, name))
-        except StorageError as error:
-            raise storageerrors.as_status(error, kind, name) from error
-        return await decode_converted(kind, stored.value, stored.revision) if stored else None
-
-    async def _next_state(
+    async def _compute_next_state(
         self, call: Call, old: Object, compute: Compute
     ) -> tuple[Object, Reservation | None]:
-        """The checked next state of the object, and the reservation made for it."""
+        """All steps of one attempt up to the write. Returns the checked object, and what it has reserved."""
         kind = call.kind
+        # The later steps compare with `old`, so `compute` must not change it. A Replacement never does.
         new = await compute(old if isinstance(compute, Replacement) else clone(old))
-        metadata.check_namespace(kind, new, call.namespace)
-        metadata.check_name(new, call.name)
-        if (
-            new["metadata"].get("resourceVersion") in (None, "", "0")
-            and not kind.strategy.allow_unconditional_update
-        ):
-            cause = Cause(
-                "FieldValueInvalid",
-                "Invalid value: 0: must be specified for an update",
-                "metadata.resourceVersion",
-            )
-            raise errors.invalid(kind.group, kind.resource, call.name, [cause])
+        kindrules.check_update_target(call, new)
+        # This is where a client gets its 409, if it sent a resourceVersion that is not the stored one.
         metadata.keep_stored(kind, new, old, patched=call.verb == "patch")
         if call.subresource == "status":
             call.sent = {**new, "metadata": dict(new["metadata"])}
         metadata.own_status(kind, new, old, call.subresource)
         kind.strategy.default(new)
-        call.obj, call.old = self.ownership.track(call, new, old, self.settings.now()), old
-        await self._admission_of(call).mutate(call)
+        call.obj = self.ownership.track(call, new, old, self.settings.now())
+        call.old = old
+        await self._admission_for(call).mutate(call)
         new = call.obj
         kind.strategy.default(new)
-        if call.subresource:
-            return await self._checked(call, new, old), None
-        reservation = await self._reserve(kind, new, old, call.dry_run)
+        reservation = None
+        if not call.subresource:  # no subresource can change an address or a port
+            reservation = await self._reserve_unique_values(call, new, old)
         try:
-            return await self._checked(call, new, old), reservation
+            return await self._validate_next_state(call, new, old), reservation
         except BaseException:
             if reservation is not None:
                 await reservation.rollback()
             raise
 
-    async def _checked(self, call: Call, new: Object, old: Object) -> Object:
-        kind = call.kind
-        complete(kind, new)
-        self._prepare_update(call, new, old, o.format_time(self.settings.now()))
-        causes = await with_timeout(lambda: self._check_update(call, new, old))
+    async def _validate_next_state(self, call: Call, new: Object, old: Object) -> Object:
+        """Apply the kind's rules and validating admission. Returns the object as it is to be stored."""
+        kindrules.prepare_update(call, new, old, self.settings.now())
+        causes = await with_timeout(lambda: kindrules.validate_update(call, new, old))
         if causes:
-            raise errors.invalid(kind.group, kind.kind, call.name, causes)
-        if call.subresource in STATUS_LIKE:
-            call.warn(kind.strategy.status_warnings(new, old))
-        elif call.subresource not in OWN_RULES:
-            call.warn(kind.strategy.warnings(new, old))
-        call.obj = new = manager.keep_times(new, old)
-        await self._admission_of(call).validate(call)
+            raise errors.invalid(call.kind.group, call.kind.kind, call.name, causes)
+        call.warn(kindrules.find_update_warnings(call, new, old))
+        new = manager.keep_times(new, old)  # a new time in managedFields alone must not count as a change
+        call.obj = new
+        await self._admission_for(call).validate(call)
         return new
 
-    @staticmethod
-    def _prepare_update(call: Call, new: Object, old: Object, now: str) -> None:
-        """Apply the strategy's rules for updates. Subresources in `OWN_RULES` have
-        already applied their own.
-        """
-        kind, strategy = call.kind, call.kind.strategy
-        if call.subresource == "approval":
-            strategy.approval_prepare_update(new, old)
-        elif call.subresource == "status":
-            strategy.status_prepare_update(new, old)
-        elif call.subresource not in OWN_RULES:
-            strategy.prepare_update(new, old)
-        strategy.stamp(new, old, now)
-        if call.subresource != "binding":  # the user did not choose the pod's node
-            metadata.bump_generation(kind, new, old, call.subresource)
-
-    @staticmethod
-    def _check_update(call: Call, new: Object, old: Object) -> list[Cause]:
-        strategy = call.kind.strategy
-        causes = metadata.update_causes(new, old, call.kind)
-        if call.subresource == "approval":
-            causes += strategy.approval_validate_update(new, old)
-        elif call.subresource == "status":
-            causes += strategy.status_validate_update(new, old)
-        elif call.subresource not in OWN_RULES:
-            causes += strategy.validate_update(new, old)
-        return causes
-
-    def _admission_of(self, call: Call) -> Admission:
-        return NO_ADMISSION if call.admitted else self.admission
-
-    async def _reserve(
-        self, kind: Kind, new: Object | None, old: Object | None, dry_run: bool
-    ) -> Reservation | None:
-        allocator = self._allocators.get(kind.group_resource)
-        return await allocator.reserve(new, old, dry_run) if allocator else None
-
-    async def _create(self, call: Call, obj: Object, generated: bool) -> Object:
-        kind = call.kind
-        if metadata.take_version(obj) and call.verb == "create" and not call.dry_run:
-            raise errors.status(500, "", "resourceVersion should not be set on objects to be created")
-        for attempt in range(NAME_ATTEMPTS):
-            key = storage_key(kind, call.namespace, call.name)
-            try:
-                if call.dry_run:
-                    if await self._live(kind, call.namespace, call.name) is not None:
-                        raise errors.already_exists(kind.group, kind.resource, call.name)
-                    return obj
-                value = await encode_converted(kind, obj)
-                stored = await self.store.create(key, value, ttl=self._ttl(kind))
-            except StorageError as error:
-                if not (generated and isinstance(error, KeyExists) and attempt < NAME_ATTEMPTS - 1):
-                    raise storageerrors.as_status(error, kind, call.name) from error
-                call.name = obj["metadata"]["name"] = meta.generate_name(
-                    obj["metadata"]["generateName"], self.settings.rng
-                )
-                continue
-            await self._written(call, obj, stored.revision)
-            return await _as_read(kind, obj, value)
-        raise AssertionError("unreachable")
-
-    async def _swap(self, call: Call, new: Object, old: Object, removes: bool) -> Object:
+    async def _write_next_state(self, call: Call, new: Object, old: Object) -> Object:
+        """Put `new` in the place of `old`. Raises RevisionMismatch if `old` is no longer stored."""
         if call.dry_run:
             return new
-        key = storage_key(call.kind, call.namespace, call.name)
-        if new == old and not removes and await self.store.is_current(key, _revision(old)):
-            return old
-        value = await self._replace(call, new, old, removes=removes)
-        return new if value is None else await _as_read(call.kind, new, value)
+        # A deletion that waits for finalizers is completed by the update that removes the last of them.
+        if deletion.is_finished(call.kind, new):
+            await self._remove_if_unchanged(call, new, old)
+            return new
+        # An update without a change is not written. Its event would wake the controller that sent it, for ever.
+        if new == old:
+            key = storage_key(call.kind, call.namespace, call.name)
+            if await self.store.is_current(key, _revision_of(old)):
+                return old
+        stored = await self._replace_if_unchanged(call, new, old)
+        return await _convert_back(call.kind, new, stored)
 
-    async def _replace(self, call: Call, new: Object, old: Object, *, removes: bool) -> bytes | None:
-        """Store `new`, or delete the object, if it is still `old`. Returns the stored bytes."""
-        kind, key, value = call.kind, storage_key(call.kind, call.namespace, call.name), None
-        if removes:
-            revision = await self.store.delete(key, _revision(old))
-            await self._release(kind, new)
-        else:
-            value = await encode_converted(kind, new)
-            revision = (await self.store.update(key, value, _revision(old), ttl=self._ttl(kind))).revision
-        await self._written(call, new, revision)
-        return value
+    # Delete.
 
-    async def _written(self, call: Call, obj: Object, revision: int) -> None:
-        """Give the object its version. If it decides about other requests, wait until they see it.
+    async def delete(self, call: Call, options: DeleteOptions) -> tuple[Object, bool]:
+        """Delete an object. Returns its last state, and True if it is gone.
 
-        The write has succeeded, so a cache that lags for long is no error.
+        An object with finalizers or a grace period is only marked with a deletionTimestamp (deletion.py).
         """
-        obj["metadata"]["resourceVersion"] = str(revision)
-        if not call.subresource and (call.kind.group in DECIDING or call.kind.group_resource in DECIDING):
-            await self.cacher.wait_for(revision, EFFECT_SECONDS)
+        kind = call.kind
+        observed = await self._read_for_first_attempt(call)
+        for _ in range(MAX_ATTEMPTS):
+            old = observed.obj
+            if old is None:
+                raise errors.not_found(kind.group, kind.resource, call.name)
+            try:
+                plan = await self._admit_and_plan_deletion(call, old, options)
+            except StatusError:
+                newer = await self._read_again_if_stale(call, observed)
+                if newer is None:
+                    raise
+                observed = newer
+                continue
+            if plan.action == "keep":  # it is being deleted already, unless the cache lags
+                if observed.source is _Source.ETCD:
+                    return old, False
+                observed = await self._read_from_etcd(call)
+                continue
+            try:
+                if not options.dry_run:
+                    await self._carry_out_deletion(call, plan, old)
+                return plan.obj, plan.action == "remove"
+            except RevisionMismatch as mismatch:
+                observed = await _decode_observed(kind, mismatch.current)
+            except StorageError as error:
+                raise storageerrors.as_status(error, kind, call.name) from error
+        raise errors.conflict(kind.group, kind.resource, call.name, storageerrors.MODIFIED)
 
-    async def _release(self, kind: Kind, obj: Object) -> None:
-        reservation = await self._reserve(kind, None, obj, False)
+    async def _admit_and_plan_deletion(
+        self, call: Call, old: Object, options: DeleteOptions
+    ) -> deletion.DeletePlan:
+        call.obj = None
+        call.old = old
+        deletion.check_preconditions(call.kind, old, options.uid, options.resource_version)
+        await self._admission_for(call).validate(call)  # there is no object to mutate
+        return deletion.plan(call.kind, old, options, self.settings.now())
+
+    async def _carry_out_deletion(self, call: Call, plan: deletion.DeletePlan, old: Object) -> None:
+        if plan.action == "remove":
+            await self._remove_if_unchanged(call, plan.obj, old)
+        else:
+            await self._replace_if_unchanged(call, plan.obj, old)
+
+    async def delete_collection(self, call: Call, which: ListOptions, options: DeleteOptions) -> Listing:
+        """Delete the selected objects one by one, and return them. After an error, some may be gone."""
+        selector_filter(call.kind, which)  # refuses a bad selector before etcd is asked
+        listing = await self.reader.list(call.kind, call.namespace, which)
+        remaining = iter(listing.entries)
+
+        async def delete_remaining() -> None:
+            for entry in remaining:
+                await self._delete_listed_object(call, entry, options)
+
+        # A deletion mostly waits for etcd. So several workers run at once, and draw from one iterator.
+        workers = min(PARALLEL_DELETIONS, len(listing.entries))
+        await tasks.all_of([delete_remaining() for _ in range(workers)])
+        return listing
+
+    async def _delete_listed_object(self, call: Call, entry: Entry, options: DeleteOptions) -> None:
+        own_call = Call("delete", call.kind, entry.namespace, entry.name, call.user)
+        own_call.dry_run = options.dry_run
+        own_call.options = options
+        try:
+            await self.delete(own_call, options)
+        except StatusError as error:
+            if not errors.is_not_found(error):  # if someone else was faster, the goal is reached too
+                raise
+
+    # Reading the state that an attempt starts from.
+
+    async def _read_for_first_attempt(self, call: Call) -> _Observed:
+        cache = self.cacher.of(call.kind)
+        key = relative_key(call.kind, call.namespace, call.name)
+        if key in cache.unreadable:
+            raise storageerrors.unreadable(call.kind, [cache.unreadable[key]])
+        entry = cache.get(key)
+        # The object may be too new for the cache. And a dry run has no write that would notice a stale one.
+        if entry is None or call.dry_run:
+            return await self._read_from_etcd(call)
+        return _Observed(entry.decoded(), _Source.CACHE)
+
+    async def _read_from_etcd(self, call: Call) -> _Observed:
+        try:
+            stored, _ = await self.store.get(storage_key(call.kind, call.namespace, call.name))
+        except StorageError as error:
+            raise storageerrors.as_status(error, call.kind, call.name) from error
+        return await _decode_observed(call.kind, stored)
+
+    async def _read_again_if_stale(self, call: Call, observed: _Observed) -> _Observed | None:
+        """After a refusal: etcd's state if the attempt saw an outdated one, or None if the refusal stands.
+
+        A client that updates an object twice in a row may be ahead of our cache. It must not get a 409.
+        """
+        if observed.source is _Source.ETCD:
+            return None
+        assert observed.obj is not None
+        current = await self._read_from_etcd(call)
+        if current.obj is not None and _revision_of(current.obj) == _revision_of(observed.obj):
+            return None
+        return current
+
+    # Steps that the operations share.
+
+    async def _replace_if_unchanged(self, call: Call, new: Object, old: Object) -> Stored:
+        """Store `new` if etcd still has `old`. Raises RevisionMismatch."""
+        key = storage_key(call.kind, call.namespace, call.name)
+        value = await encode_converted(call.kind, new)
+        stored = await self.store.update(key, value, _revision_of(old), ttl=self._time_to_live(call.kind))
+        await self._set_version_and_await_cache(call, new, stored.revision)
+        return stored
+
+    async def _remove_if_unchanged(self, call: Call, last_state: Object, old: Object) -> None:
+        """Delete the key if etcd still has `old`, then free its unique values. Raises RevisionMismatch."""
+        key = storage_key(call.kind, call.namespace, call.name)
+        revision = await self.store.delete(key, _revision_of(old))
+        reservation = await self._reserve_unique_values(call, None, last_state)
         if reservation is not None:
             await reservation.commit()
+        await self._set_version_and_await_cache(call, last_state, revision)
 
-    def _ttl(self, kind: Kind) -> int:
+    async def _set_version_and_await_cache(self, call: Call, obj: Object, revision: int) -> None:
+        """Give a written object its resourceVersion. If it decides about other requests, let them see it."""
+        fields: ObjectMeta = obj["metadata"]
+        fields["resourceVersion"] = str(revision)
+        if not call.subresource and (call.kind.group in DECIDING or call.kind.group_resource in DECIDING):
+            # The write has succeeded, so a cache that lags for longer is no reason to report an error.
+            await self.cacher.wait_for(revision, CACHE_WAIT_SECONDS)
+
+    async def _reserve_unique_values(
+        self, call: Call, new: Object | None, old: Object | None
+    ) -> Reservation | None:
+        """Take a Service's addresses and ports (reservations.py). None for kinds that have no such values."""
+        allocator = self._allocators.get(call.kind.group_resource)
+        if allocator is None:
+            return None
+        return await allocator.reserve(new, old, call.dry_run)
+
+    def _admission_for(self, call: Call) -> Admission:
+        return NO_ADMISSION if call.admitted else self.admission
+
+    def _time_to_live(self, kind: Kind) -> int:
+        """The seconds after which etcd deletes an object by itself; 0 for never. No one else deletes Events."""
         return self.settings.event_ttl if kind.resource == "events" else 0
 
 
-def _revision(obj: Object) -> int:
-    return int(obj["metadata"]["resourceVersion"])
+def _revision_of(obj: Object) -> int:
+    fields: ObjectMeta = obj["metadata"]
+    return int(fields["resourceVersion"])
 
 
-def _is_at(stored: Object | None, cached: Object) -> bool:
-    """True if the cache did not lag: etcd has the same version."""
-    return stored is not None and _revision(stored) == _revision(cached)
+async def _decode_observed(kind: Kind, stored: Stored | None) -> _Observed:
+    """The state that etcd has returned, for a read or with a failed compare-and-swap."""
+    if stored is None:
+        return _Observed(None, _Source.ETCD)
+    return _Observed(await decode_converted(kind, stored.value, stored.revision), _Source.ETCD)
 
 
-def _settled(reservation: Reservation | None, write: Awaitable[Object]) -> Awaitable[Object]:
-    """The write, followed by the commit or rollback of its reservation."""
-    return write if reservation is None else _settle(reservation, write)
-
-
-async def _settle(reservation: Reservation, write: Awaitable[Object]) -> Object:
-    try:
-        out = await write
-    except BaseException:
-        await reservation.rollback()
-        raise
-    await reservation.commit()
-    return out
-
-
-async def _current(kind: Kind, lost: RevisionMismatch) -> Object | None:
-    """The stored object that made a swap fail, None if there is none."""
-    found = lost.current
-    return await decode_converted(kind, found.value, found.revision) if found else None
-
-
-async def _as_read(kind: Kind, obj: Object, value: bytes) -> Object:
-    """The written object as the next read returns it. It differs if it was converted to be stored."""
+async def _convert_back(kind: Kind, written: Object, stored: Stored) -> Object:
+    """The written object as the next read will return it. A conversion webhook may have dropped fields."""
     if kind.converter is None or kind.api_version == kind.converter.storage_version:
-        return obj
-    return await decode_converted(kind, value, _revision(obj))
+        return written
+    return await decode_converted(kind, stored.value, stored.revision)

@@ -1,132 +1,188 @@
-"""Content negotiation: the media type of the response, and the decoding of request bodies."""
+"""Content negotiation: which format a request's body has, and which one its response gets.
+
+`Content-Type` names the first. For the second, `Accept` lists what the client can read, best first. Each
+choice has an *encoding* (JSON, YAML or protobuf) and may have a *shape*. This is what `kubectl get` sends:
+
+    Accept: application/json;as=Table;v=v1;g=meta.k8s.io, application/json
+
+It means "rows to print, or else the objects themselves". The other shapes have only the metadata of objects,
+which is all that the garbage collector needs.
+
+Invariant: formats end at the edge. Whatever was sent, the rest of the server gets the same dict.
+
+Upstream: `endpoints/handlers/negotiation`.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache, partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from apimachinery import codec, errors
+from apimachinery.objects import Object
 from apiserver.request import protobuf
 from apiserver.request.message import JSON, Request
 
-JSON_TYPES = ("", "application/json", "text/json")
-YAML_TYPES = ("application/yaml",)
-SMALL = 32 * 1024  # bytes of YAML, which are parsed in some milliseconds
 T = TypeVar("T")
-TABLE, PARTIAL, PARTIAL_LIST, PLAIN = "Table", "PartialObjectMetadata", "PartialObjectMetadataList", ""
+Duplicates = tuple[str, ...]
+"""The keys that a body has twice. A dict cannot show them, but strict validation must refuse them."""
+
+YAML = "application/yaml"
+ANYTHING = "*/*"
+JSON_TYPES = ("", JSON, "text/json")  # a body without a type counts as JSON
+LONG_YAML = 32 * 1024  # bytes; up to here, parsing takes some milliseconds
+EXCERPT_BYTES = 30
+
+# The shapes.
+PLAIN = ""
+TABLE = "Table"
+PARTIAL = "PartialObjectMetadata"
+PARTIAL_LIST = "PartialObjectMetadataList"
 
 
 @dataclass(frozen=True, slots=True)
 class MediaType:
-    """A media type for responses: the object itself (`shape` is ""), a Table, or only the
-    metadata of an object or list.
-    """
+    """The format of a response. The default is the object itself, in JSON."""
 
     shape: str = PLAIN
     yaml: bool = False
     protobuf: bool = False
-    version: str = "v1"  # of `meta.k8s.io`, for a shape
+    version: str = "v1"  # of `meta.k8s.io`, the group that defines the shapes
+
+
+class _Choice(NamedTuple):
+    """One item of an `Accept` header."""
+
+    encoding: str
+    parameters: dict[str, str]
 
 
 @lru_cache(256)  # clients repeat a few headers
-def accept(
+def choose_media_type(
     header: str,
     *,
     shapes: tuple[str, ...] = (TABLE, PARTIAL, PARTIAL_LIST),
-    numbered: bool = True,
-    stream: bool = False,
+    kind_has_protobuf: bool = True,
+    is_watch: bool = False,
 ) -> MediaType:
-    """The media type that the client prefers, of those that can be served. Raises 406 if there is none.
-
-    Protobuf needs a kind with `numbered` fields, or only its metadata. A `stream` cannot be YAML.
-    """
+    """The client's best choice in an `Accept` header that the endpoint can serve. Raises 406."""
     if not header:
         return MediaType()
-    types = [JSON, *(() if stream else YAML_TYPES), protobuf.MEDIA_TYPE]
-    for media, parameters in _media(header):
-        shape, version = parameters.get("as", ""), parameters.get("v", "")
-        known = parameters.get("g") == "meta.k8s.io" and version in ("v1", "v1beta1")
-        if media not in ("*/*", *types) or (shape and (shape not in shapes or not known)):
+    encodings = [JSON, YAML, protobuf.MEDIA_TYPE]
+    if is_watch:
+        encodings.remove(YAML)  # Kubernetes defines no stream of YAML
+    for encoding, parameters in _parse_accept(header):
+        shape = parameters.get("as", PLAIN)
+        if encoding != ANYTHING and encoding not in encodings:
             continue
-        binary = media == protobuf.MEDIA_TYPE
-        if not binary or shape in (PARTIAL, PARTIAL_LIST) or (numbered and not shape):
-            return MediaType(shape, media in YAML_TYPES, binary, version if shape else "v1")
-    names = (f"{media};stream=watch" if stream else media for media in types)
-    raise errors.not_acceptable(f"only the following media types are accepted: {', '.join(names)}")
+        if shape and not (shape in shapes and _names_meta_api(parameters)):
+            continue
+        is_protobuf = encoding == protobuf.MEDIA_TYPE
+        if is_protobuf and not _shape_has_protobuf(shape, kind_has_protobuf):
+            continue
+        version = parameters["v"] if shape else "v1"
+        return MediaType(shape, yaml=encoding == YAML, protobuf=is_protobuf, version=version)
+    if is_watch:
+        encodings = [f"{encoding};stream=watch" for encoding in encodings]
+    raise errors.not_acceptable(f"only the following media types are accepted: {', '.join(encodings)}")
 
 
-def _media(header: str) -> Iterator[tuple[str, dict[str, str]]]:
-    """Media types with their parameters, in the order of their quality. A wildcard comes after its equals."""
-    found = []
-    for part in header.split(","):
-        media, *parameters = (piece.strip() for piece in part.split(";"))
-        found.append((media.lower(), dict(piece.partition("=")[::2] for piece in parameters)))
-    yield from sorted(found, key=lambda item: (-_quality(item), item[0] == "*/*"))
+def _names_meta_api(parameters: dict[str, str]) -> bool:
+    """True if the parameters give a group and a version in which the shapes exist."""
+    return parameters.get("g") == "meta.k8s.io" and parameters.get("v") in ("v1", "v1beta1")
 
 
-def _quality(item: tuple[str, dict[str, str]]) -> float:
+def _shape_has_protobuf(shape: str, kind_has_protobuf: bool) -> bool:
+    """Protobuf needs a number for each field. Metadata has them in every kind; a Table's cells have none."""
+    if shape == PLAIN:
+        return kind_has_protobuf
+    return shape in (PARTIAL, PARTIAL_LIST)
+
+
+def _parse_accept(header: str) -> list[_Choice]:
+    """The choices of an `Accept` header, best first. Equal ones stay in the client's order."""
+    choices = []
+    for item in header.split(","):
+        encoding, *assignments = item.split(";")
+        parameters = {}
+        for assignment in assignments:
+            name, _, value = assignment.strip().partition("=")
+            parameters[name] = value
+        choices.append(_Choice(encoding.strip().lower(), parameters))
+    return sorted(choices, key=_rank_choice)
+
+
+def _rank_choice(choice: _Choice) -> tuple[float, bool]:
+    """A higher quality `q` comes first, and then a named type before a wildcard (RFC 9110, 12.5.1)."""
     try:
-        return float(item[1].get("q", 1))
+        quality = float(choice.parameters.get("q", 1))
     except ValueError:
-        return 1.0
+        quality = 1.0
+    return -quality, choice.encoding == ANYTHING
 
 
-def content_type(header: str) -> str:
-    return header.partition(";")[0].strip().lower()
+def strip_parameters(content_type: str) -> str:
+    """`application/json` for `Application/JSON; charset=utf-8`."""
+    return content_type.partition(";")[0].strip().lower()
 
 
-def read_any(body: bytes, header: str, *, find_duplicates: bool = False) -> tuple[Any, tuple[str, ...]]:
-    """Decode a request body. The second value lists duplicate keys.
-    Raises 415 for another media type, 400 for a malformed body.
-    """
-    media = content_type(header)
-    if media == protobuf.MEDIA_TYPE:
-        return protobuf.read(body), ()
-    if media in YAML_TYPES:
-        return codec.parse_yaml(body)
-    if media not in JSON_TYPES:
-        known = ", ".join(("application/json", "application/yaml", protobuf.MEDIA_TYPE))
-        raise errors.unsupported_media_type(
-            f"the body of the request was in an unknown format - accepted media types include: {known}"
-        )
-    return codec.parse_json(body, find_duplicates=find_duplicates)
+async def read_request_object(
+    request: Request, expected_kind: str = "", *, find_duplicates: bool = False
+) -> tuple[Object, Duplicates]:
+    """Receive the body of a request, and parse it with `parse_object`."""
+    body = await request.body()
+    content_type = request.headers.get("content-type", "")
+    parse = partial(parse_object, body, content_type, expected_kind, find_duplicates=find_duplicates)
+    if strip_parameters(content_type) == YAML:
+        return await run_in_thread_if_long(parse, body)
+    return parse()
 
 
-def read_object(
-    body: bytes, header: str, expected: str = "", *, find_duplicates: bool = False
-) -> tuple[dict[str, Any], tuple[str, ...]]:
-    """Like `read_any`, for a body that must be one object of the kind `expected`. null is an empty object."""
+def parse_object(
+    body: bytes, content_type: str, expected_kind: str = "", *, find_duplicates: bool = False
+) -> tuple[Object, Duplicates]:
+    """Like `parse_body`, for a body that must be one object. `expected_kind` only words the error."""
     try:
-        obj, duplicates = read_any(body, header, find_duplicates=find_duplicates)
+        obj, duplicates = parse_body(body, content_type, find_duplicates=find_duplicates)
         if obj is not None and not isinstance(obj, dict):
             raise errors.bad_request("the body of the request must be one object")
     except errors.StatusError as error:
-        if error.code != 400 or not expected:
+        if error.code != 400 or not expected_kind:
             raise
-        raise errors.bad_request(
-            f"the object provided is unrecognized (must be of type {expected}): {error} ({_summary(body)})"
-        ) from None
-    return obj or {}, duplicates
+        what = f"the object provided is unrecognized (must be of type {expected_kind})"
+        raise errors.bad_request(f"{what}: {error} ({_make_excerpt(body)})") from None
+    return obj or {}, duplicates  # Go reads `null` as an empty object
 
 
-async def read_sent(
-    request: Request, expected: str = "", *, find_duplicates: bool = False
-) -> tuple[dict[str, Any], tuple[str, ...]]:
-    """Like `read_object`, for the body of a request."""
-    body, header = await request.body(), request.headers.get("content-type", "")
-    read = partial(read_object, body, header, expected, find_duplicates=find_duplicates)
-    return await beside(read, body) if content_type(header) in YAML_TYPES else read()
+def parse_body(body: bytes, content_type: str, *, find_duplicates: bool = False) -> tuple[Any, Duplicates]:
+    """Parse a body in any encoding. Raises 415 for an unknown one, and 400 for a malformed body."""
+    encoding = strip_parameters(content_type)
+    if encoding in JSON_TYPES:
+        return codec.parse_json(body, find_duplicates=find_duplicates)
+    if encoding == protobuf.MEDIA_TYPE:
+        return protobuf.read(body), ()
+    if encoding == YAML:
+        return codec.parse_yaml(body)
+    known = ", ".join((JSON, YAML, protobuf.MEDIA_TYPE))
+    raise errors.unsupported_media_type(
+        f"the body of the request was in an unknown format - accepted media types include: {known}"
+    )
 
 
-async def beside(work: Callable[[], T], body: bytes) -> T:
-    """Read or write YAML, which is slow. A long text gets a thread, so that other requests go on."""
-    return await asyncio.to_thread(work) if len(body) > SMALL else work()
+async def run_in_thread_if_long(yaml_work: Callable[[], T], text: bytes) -> T:
+    """Read or write YAML, which is slow. On the event loop, a long text would stall all other requests."""
+    if len(text) > LONG_YAML:
+        return await asyncio.to_thread(yaml_work)
+    return yaml_work()
 
 
-def _summary(body: bytes) -> str:
-    """The first 30 bytes, which help the client to identify the body."""
-    shown = body[:30].decode(errors="replace") if body[:1] == b"{" else body[:30].hex()
-    return (shown + " ..." if len(body) > 30 else shown) or "<empty>"
+def _make_excerpt(body: bytes) -> str:
+    """The start of a body for an error message, by which the client sees what it has really sent."""
+    if not body:
+        return "<empty>"
+    start = body[:EXCERPT_BYTES]
+    excerpt = start.decode(errors="replace") if start.startswith(b"{") else start.hex()
+    return f"{excerpt} ..." if len(body) > EXCERPT_BYTES else excerpt

@@ -227,7 +227,7 @@ def _read(body: bytes, media: str) -> Any:
     elif media.partition(";")[0].endswith("+yaml"):
         media = negotiate.YAML_TYPES[0]
     try:
-        return negotiate.read_any(body, media)[0]
+        return negotiate.parse_body(body, media)[0]
     except StatusError:
         return None
 

@@ -31,14 +31,14 @@ class Bindings:
 
     async def create(self, request: Request, kind: Kind) -> AnyResponse:
         """Bind the pod in the URL to a node."""
-        body, _ = await negotiate.read_sent(request)
+        body, _ = await negotiate.read_request_object(request)
         return await self._bind(request, kind, body)
 
     async def create_named(self, request: Request) -> AnyResponse:
         """Bind the pod that the body names. A uid in the body is ignored."""
         kind = self._scheme.resource("", "v1", "pods")
         assert kind is not None
-        body, _ = await negotiate.read_sent(request)
+        body, _ = await negotiate.read_request_object(request)
         given = body.get("metadata")
         fields = given if isinstance(given, dict) else {}
         if not fields.get("name"):
@@ -49,7 +49,7 @@ class Bindings:
         return await self._bind(request, kind, body)
 
     async def _bind(self, request: Request, kind: Kind, body: Object) -> AnyResponse:
-        call = self._verbs.call(request, kind, "create")
+        call = self._verbs.make_call(request, kind, "create")
         binding, _ = decode("io.k8s.api.core.v1.Binding", body, strict=call.options.field_validation)
         if o.name(binding) != call.name:
             raise errors.bad_request("name in URL does not match name in Binding object")

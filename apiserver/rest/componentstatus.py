@@ -109,5 +109,5 @@ class ComponentStatuses:
 
 
 def _media_type(request: Request) -> tuple[negotiate.MediaType, table.IncludeObject]:
-    media_type = negotiate.accept(request.headers.get("accept", ""), shapes=(negotiate.TABLE,))
+    media_type = negotiate.choose_media_type(request.headers.get("accept", ""), shapes=(negotiate.TABLE,))
     return media_type, render.include_object(request.info.first("includeObject"))

@@ -40,8 +40,8 @@ class Evictions:
         self._scheme = scheme
 
     async def __call__(self, request: Request, kind: Kind) -> AnyResponse:
-        body, _ = await negotiate.read_sent(request)
-        call = self._verbs.call(request, kind, "create")
+        body, _ = await negotiate.read_request_object(request)
+        call = self._verbs.make_call(request, kind, "create")
         eviction = await self._verbs.admit(call, EVICTION, _read(body, call))
         chosen = options.delete_options(request.info, eviction.get("deleteOptions") or {})
         chosen = replace(chosen, dry_run=chosen.dry_run or call.dry_run)

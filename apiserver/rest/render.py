@@ -109,7 +109,10 @@ async def _yaml_list(rest: Object, key: str, entries: list[Entry], item: Callabl
         text = yamldoc.write(document)
         return text[:-4] if text.endswith(b"\n...\n") else text  # this would end the whole document
 
-    items = [await negotiate.beside(partial(write, [item(each)]), each.rest) async for each in paced(entries)]
+    items = [
+        await negotiate.run_in_thread_if_long(partial(write, [item(each)]), each.rest)
+        async for each in paced(entries)
+    ]
     before = {name: value for name, value in rest.items() if name < key}
     after = {name: value for name, value in rest.items() if name > key}
     return Joined(write(before) + b"%b:\n" % key.encode(), items, write(after) if after else b"", b"")
@@ -140,7 +143,9 @@ async def object_response(
 ) -> Response:
     shown = shaped(kind, obj, media_type, include)
     if media_type.yaml:
-        return await negotiate.beside(partial(respond, shown, media_type, status), encode(shown))
+        return await negotiate.run_in_thread_if_long(
+            partial(respond, shown, media_type, status), encode(shown)
+        )
     return respond(shown, media_type, status)
 
 
@@ -216,7 +221,7 @@ def negotiated(endpoint: Callable[..., Awaitable[AnyResponse]]) -> Callable[...,
     """
 
     async def checked(request: Request, *rest: Any) -> AnyResponse:
-        media_type = negotiate.accept(request.headers.get("accept", ""), shapes=(PARTIAL,))
+        media_type = negotiate.choose_media_type(request.headers.get("accept", ""), shapes=(PARTIAL,))
         response = await endpoint(request, *rest)
         if media_type == MediaType() or not isinstance(response, Response):
             return response
@@ -230,7 +235,7 @@ def failed(error: errors.StatusError, accepted: str) -> Response:
     """An error in the media type that the client accepts, or in JSON if there is none."""
     response = failure(error)
     try:
-        media_type = negotiate.accept(accepted, shapes=())
+        media_type = negotiate.choose_media_type(accepted, shapes=())
     except errors.StatusError:
         return response
     if media_type != MediaType():

@@ -155,7 +155,7 @@ class Reviews:
     @staticmethod
     async def _read(request: Request, group: str, kind: str) -> Object:
         """Read the review. If the request has a namespace, the review gets the same one."""
-        body, _ = await negotiate.read_sent(request)
+        body, _ = await negotiate.read_request_object(request)
         named, version = body.get("kind") or kind, body.get("apiVersion") or f"{group}/v1"
         if named != kind:
             raise errors.bad_request(f'{named} in version "{version}" cannot be handled as a {kind}')

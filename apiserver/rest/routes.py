@@ -134,7 +134,7 @@ def _discovered(found: discovery.Discovery, request: Request) -> HttpResponse:
         if root == "api" or names[0] in OWN_GROUPS:
             raise unknown_resource()
         return _not_found()
-    media_type = negotiate.accept(accepted.replace("application/*", "*/*"), shapes=())
+    media_type = negotiate.choose_media_type(accepted.replace("application/*", "*/*"), shapes=())
     if media_type.yaml:
         return HttpResponse(yamldoc.write(document), 200, BY_ACCEPT, "application/yaml")
     if media_type.protobuf:

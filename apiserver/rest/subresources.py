@@ -21,7 +21,7 @@ from apiserver.registry.call import Call, ObjectType
 from apiserver.registry.registry import Registry
 from apiserver.request import negotiate
 from apiserver.request.message import AnyResponse, Request, ok
-from apiserver.rest import render
+from apiserver.rest import bodies, render
 from apiserver.rest.eviction import Evictions
 from apiserver.rest.resources import Endpoint
 from apiserver.rest.verbs import Verbs
@@ -76,8 +76,8 @@ class Subresources:
         """Replace a namespace's spec.finalizers.
         Without finalizers, a namespace that is being deleted is removed.
         """
-        call = self._verbs.call(request, kind, "update")
-        wanted = await self._verbs.read(request, kind, call)
+        call = self._verbs.make_call(request, kind, "update")
+        wanted = await bodies.read_object(request, kind, call)
         finalizers = (wanted.get("spec") or {}).get("finalizers") or []
 
         async def change(stored: Object) -> Object:
@@ -101,8 +101,8 @@ class Subresources:
         return await self._scale_response(request, kind, entry.decoded())
 
     async def put_scale(self, request: Request, kind: Kind) -> AnyResponse:
-        call = self._verbs.call(request, kind, "update")
-        wanted = await self._verbs.read(request, SCALE, call)
+        call = self._verbs.make_call(request, kind, "update")
+        wanted = await bodies.read_object(request, SCALE, call)
         metadata.check_name(wanted, call.name)
         return await self._write_scale(request, kind, call, lambda _: wanted)
 
@@ -110,7 +110,7 @@ class Subresources:
         if patching.is_apply(request.headers.get("content-type", "")):
             return await self.apply_scale(request, kind)
         apply = patching.parse(await request.body(), request.headers.get("content-type", ""), SCALE)
-        return await self._write_scale(request, kind, self._verbs.call(request, kind, "update"), apply)
+        return await self._write_scale(request, kind, self._verbs.make_call(request, kind, "update"), apply)
 
     async def _write_scale(
         self, request: Request, kind: Kind, call: Call, apply: patching.Apply
@@ -132,7 +132,7 @@ class Subresources:
 
     async def apply_scale(self, request: Request, kind: Kind) -> AnyResponse:
         """Apply a Scale. Its only field is the number of replicas of the object."""
-        call = self._verbs.call(request, kind, "patch", applies=True)
+        call = self._verbs.make_call(request, kind, "patch", applies=True)
         writer, call.writer = call.writer, None
         assert writer is not None
         config = patching.parse_apply(await request.body(), call.options.field_validation, call.warnings)
@@ -151,7 +151,7 @@ class Subresources:
         async def applied(live: Object) -> Object:
             now, force = registry.settings.now(), call.options.force
             new = registry.ownership.apply(kind, writer, live, partial, now, force=force)
-            new = self._verbs.decode(new, kind, call, ())
+            new = bodies.fit_to_schema(new, kind, call)
             wanted = await self._verbs.admit(call, SCALE_TYPE, scale_of(kind, new), scale_of(kind, live))
             _put(
                 new, _paths(kind).spec_replicas, _replicas(wanted["spec"].get("replicas", 0), kind, call.name)
@@ -163,7 +163,7 @@ class Subresources:
 
     @staticmethod
     async def _scale_response(request: Request, kind: Kind, obj: Object) -> AnyResponse:
-        media_type = negotiate.accept(request.headers.get("accept", ""))
+        media_type = negotiate.choose_media_type(request.headers.get("accept", ""))
         include = render.include_object(request.info.first("includeObject"))
         return await render.object_response(SCALE, scale_of(kind, obj), media_type, include)
 
@@ -184,15 +184,15 @@ class PodPart:
         self._check = check
 
     async def update(self, request: Request, kind: Kind) -> AnyResponse:
-        call = self._verbs.call(request, kind, "update")
-        wanted = await self._verbs.read(request, kind, call)
+        call = self._verbs.make_call(request, kind, "update")
+        wanted = await bodies.read_object(request, kind, call)
         return await self._write(call, lambda _: wanted)
 
     async def patch(self, request: Request, kind: Kind) -> AnyResponse:
-        call = self._verbs.call(request, kind, "patch")
+        call = self._verbs.make_call(request, kind, "patch")
         header, strictness = request.headers.get("content-type", ""), call.options.field_validation
         patch = patching.parse(await request.body(), header, kind, strictness)
-        return await self._write(call, lambda stored: self._verbs.patched(patch, stored, kind, call))
+        return await self._write(call, lambda stored: bodies.patch_object(patch, stored, kind, call))
 
     async def _write(self, call: Call, make: Callable[[Object], Object]) -> AnyResponse:
         async def change(stored: Object) -> Object:

@@ -60,7 +60,7 @@ class TokenRequests:
                 retry_after=0,
             )
         info = request.info
-        body, _ = await negotiate.read_sent(request)
+        body, _ = await negotiate.read_request_object(request)
         requested = _completed(decode(DEFINITION, body)[0], info.namespace)
         spec = requested.get("spec") or {}
         seconds = spec.get("expirationSeconds")
@@ -69,7 +69,7 @@ class TokenRequests:
         account = (await self._registry.reader.get(kind, info.namespace, info.name)).decoded()
         _check_uid(requested["metadata"].get("uid"), account)
         requested = await self._verbs.admit(
-            self._verbs.call(request, kind, "create"), TOKEN_REQUEST, requested
+            self._verbs.make_call(request, kind, "create"), TOKEN_REQUEST, requested
         )
         spec = requested.get("spec") or {}
         bound = await self._bound(info.namespace, info.name, spec.get("boundObjectRef"))

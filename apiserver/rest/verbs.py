@@ -1,32 +1,51 @@
-"""The verbs on resources: each reads the request, calls the registry and renders the result."""
+"""The verbs of the API, which are the same for every kind. They translate between HTTP and the registry.
+
+    verb               method   path
+    list, watch        GET      .../pods        (a watch has ?watch=true)
+    get                GET      .../pods/web
+    create             POST     .../pods
+    update             PUT      .../pods/web
+    patch, apply       PATCH    .../pods/web    (the Content-Type tells them apart)
+    delete             DELETE   .../pods/web
+    deletecollection   DELETE   .../pods
+
+Each verb negotiates the format of its response, reads the request, calls the registry and renders the result.
+
+Invariants:
+
+- The format is negotiated first. A client that gets "406 Not Acceptable" has changed nothing.
+- The chain has authorized the request's verb. An update or an apply that turns out to create its object
+  needs the permission to create too, which is checked here.
+
+Upstream: `endpoints/handlers`, with one file for each verb.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
 
-import orjson
-
-from apimachinery import errors, field, table
+from apimachinery import errors, table
+from apimachinery.api import ObjectMeta
 from apimachinery.errors import StatusError
 from apimachinery.managedfields.manager import metadata_of
 from apimachinery.managedfields.owners import name_from_agent
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind
-from apiserver.extensions.decoding import prune_unknown
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry import metadata, patching
 from apiserver.registry.call import Call, ObjectType, Writer
 from apiserver.registry.registry import Registry, Replacement
 from apiserver.request import negotiate, options, protobuf
 from apiserver.request.message import JSON, AnyResponse, Request, Stream
-from apiserver.rest import render, websockets
+from apiserver.rest import bodies, render, websockets
 from apiserver.rest.dispatch import Watches
 from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
 
-# Kinds whose DELETE returns the object even if it is gone (ReturnDeletedObject of the generic registry).
+OK = 200
+CREATED = 201
+ACCEPTED = 202
+
 RETURNS_DELETED = frozenset(
     {
         "pods",
@@ -42,39 +61,38 @@ RETURNS_DELETED = frozenset(
         "volumeattachments",
     }
 )
+"""A DELETE of these returns the removed object, and of all others a Status (`ReturnDeletedObject`)."""
 
 
 class Verbs:
-    """The generic verbs over one registry."""
+    """One method for each verb. `resources.py` finds the kind and chooses the method."""
 
     def __init__(self, registry: Registry, watches: Watches) -> None:
         self.registry = registry
         self.watches = watches
 
     async def get(self, request: Request, kind: Kind) -> AnyResponse:
+        media_type, include = _negotiate_response(request, kind)
         info = request.info
-        media_type, include = self._media_type(request, kind)
         entry = await self.registry.reader.get(kind, info.namespace, info.name, info.first("resourceVersion"))
         if media_type.shape == negotiate.PARTIAL_LIST:
-            raise errors.not_acceptable(
-                f"you requested {media_type.shape}, but the requested object is not a list"
-            )
+            why = f"you requested {media_type.shape}, but the requested object is not a list"
+            raise errors.not_acceptable(why)
         return await render.entry_response(kind, entry, media_type, include)
 
     async def list(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = self._media_type(request, kind)
+        media_type, include = _negotiate_response(request, kind)
         if media_type.shape == negotiate.PARTIAL:
-            raise errors.not_acceptable(
-                f"you requested {media_type.shape}, but the requested object is a list"
-            )
-        listing = await self.registry.reader.list(
-            kind, request.info.namespace, options.list_options(request.info)
-        )
+            why = f"you requested {media_type.shape}, but the requested object is a list"
+            raise errors.not_acceptable(why)
+        selection = options.list_options(request.info)
+        listing = await self.registry.reader.list(kind, request.info.namespace, selection)
         return await render.listing_response(kind, listing, media_type, include, pretty=request.wants_pretty)
 
     async def watch(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = self._media_type(request, kind)
-        upgrade = websockets.wanted(request)
+        """Start a stream of changes, as the response's body or over a WebSocket."""
+        media_type, include = _negotiate_response(request, kind)
+        websocket = websockets.wanted(request)
         watcher = Watcher(
             kind,
             request.info.namespace,
@@ -83,223 +101,179 @@ class Verbs:
             reader=self.registry.reader,
             cacher=self.registry.cacher,
             watches=self.watches,
-            push=None if upgrade else request.extensions.get("hardway.push"),
+            push=None if websocket else request.extensions.get("hardway.push"),
         )
-        response = Stream(await watcher.start(), protobuf.WATCH_MEDIA_TYPE if media_type.protobuf else JSON)
-        return await upgrade.watch(response) if upgrade else response
+        content_type = protobuf.WATCH_MEDIA_TYPE if media_type.protobuf else JSON
+        stream = Stream(await watcher.start(), content_type)
+        # The upgrade comes last: after it, an error could no longer be an HTTP status.
+        if websocket:
+            return await websocket.watch(stream)
+        return stream
 
     async def create(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = self._media_type(request, kind)
-        call = self.call(request, kind, "create")
-        obj = await self.read(request, kind, call)
+        media_type, include = _negotiate_response(request, kind)
+        call = self.make_call(request, kind, "create")
+        obj = await bodies.read_object(request, kind, call)
         created = await self.registry.create(call, obj)
-        return await render.object_response(kind, created, media_type, include, 201)
+        return await render.object_response(kind, created, media_type, include, CREATED)
 
     async def update(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = self._media_type(request, kind)
-        call = self.call(request, kind, "update")
-        obj = await self.read(request, kind, call)
-        replaced = Replacement(obj, lambda: request.authorize(replace(request.info, verb="create")))
-        updated, created = await self.registry.update(call, replaced)
-        return await render.object_response(kind, updated, media_type, include, 201 if created else 200)
+        """Replace the whole object. If the body has an outdated resourceVersion, the client gets a 409."""
+        media_type, include = _negotiate_response(request, kind)
+        call = self.make_call(request, kind, "update")
+        sent = await bodies.read_object(request, kind, call)
+        replacement = Replacement(sent, lambda: _authorize_creation(request))
+        obj, was_created = await self.registry.update(call, replacement)
+        return await render.object_response(kind, obj, media_type, include, CREATED if was_created else OK)
 
     async def patch(self, request: Request, kind: Kind) -> AnyResponse:
-        if patching.is_apply(request.headers.get("content-type", "")):
+        """Change a part of the object. If another writer is faster, the patch is applied to its result."""
+        content_type = request.headers.get("content-type", "")
+        if patching.is_apply(content_type):
             return await self.apply(request, kind)
-        media_type, include = self._media_type(request, kind)
-        call = self.call(request, kind, "patch")
-        header, strictness = request.headers.get("content-type", ""), call.options.field_validation
-        patch = patching.parse(await request.body(), header, kind, strictness)
+        media_type, include = _negotiate_response(request, kind)
+        call = self.make_call(request, kind, "patch")
+        patch = patching.parse(await request.body(), content_type, kind, call.options.field_validation)
 
-        async def patched(stored: Object) -> Object:
-            if not stored:  # with create on update: there is nothing to patch
+        async def patch_stored(stored: Object) -> Object:
+            if not stored:  # this kind lets a PUT create the object, but a patch needs one to start from
                 raise errors.not_found(kind.group, kind.resource, call.name)
-            return self.patched(patch, stored, kind, call)
+            return bodies.patch_object(patch, stored, kind, call)
 
-        updated, _ = await self.registry.update(call, patched)
-        return await render.object_response(kind, updated, media_type, include)
+        obj, _ = await self.registry.update(call, patch_stored)
+        return await render.object_response(kind, obj, media_type, include)
 
     async def apply(self, request: Request, kind: Kind) -> AnyResponse:
-        """Server-side apply (KEP-555): a PATCH that creates the object if it does not exist."""
-        media_type, include = self._media_type(request, kind)
-        call = self.call(request, kind, "patch", applies=True)
-        writer, call.writer = call.writer, None
+        """Server-side apply (KEP-555): the client states its fields, whether or not the object exists.
+
+        It becomes their owner. To change a field of another owner is a conflict, unless it uses `force`.
+        """
+        media_type, include = _negotiate_response(request, kind)
+        call = self.make_call(request, kind, "patch", applies=True)
+        writer = call.writer
         assert writer is not None
-        config = await self._configuration(request, call)
-        patching.check_applied_type(config, kind.api_version, kind.kind)
-        registry = self.registry
+        call.writer = None  # the merge sets the owners, so the registry must not do it again
+        configuration = await bodies.read_applied_configuration(request, kind, call)
+        ownership = self.registry.ownership
 
-        async def applied(live: Object) -> Object:
-            if not live:
-                request.authorize(replace(request.info, verb="create"))
-                _check_uid(kind, config, call.name)
-            now, force = registry.settings.now(), call.options.force
-            new = registry.ownership.apply(kind, writer, live, config, now, force=force)
-            obj = self.decode(new, kind, call, ())
-            metadata.check_name(obj, call.name)
-            return obj
+        async def merge_into_stored(stored: Object) -> Object:
+            if not stored:
+                _authorize_creation(request)
+                _refuse_creation_with_uid(kind, configuration, call.name)
+            now = self.registry.settings.now()
+            merged = ownership.apply(kind, writer, stored, configuration, now, force=call.options.force)
+            checked = bodies.fit_to_schema(merged, kind, call)
+            metadata.check_name(checked, call.name)
+            return checked
 
-        obj, created = await registry.update(call, applied, create_missing=True)
-        return await render.object_response(kind, obj, media_type, include, 201 if created else 200)
+        obj, was_created = await self.registry.update(call, merge_into_stored, create_missing=True)
+        return await render.object_response(kind, obj, media_type, include, CREATED if was_created else OK)
 
     async def delete(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = self._media_type(request, kind)
-        call, chosen = await self._deletion(request, kind, "delete")
-        call.dry_run, call.options = chosen.dry_run, chosen
-        obj, gone = await self.registry.delete(call, chosen)
-        if gone and kind.resource not in RETURNS_DELETED:
-            return render.respond(deleted_status(kind, obj), media_type)
-        return await render.object_response(
-            kind, obj, media_type, include, 202 if chosen.cascades and not gone else 200
-        )
+        """Remove the object, or begin its deletion. One that still exists is returned, with its mark."""
+        media_type, include = _negotiate_response(request, kind)
+        call = await self._make_deletion_call(request, kind, "delete")
+        obj, is_gone = await self.registry.delete(call, call.options)
+        if is_gone and kind.resource not in RETURNS_DELETED:
+            return render.respond(_make_success_status(kind, obj), media_type)
+        # Any unfinished deletion deserves a 202. For old clients, upstream gives it only with this option.
+        status = ACCEPTED if call.options.cascades and not is_gone else OK
+        return await render.object_response(kind, obj, media_type, include, status)
 
     async def deletecollection(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = self._media_type(request, kind)
-        call, chosen = await self._deletion(request, kind, "deletecollection")
-        which = options.list_options(request.info)
-        listing = await self.registry.delete_collection(call, which, chosen)
+        media_type, include = _negotiate_response(request, kind)
+        call = await self._make_deletion_call(request, kind, "deletecollection")
+        selection = options.list_options(request.info)
+        listing = await self.registry.delete_collection(call, selection, call.options)
         return await render.listing_response(kind, listing, media_type, include, pretty=request.wants_pretty)
 
-    async def _deletion(self, request: Request, kind: Kind, verb: str) -> tuple[Call, options.DeleteOptions]:
-        call, chosen = self.call(request, kind, verb), await self._delete_options(request)
-        if kind.strategy.delete_warning and not chosen.propagation:
+    async def _make_deletion_call(self, request: Request, kind: Kind, verb: str) -> Call:
+        """Like `make_call`, with DeleteOptions."""
+        delete_options = await bodies.read_delete_options(request)
+        call = _describe_call(request, kind, verb, delete_options)
+        # Some kinds leave their pods behind by default, which surprises those who did not choose it.
+        if kind.strategy.delete_warning and not delete_options.propagation:
             call.warnings.append(kind.strategy.delete_warning)
-        return call, chosen
+        return call
 
-    def call(self, request: Request, kind: Kind, verb: str, *, applies: bool = False) -> Call:
-        info = request.info
-        deletes = verb in ("delete", "deletecollection")
-        chosen = options.WriteOptions() if deletes else options.write_options(info, applies=applies)
-        name = chosen.field_manager or name_from_agent(request.headers.get("user-agent", ""))
-        return Call(
-            verb,
-            kind,
-            info.namespace,
-            info.name,
-            request.user,
-            info.subresource,
-            chosen.dry_run,
-            options=chosen,
-            warnings=request.warnings,
-            annotations=request.annotations,
-            writer=Writer(name, info.subresource),
-        )
+    # The handlers of subresources use these too.
+
+    def make_call(self, request: Request, kind: Kind, verb: str, *, applies: bool = False) -> Call:
+        """Describe a write for the registry and for admission. Raises 400 or 422 for invalid options."""
+        write_options = options.write_options(request.info, applies=applies)
+        return _describe_call(request, kind, verb, write_options, write_options.field_manager)
 
     async def admit(self, call: Call, body: ObjectType, obj: Object, old: Object | None = None) -> Object:
-        """Pass the object of a subresource to admission, if it has a type of its own (Scale, Binding).
-        Returns the object as admission changed it. The write that follows skips admission (`Call.admitted`).
+        """Pass the body of a subresource through admission, and return it as the plugins have changed it.
+
+        A webhook for `deployments/scale` expects a Scale, and the registry knows only the Deployment. So
+        the handler calls this, and marks the write that follows as `Call.admitted`.
         """
-        typed_call = replace(call, body=body, obj=obj, old=old)
-        await self.registry.admission.mutate(typed_call)
-        await self.registry.admission.validate(typed_call)
-        assert typed_call.obj is not None
-        return typed_call.obj
-
-    async def read(self, request: Request, kind: Kind, call: Call) -> Object:
-        """The object in the body, checked against its schema."""
-        strictness = call.options.field_validation
-        obj, duplicates = await negotiate.read_sent(
-            request, kind.kind, find_duplicates=strictness != "Ignore"
-        )
-        decoded = self.decode(obj, kind, call, duplicates)
-        request.named = metadata_of(decoded).get("name") or ""
-        return decoded
-
-    def patched(self, patch: patching.Patch, stored: Object, kind: Kind, call: Call) -> Object:
-        """The patched object, checked against its schema. Raises 422 if it does not fit."""
-        made = patch(stored)
-        try:
-            if made.get("metadata") is not stored["metadata"]:
-                return self.decode(made, kind, call, patch.duplicates)
-            # The patch has not touched the stored metadata, so it needs no check.
-            decoded = self.decode({**made, "metadata": {"name": call.name}}, kind, call, patch.duplicates)
-            return {**decoded, "metadata": stored["metadata"]}
-        except StatusError as error:
-            raise patch.misfit(made, str(error.status["message"])) from error
-
-    @staticmethod
-    def decode(obj: Object, kind: Kind, call: Call, duplicates: tuple[str, ...]) -> Object:
-        check_type(obj, kind)
-        decoded, warnings = decode(kind, obj, strict=call.options.field_validation, duplicates=duplicates)
-        if metadata_of(obj).get("managedFields") == []:
-            decoded["metadata"]["managedFields"] = [{}]  # both mean that nobody owns a field
-        if warnings:
-            call.warnings += [text for text in warnings if text not in call.warnings]
-        if isinstance(kind, CustomKind):
-            decoded = prune_unknown(decoded, kind, call.options.field_validation, call.warnings)
-        head = {"kind": kind.kind, "apiVersion": kind.api_version}
-        return {**head, **decoded, **head}  # first in order, and with these values
-
-    @staticmethod
-    async def _configuration(request: Request, call: Call) -> Object:
-        """The configuration of an apply."""
-        body = await request.body()
-        parse = partial(patching.parse_apply, body, call.options.field_validation, call.warnings)
-        return await negotiate.beside(parse, body)
-
-    @staticmethod
-    async def _delete_options(request: Request) -> options.DeleteOptions:
-        given = (await request.body()).strip()
-        return options.delete_options(
-            request.info, (await negotiate.read_sent(request))[0] if given else None
-        )
-
-    @staticmethod
-    def _media_type(request: Request, kind: Kind) -> tuple[negotiate.MediaType, table.IncludeObject]:
-        """The requested media type of the response. Raises 406.
-        It is read first, so that a 406 means that nothing has changed.
-        """
-        numbered, stream = not isinstance(kind, CustomKind), request.info.verb == "watch"
-        media_type = negotiate.accept(request.headers.get("accept", ""), numbered=numbered, stream=stream)
-        return media_type, render.include_object(request.info.first("includeObject"))
+        call_with_body = replace(call, body=body, obj=obj, old=old)
+        await self.registry.admission.mutate(call_with_body)
+        await self.registry.admission.validate(call_with_body)
+        assert call_with_body.obj is not None
+        return call_with_body.obj
 
 
-def check_type(obj: Object, kind: Kind) -> None:
-    """Check kind and apiVersion in the body. If given, they must match the URL. Raises 400."""
-    if isinstance(kind, CustomKind) and not obj.get("kind"):
-        text = orjson.dumps(obj).decode()
-        missing = f"Object 'Kind' is missing in '{text}'"
-        why = f"the object provided is unrecognized (must be of type {kind.kind}): {missing}"
-        raise errors.bad_request(why)
-    version, name = obj.get("apiVersion") or kind.api_version, obj.get("kind") or kind.kind
-    if version != kind.api_version:
-        raise errors.bad_request(
-            f"the API version in the data ({version}) does not match the expected API version "
-            f"({kind.api_version})"
-        )
-    if name != kind.kind and isinstance(kind, CustomKind):
-        cause = field.invalid("kind", name, f"must be {kind.kind}")
-        raise errors.invalid(kind.group, name, str((obj.get("metadata") or {}).get("name") or ""), [cause])
-    if name != kind.kind:
-        raise errors.bad_request(
-            f'{name} in version "{kind.version}" cannot be handled as a {kind.kind}: the kind in '
-            "the data does not match the URL"
-        )
+def _describe_call(
+    request: Request,
+    kind: Kind,
+    verb: str,
+    call_options: options.WriteOptions | options.DeleteOptions,
+    field_manager: str = "",
+) -> Call:
+    info = request.info
+    # Every changed field gets an owner. A client that names none is known by its program's name.
+    owner = field_manager or name_from_agent(request.headers.get("user-agent", ""))
+    return Call(
+        verb,
+        kind,
+        info.namespace,
+        info.name,
+        request.user,
+        info.subresource,
+        call_options.dry_run,
+        options=call_options,
+        warnings=request.warnings,
+        annotations=request.annotations,
+        writer=Writer(owner, info.subresource),
+    )
 
 
-def _check_uid(kind: Kind, config: Object, name: str) -> None:
-    """A configuration with a uid is for an existing object and cannot create another. Raises 409."""
-    uid = metadata_of(config).get("uid")
+def _negotiate_response(request: Request, kind: Kind) -> tuple[negotiate.MediaType, table.IncludeObject]:
+    """The format of the response, and how much of its object each row of a Table includes. Raises 406."""
+    media_type = negotiate.choose_media_type(
+        request.headers.get("accept", ""),
+        kind_has_protobuf=not isinstance(kind, CustomKind),
+        is_watch=request.info.verb == "watch",
+    )
+    return media_type, render.include_object(request.info.first("includeObject"))
+
+
+def _authorize_creation(request: Request) -> None:
+    """Raises 403 unless the user may also create the object that the request was allowed to change."""
+    request.authorize(replace(request.info, verb="create"))
+
+
+def _refuse_creation_with_uid(kind: Kind, configuration: Object, name: str) -> None:
+    """A controller names a uid so that its apply cannot bring a deleted object back. Raises 409."""
+    uid = metadata_of(configuration).get("uid")
     if uid:
         why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
         raise errors.conflict(kind.group, kind.resource, name, why)
 
 
-def deleted_status(kind: Kind, obj: Object) -> Object:
-    details = {
-        "name": obj["metadata"]["name"],
-        "group": kind.group,
-        "kind": kind.resource,
-        "uid": obj["metadata"]["uid"],
-    }
-    return {
-        "kind": "Status",
-        "apiVersion": "v1",
-        "metadata": {},
-        "status": "Success",
-        "details": {key: value for key, value in details.items() if value},
-    }
+def _make_success_status(kind: Kind, deleted: Object) -> Object:
+    """The Status that says which object a DELETE has removed."""
+    fields: ObjectMeta = deleted["metadata"]
+    # Despite its name, `kind` holds the resource here, as upstream.
+    details = {"name": fields["name"], "group": kind.group, "kind": kind.resource, "uid": fields["uid"]}
+    if not kind.group:
+        del details["group"]
+    return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}
 
 
 def unknown_resource() -> StatusError:
+    """The 404 for a path that names no resource, as opposed to an object that does not exist."""
     return errors.status(404, "NotFound", "the server could not find the requested resource", details={})

@@ -170,7 +170,7 @@ def test_protobuf_bodies_are_read_by_field_numbers() -> None:
     pair = field(2, field(1, b"k") + field(2, b"v"))
     unknown = field(1, field(1, b"v1") + field(2, b"ConfigMap")) + field(2, meta + pair)
     media = {"content-type": protobuf.MEDIA_TYPE}
-    obj, _ = negotiate.read_object(protobuf.MAGIC + unknown, media["content-type"])
+    obj, _ = negotiate.parse_object(protobuf.MAGIC + unknown, media["content-type"])
     expected = {
         "kind": "ConfigMap",
         "apiVersion": "v1",

@@ -6,7 +6,7 @@ import pytest
 
 from apimachinery.errors import StatusError
 from apiserver.request import message
-from apiserver.request.negotiate import PARTIAL, TABLE, MediaType, accept
+from apiserver.request.negotiate import PARTIAL, TABLE, MediaType, choose_media_type
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
 META = ";v=v1;g=meta.k8s.io"
@@ -32,7 +32,7 @@ META = ";v=v1;g=meta.k8s.io"
     ],
 )
 def test_the_best_media_type_that_can_be_served(header: str, media_type: MediaType) -> None:
-    assert accept(header) == media_type
+    assert choose_media_type(header) == media_type
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_the_best_media_type_that_can_be_served(header: str, media_type: MediaTy
 )
 def test_nothing_that_can_be_served(header: str) -> None:
     with pytest.raises(StatusError):
-        accept(header)
+        choose_media_type(header)
 
 
 def test_items_of_a_list_leave_out_the_type_of_the_list() -> None:

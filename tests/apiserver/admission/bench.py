@@ -18,7 +18,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apiserver.admission.base import Context, Plugin
-from apiserver.admission.plugins import AdmissionChain
+from apiserver.admission.chain import AdmissionChain
 from apiserver.auth.authorize import Attributes, Decision, Union
 from apiserver.kinds import SCHEME
 from apiserver.registry.call import Call
