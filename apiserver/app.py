@@ -48,7 +48,7 @@ from apiserver.request.user import User
 from apiserver.rest import auditpolicy, discovery, kubelet, leaseholder, reviews, routes
 from apiserver.rest.auditsetup import Auditing
 from apiserver.rest.bindings import Bindings
-from apiserver.rest.chain import chain
+from apiserver.rest.chain import build_chain
 from apiserver.rest.componentstatus import BESIDE, ComponentStatuses, Unhealthy, over_https
 from apiserver.rest.dispatch import Watches
 from apiserver.rest.openapi import OpenApi
@@ -317,13 +317,13 @@ class Server:
         leases = self.scheme.resource("coordination.k8s.io", "v1", "leases")
         assert leases is not None
         resources = self._resources(Verbs(self.registry, self.watches))
-        steps = chain(
+        steps = build_chain(
             authenticator=authenticator,
             authorizer=self.authorizer,
             flow=self.flow,
             audit=self.auditing.audit,
-            elsewhere=self.aggregator.remote_of,
-            longest=values.request_timeout or REQUEST_SECONDS,
+            find_backend=self.aggregator.remote_of,
+            request_timeout=values.request_timeout or REQUEST_SECONDS,
         )
         return routes.build(
             steps,
@@ -460,7 +460,7 @@ def _tls(values: Any) -> ssl.SSLContext:
         *_serving_pair(values),
         authorities or None,
         report_unverified=bool(authorities),  # the response is then a 401 instead of a failed handshake
-        http2=True,
+        http2=not values.disable_http2_serving,
     )
     return ciphers.restrict(context, values.tls_min_version, values.tls_cipher_suites)
 

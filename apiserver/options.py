@@ -103,7 +103,7 @@ def _not_implemented(out: Flags) -> None:
         """admission-control= aggregator-reject-forwarding-redirect=true authorization-policy-file=
         coordinated-leadership-lease-duration=15s coordinated-leadership-renew-deadline=10s
         coordinated-leadership-retry-period=2s cors-allowed-origins= default-not-ready-toleration-seconds=300
-        default-unreachable-toleration-seconds=300 disable-http2-serving=false egress-selector-config-file=
+        default-unreachable-toleration-seconds=300 egress-selector-config-file=
         emulation-forward-compatible=false enable-garbage-collector=true enable-logs-handler=false
         enable-priority-and-fairness=true encryption-provider-config-automatic-reload=false
         etcd-healthcheck-timeout=2s etcd-readycheck-timeout=2s etcd-servers-overrides= goaway-chance=0.0
@@ -202,6 +202,7 @@ def _serving(out: Flags) -> None:
     out.string("external-hostname", "", "The host in URLs of this server (default: --advertise-address).")
     out.string("bind-address", "0.0.0.0", "Address to listen on.")
     out.integer("secure-port", wellknown.API_PORT, "Port to listen on.")
+    out.boolean("disable-http2-serving", False, "Serve only HTTP/1.1.")
     out.integer("http2-max-streams-per-connection", 0, "Maximum of requests on one connection; 0 means 1000.")
     out.string(
         "cert-dir",

@@ -4,9 +4,12 @@ and the taint of new nodes.
 
 from __future__ import annotations
 
+from typing import cast
+
+from apimachinery import api
 from apimachinery import objects as o
-from apimachinery.objects import Object
-from apiserver.admission.base import Plugin, forbid, is_create
+from apimachinery.api import PodSpec, PriorityClass, Toleration
+from apiserver.admission.base import Plugin, forbid, is_create, pod_of
 from apiserver.registry.call import Call
 
 SYSTEM_CLASSES = {"system-node-critical": 2_000_001_000, "system-cluster-critical": 2_000_000_000}
@@ -16,6 +19,8 @@ TOPOLOGY_LABELS = ("topology.kubernetes.io/region", "topology.kubernetes.io/zone
 
 
 class PodPlugin(Plugin):
+    """A plugin for new pods."""
+
     resources: tuple[str, ...] = ("pods",)
 
     def handles(self, call: Call) -> bool:
@@ -23,7 +28,10 @@ class PodPlugin(Plugin):
 
 
 class Priority(PodPlugin):
-    """The plugin that sets priority and preemption policy from spec.priorityClassName."""
+    """Copies the values of a pod's PriorityClass into the pod. The scheduler looks only at those.
+
+    A pod may not choose other values, because quotas limit who may use a class.
+    """
 
     resources = ("pods", "priorityclasses")
 
@@ -33,12 +41,14 @@ class Priority(PodPlugin):
     async def mutate(self, call: Call) -> None:
         if not call.is_for("", "pods") or call.obj is None:
             return
-        spec = call.obj["spec"]
-        name = spec.get("priorityClassName") or ""
-        found = await self._class(call, name) if name else self._default()
-        value = int(found.get("value", 0)) if found else 0
-        if found and not name:
-            spec["priorityClassName"] = found["metadata"]["name"]
+        spec = pod_of(call)["spec"]
+        if spec.get("priorityClassName"):
+            priority_class = await self._find_class(call, spec["priorityClassName"])
+        else:
+            priority_class = self._find_default_class() or {}
+        if priority_class:
+            spec["priorityClassName"] = priority_class["metadata"]["name"]
+        value = priority_class.get("value", 0)
         if spec.get("priority") not in (None, value):
             raise forbid(
                 call,
@@ -47,7 +57,7 @@ class Priority(PodPlugin):
                 "name",
             )
         spec["priority"] = value
-        policy = (found or {}).get("preemptionPolicy") or "PreemptLowerPriority"
+        policy = priority_class.get("preemptionPolicy") or "PreemptLowerPriority"
         if spec.get("preemptionPolicy") not in (None, policy):
             raise forbid(
                 call,
@@ -58,37 +68,35 @@ class Priority(PodPlugin):
         spec["preemptionPolicy"] = policy
 
     async def validate(self, call: Call) -> None:
+        """Refuse a second default class."""
         if (
             not call.is_for("scheduling.k8s.io", "priorityclasses")
             or call.obj is None
             or not call.obj.get("globalDefault")
         ):
             return
-        current = self._default()
+        current = self._find_default_class()
         if current is not None and current["metadata"]["name"] != call.name:
             raise forbid(
                 call, f"PriorityClass {current['metadata']['name']} is already marked as globalDefault"
             )
 
-    async def _class(self, call: Call, name: str) -> Object:
-        found = await self.context.current("scheduling.k8s.io", "priorityclasses", "", name)
-        if found is None and name in SYSTEM_CLASSES:
+    async def _find_class(self, call: Call, name: str) -> PriorityClass:
+        stored = await self.context.current("scheduling.k8s.io", "priorityclasses", "", name)
+        if stored is not None:
+            return cast("PriorityClass", stored)
+        if name in SYSTEM_CLASSES:  # the first pods of a cluster may come before their classes
             return {"metadata": {"name": name}, "value": SYSTEM_CLASSES[name]}
-        if found is None:
-            raise forbid(call, f"no PriorityClass with name {name} was found")
-        return found
+        raise forbid(call, f"no PriorityClass with name {name} was found")
 
-    def _default(self) -> Object | None:
-        """The class with globalDefault. If there are several, it is the one with the lowest value."""
-        kind = self.context.scheme.resource("scheduling.k8s.io", "v1", "priorityclasses")
-        if kind is None:
-            return None
-        found = [entry.decoded() for entry in self.context.cacher.of(kind).scan()]
-        return min(
-            (item for item in found if item.get("globalDefault")),
-            key=lambda item: int(item["value"]),
-            default=None,
-        )
+    def _find_default_class(self) -> PriorityClass | None:
+        """The class with globalDefault. Two can be created at the same moment; then the lower one counts."""
+        defaults = []
+        for entry in self.context.objects("scheduling.k8s.io", "priorityclasses").scan():
+            priority_class = cast("PriorityClass", entry.decoded())
+            if priority_class.get("globalDefault"):
+                defaults.append(priority_class)
+        return min(defaults, key=lambda default: default["value"], default=None)
 
 
 class DefaultTolerationSeconds(PodPlugin):
@@ -100,20 +108,19 @@ class DefaultTolerationSeconds(PodPlugin):
         return call.is_for("", "pods") and call.obj is not None and not call.subresource
 
     async def mutate(self, call: Call) -> None:
-        assert call.obj is not None
-        tolerations = (call.obj.get("spec") or {}).get("tolerations") or []
+        tolerations = pod_of(call)["spec"].setdefault("tolerations", [])
         for key in (NOT_READY, UNREACHABLE):
-            if not any(_tolerates(item, key) for item in tolerations):
-                wanted = {
+            if not any(_tolerates(toleration, key) for toleration in tolerations):
+                default: Toleration = {
                     "key": key,
                     "operator": "Exists",
                     "effect": "NoExecute",
                     "tolerationSeconds": TOLERATION_SECONDS,
                 }
-                call.obj["spec"].setdefault("tolerations", []).append(wanted)
+                tolerations.append(default)
 
 
-def _tolerates(toleration: Object, key: str) -> bool:
+def _tolerates(toleration: Toleration, key: str) -> bool:
     return toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
 
 
@@ -121,16 +128,16 @@ class RuntimeClass(PodPlugin):
     """The plugin that sets overhead, node selector and tolerations from spec.runtimeClassName."""
 
     async def mutate(self, call: Call) -> None:
-        assert call.obj is not None
-        spec = call.obj["spec"]
+        spec = pod_of(call)["spec"]
         name = spec.get("runtimeClassName")
         if not name:
-            _no_overhead(call, spec)
+            _refuse_overhead(call, spec)
             return
-        found = await self.context.current("node.k8s.io", "runtimeclasses", "", name)
-        if found is None:
+        stored = await self.context.current("node.k8s.io", "runtimeclasses", "", name)
+        if stored is None:
             raise forbid(call, f'pod rejected: RuntimeClass "{name}" not found')
-        overhead = (found.get("overhead") or {}).get("podFixed")
+        runtime_class = cast("api.RuntimeClass", stored)
+        overhead = (runtime_class.get("overhead") or {}).get("podFixed")
         if overhead:
             if spec.get("overhead") not in (None, overhead):
                 raise forbid(
@@ -138,8 +145,8 @@ class RuntimeClass(PodPlugin):
                 )
             spec["overhead"] = overhead
         else:
-            _no_overhead(call, spec)
-        scheduling = found.get("scheduling") or {}
+            _refuse_overhead(call, spec)
+        scheduling = runtime_class.get("scheduling") or {}
         for key, value in (scheduling.get("nodeSelector") or {}).items():
             own = spec.setdefault("nodeSelector", {}).setdefault(key, value)
             if own != value:
@@ -150,7 +157,7 @@ class RuntimeClass(PodPlugin):
                 spec["tolerations"].append(toleration)
 
 
-def _no_overhead(call: Call, spec: Object) -> None:
+def _refuse_overhead(call: Call, spec: PodSpec) -> None:
     """Refuse an overhead in the pod. Only a RuntimeClass can set it."""
     if spec.get("overhead"):
         why = "Pod Overhead set without corresponding RuntimeClass defined Overhead"
@@ -167,7 +174,7 @@ class TaintNodesByCondition(Plugin):
 
     async def mutate(self, call: Call) -> None:
         assert call.obj is not None
-        spec = call.obj.setdefault("spec", {})
+        spec: api.NodeSpec = call.obj.setdefault("spec", {})
         taints = spec.get("taints") or []
         if not any(taint.get("key") == NOT_READY and taint.get("effect") == "NoSchedule" for taint in taints):
             spec["taints"] = [*taints, {"key": NOT_READY, "effect": "NoSchedule"}]
@@ -186,7 +193,7 @@ class PodTopologyLabels(Plugin):
         assert call.obj is not None
         name = call.obj["target"]["name"] if call.subresource else o.spec(call.obj).get("nodeName")
         node = self.context.cached("", "nodes", "", name) if name else None
-        found = {key: value for key, value in o.labels(node or {}).items() if key in TOPOLOGY_LABELS}
-        if found:
+        topology = {key: value for key, value in o.labels(node or {}).items() if key in TOPOLOGY_LABELS}
+        if topology:
             metadata = call.obj.setdefault("metadata", {})
-            metadata["labels"] = {**found, **(metadata.get("labels") or {})}
+            metadata["labels"] = {**topology, **(metadata.get("labels") or {})}

@@ -1,20 +1,26 @@
-"""ServiceAccount: sets the service account of every pod, and mounts a volume with its token, the
-cluster's CA and the namespace.
+"""ServiceAccount: gives every new pod an identity, and the files with which it can call the API.
+
+Users see its work in each pod: the volume `kube-api-access-*`, which they never asked for. The plugin only
+adds that volume to the spec. The kubelet later fills it with a token, the cluster's CA and the namespace.
+
+Upstream: `plugin/pkg/admission/serviceaccount`.
 """
 
 from __future__ import annotations
 
 import random
+from typing import cast
 
-from apimachinery import meta
+from apimachinery import api, meta
+from apimachinery.api import Container, Pod, PodSpec, ProjectedVolumeSource, VolumeMount
 from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.objects import Object
-from apiserver.admission.base import Plugin, forbid, is_create
+from apiserver.admission.base import Plugin, forbid, is_create, pod_of
 from apiserver.auth import references
 from apiserver.registry.call import Call
 
-MOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
-TOKEN_SECONDS = 3607
+MOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"  # where every client library looks
+TOKEN_SECONDS = 3607  # the odd number tells the issuer that no user chose it, so it may be extended
 VOLUME_PREFIX = "kube-api-access-"
 
 
@@ -25,69 +31,83 @@ class ServiceAccount(Plugin):
         return call.is_for("", "pods") and is_create(call)
 
     async def mutate(self, call: Call) -> None:
-        pod = call.obj
-        assert pod is not None
+        pod = pod_of(call)
         spec = pod.setdefault("spec", {})
         if MIRROR in (pod["metadata"].get("annotations") or {}):
-            _check_mirror(call, pod)
+            _refuse_credentials_in_mirror_pod(call, pod)
             return
         name = spec.get("serviceAccountName") or "default"
-        spec["serviceAccountName"] = spec["serviceAccount"] = name
-        account = await self.context.current("", "serviceaccounts", call.namespace, name)
-        if account is None:
-            why = (
-                f'error looking up service account {call.namespace}/{name}: serviceaccount "{name}" not found'
-            )
-            raise forbid(call, why)
+        spec["serviceAccountName"] = name
+        spec["serviceAccount"] = name  # the field's old name
+        account = await self._find_account(call, name)
         if _wants_token(spec, account):
             _mount_token(spec)
         if not spec.get("imagePullSecrets") and account.get("imagePullSecrets"):
             spec["imagePullSecrets"] = account["imagePullSecrets"]
 
+    async def _find_account(self, call: Call, name: str) -> api.ServiceAccount:
+        account = await self.context.current("", "serviceaccounts", call.namespace, name)
+        if account is None:
+            missing = f'serviceaccount "{name}" not found'
+            raise forbid(call, f"error looking up service account {call.namespace}/{name}: {missing}")
+        return cast("api.ServiceAccount", account)
 
-def _check_mirror(call: Call, pod: Object) -> None:
+
+def _refuse_credentials_in_mirror_pod(call: Call, pod: Pod) -> None:
+    """A kubelet creates mirror pods, and may read what its pods refer to. It must not grant itself more."""
     spec = pod["spec"]
     if spec.get("serviceAccountName"):
         raise forbid(call, "a mirror pod may not reference service accounts")
-    if any(resource == "secrets" for resource, _, _ in references.of_pod(pod)):
-        raise forbid(call, "a mirror pod may not reference secrets")
+    for resource, _namespace, _name in references.of_pod(cast("Object", pod)):
+        if resource == "secrets":
+            raise forbid(call, "a mirror pod may not reference secrets")
     for volume in spec.get("volumes") or ():
-        if any(
-            "serviceAccountToken" in each for each in (volume.get("projected") or {}).get("sources") or ()
-        ):
+        projected = volume.get("projected") or {}
+        if any("serviceAccountToken" in source for source in projected.get("sources") or ()):
             raise forbid(call, "a mirror pod may not use ServiceAccountToken volume projections")
 
 
-def _wants_token(spec: Object, account: Object) -> bool:
-    for given in (spec.get("automountServiceAccountToken"), account.get("automountServiceAccountToken")):
-        if given is not None:
-            return bool(given)
-    return True
+def _wants_token(spec: PodSpec, account: api.ServiceAccount) -> bool:
+    """The pod's choice counts first, then that of its account."""
+    choice = spec.get("automountServiceAccountToken")
+    if choice is None:
+        choice = account.get("automountServiceAccountToken")
+    return choice is not False
 
 
-def _mount_token(spec: Object) -> None:
-    containers = [item for key in ("initContainers", "containers") for item in spec.get(key) or []]
-    bare = [
-        item
-        for item in containers
-        if not any(mount.get("mountPath") == MOUNT for mount in item.get("volumeMounts") or [])
-    ]
-    if not bare:
+def _mount_token(spec: PodSpec) -> None:
+    """Mount the token into each container that has nothing of its own at that path."""
+    containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+    without_token = [container for container in containers if not _has_token_mount(container)]
+    if not without_token:
         return
+    volume_name = _ensure_token_volume(spec)
+    for container in without_token:
+        mount: VolumeMount = {"name": volume_name, "readOnly": True, "mountPath": MOUNT}
+        container.setdefault("volumeMounts", []).append(mount)
+
+
+def _has_token_mount(container: Container) -> bool:
+    return any(mount.get("mountPath") == MOUNT for mount in container.get("volumeMounts") or ())
+
+
+def _ensure_token_volume(spec: PodSpec) -> str:
+    """The name of the token's volume. A pod that was copied from a running one has it already."""
     volumes = spec.setdefault("volumes", [])
-    existing = next(
-        (volume["name"] for volume in volumes if volume.get("name", "").startswith(VOLUME_PREFIX)), ""
-    )
-    name = existing or meta.generate_name(VOLUME_PREFIX, random.Random())
-    if not existing:
-        volumes.append({"name": name, "projected": projected_token()})
-    for container in bare:
-        container.setdefault("volumeMounts", []).append({"name": name, "readOnly": True, "mountPath": MOUNT})
+    for volume in volumes:
+        if volume.get("name", "").startswith(VOLUME_PREFIX):
+            return volume["name"]
+    name = meta.generate_name(VOLUME_PREFIX, random.Random())
+    volumes.append({"name": name, "projected": projected_token()})
+    return name
 
 
-def projected_token() -> Object:
+def projected_token() -> ProjectedVolumeSource:
     """The source of the volume with the token."""
-    namespace = {"path": "namespace", "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}}
+    namespace: api.DownwardAPIVolumeFile = {
+        "path": "namespace",
+        "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"},
+    }
     return {
         "defaultMode": 0o644,
         "sources": [

@@ -4,7 +4,7 @@ An object passes these steps on its way to etcd:
 
     defaults -> managedFields -> mutating admission -> the kind's rules -> validating admission -> write
 
-All that may change the object comes before all that may only refuse it. So what was checked is what is stored.
+All that may change the object comes before all that may only refuse it. So we store what was checked.
 
 An update or a deletion takes no lock. It reads the object, decides, and writes only if the object still has
 the version that it read. If another writer was faster, it begins again with that writer's result. The first
@@ -246,21 +246,22 @@ class Registry:
         kind = call.kind
         observed = await self._read_for_first_attempt(call)
         for _ in range(MAX_ATTEMPTS):
-            if observed.obj is None:
+            old = observed.obj
+            if old is None:
                 created = await self._create_on_update(call, compute, create_missing=create_missing)
                 if created is not None:
                     return created, True
                 observed = await self._read_from_etcd(call)
                 continue
             try:
-                new, reservation = await self._compute_next_state(call, observed.obj, compute)
+                new, reservation = await self._compute_next_state(call, old, compute)
             except StatusError:
                 newer = await self._read_again_if_stale(call, observed)
                 if newer is None:
                     raise
                 observed = newer
                 continue
-            write = self._write_next_state(call, new, observed.obj)
+            write = self._write_next_state(call, new, old)
             if reservation is not None:
                 write = commit_or_roll_back(reservation, write)
             try:
@@ -336,7 +337,7 @@ class Registry:
         if deletion.is_finished(call.kind, new):
             await self._remove_if_unchanged(call, new, old)
             return new
-        # An update without a change is not written. Its event would wake the controller that sent it, for ever.
+        # An update without a change is not written. Its event would wake its sender, again and again.
         if new == old:
             key = storage_key(call.kind, call.namespace, call.name)
             if await self.store.is_current(key, _revision_of(old)):
@@ -493,7 +494,7 @@ class Registry:
         return NO_ADMISSION if call.admitted else self.admission
 
     def _time_to_live(self, kind: Kind) -> int:
-        """The seconds after which etcd deletes an object by itself; 0 for never. No one else deletes Events."""
+        """The seconds after which etcd deletes an object by itself, as it does Events; 0 for never."""
         return self.settings.event_ttl if kind.resource == "events" else 0
 
 

@@ -225,7 +225,7 @@ def _read(body: bytes, media: str) -> Any:
     if media.partition(";")[0].endswith("+json"):
         media = negotiate.JSON_TYPES[1]
     elif media.partition(";")[0].endswith("+yaml"):
-        media = negotiate.YAML_TYPES[0]
+        media = negotiate.YAML
     try:
         return negotiate.parse_body(body, media)[0]
     except StatusError:

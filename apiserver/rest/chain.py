@@ -1,6 +1,20 @@
-"""The chain that every request and every response passes. Each step is plain ASGI middleware.
+"""The handler chain: what happens to every request before it reaches its handler, and to its response.
 
-`chain` lists the steps. A step refuses a request by raising StatusError.
+Each step wraps the next, like the layers of an onion. Their order in `build_chain` is the design:
+find out who asks, decide when it is their turn, decide whether they may, and only then do the work.
+
+A step is plain ASGI middleware. It gets `scope` (the request's head), `receive` (for its body) and `send`
+(for the response), does its part, and passes the three on to `self.app`, the rest of the chain. What the
+steps find out, they note in one `Request`, which is `scope[STATE]`.
+
+Invariants:
+
+- No handler runs unless its request is authenticated and authorized, on whatever path.
+- A step refuses by raising StatusError, which `WriteErrors` turns into a response. So the steps outside
+  that one treat a refusal like any other response: it gets headers, and is measured and audited.
+- A finished request leaves no cycle of references. Its memory is freed at once, not by the garbage collector.
+
+Upstream: `DefaultBuildHandlerChain` in `server/config.go`, and `endpoints/filters`.
 """
 
 from __future__ import annotations
@@ -49,47 +63,58 @@ from componentbase.tlserrors import log_unverified
 
 logger = logging.getLogger("apiserver.chain")
 
-SHORTEST = 1e-6
+Header = tuple[bytes, bytes]
+
+UPGRADE = "hardway.upgrade"
+"""Our extension of ASGI that hands over the raw connection, for exec, port-forward and WebSockets."""
+SHORTEST_TIMEOUT = 1e-6
 """Seconds. No request finishes within a shorter time, and no timer of the event loop is that exact."""
 TIMED_OUT = "Timeout: request did not complete within requested timeout - context deadline exceeded"
 
 
 class Backend(Protocol):
-    """Another API server that serves requests."""
+    """An extension API server, such as the metrics server."""
 
     async def handle(self, request: Request) -> AnyResponse: ...
 
 
-def chain(
+def build_chain(
     *,
     authenticator: Authenticates,
     authorizer: Union,
     flow: FlowControl,
     audit: Audit | None,
-    elsewhere: Callable[[RequestInfo], Backend | None],
-    longest: float,
+    find_backend: Callable[[RequestInfo], Backend | None],
+    request_timeout: float,
 ) -> list[Middleware]:
     """The steps in the order of the request. The response passes them in the opposite order."""
     return [
         Middleware(Describe),
+        # These work on the response. They come before WriteErrors, so that they see errors too.
         Middleware(Compress),
         Middleware(AddHeaders),
         Middleware(Measure),
         Middleware(AuditResponse, audit),
         Middleware(WriteErrors),
-        Middleware(LimitTime, longest),
+        # Every step from here on may wait, for a webhook or in a queue.
+        Middleware(LimitTime, request_timeout),
         Middleware(Authenticate, authenticator),
+        # The audit policy goes by the real user, so it comes before impersonation.
         Middleware(AuditRequest, audit),
         Middleware(Impersonate, Impersonation(authorizer)),
+        # Fairness needs the user. It comes before authorization, which a flood of requests could overload.
         Middleware(TakeSeat, flow),
         Middleware(Authorize, authorizer),
-        Middleware(Aggregate, elsewhere),
+        Middleware(Aggregate, find_backend),
     ]
 
 
 @dataclass(slots=True)
 class Describe:
-    """Puts the `Request` into the scope, with the meaning of its path and method."""
+    """Makes the `Request`, with the meaning of its method and path: "list pods in the namespace web".
+
+    The path is parsed only here. So the authorizer and the handler cannot understand it differently.
+    """
 
     app: App
 
@@ -100,47 +125,57 @@ class Describe:
         try:
             info = parse(scope["method"], scope["raw_path"].decode("latin-1"), scope["query_string"])
         except StatusError as error:
-            info, malformed = RequestInfo(scope["path"], scope["method"].lower()), error.with_traceback(None)
-        request = scope[STATE] = Request(scope, receive, info, make_headers(scope), malformed=malformed)
+            # No step outside this one could answer an exception, so the request carries it to WriteErrors.
+            info = RequestInfo(scope["path"], scope["method"].lower())
+            malformed = error.with_traceback(None)
+        request = Request(scope, receive, info, make_headers(scope), malformed=malformed)
+        # A proxy in front of us may have chosen the id, so that its log and ours can be joined.
         request.audit_id = request.headers.get("audit-id") or new_uid()
+        scope[STATE] = request
         try:
             await self.app(scope, receive, send)
         finally:
-            del scope[STATE]  # each refers to the other, so only the garbage collector would free them
+            del scope[STATE]  # the scope and the request refer to each other
 
 
 @dataclass(slots=True)
 class AddHeaders:
-    """Adds the headers of every response, and notes the response's status in the request."""
+    """Adds the headers that every response has, and notes its status for the other steps."""
 
     app: App
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
 
-        async def with_headers(message: Message) -> None:
+        async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 request.status = message["status"]
-                message["headers"] = self._complete([*message["headers"]], request)
+                message["headers"] = _add_common_headers(list(message["headers"]), request)
             await send(message)
 
-        if take := request.extensions.get("hardway.upgrade"):
-            request.extensions["hardway.upgrade"] = functools.partial(self._switch, scope, take)
-        await self.app(scope, receive, with_headers)
+        extensions = request.extensions
+        if UPGRADE in extensions:
+            extensions[UPGRADE] = functools.partial(_upgrade_with_headers, scope, extensions[UPGRADE])
+        await self.app(scope, receive, send_with_headers)
 
-    def _switch(self, scope: Scope, take: Callable[[bytes], Any], head: bytes) -> Any:
-        """Take the connection over with the response 101, which leaves as bytes and not through `send`."""
-        added = b"".join(b"%b: %b\r\n" % header for header in self._complete([], scope[STATE]))
-        return take(head.removesuffix(b"\r\n") + added + b"\r\n")
 
-    @staticmethod
-    def _complete(headers: list[tuple[bytes, bytes]], request: Request) -> list[tuple[bytes, bytes]]:
-        if b"cache-control" not in dict(headers):
-            headers.append((b"cache-control", b"no-cache, private"))
-        if request.warnings:
-            headers += [(b"warning", warning_header(text)) for text in bounded(request.warnings)]
-        headers.append((b"audit-id", request.audit_id.encode("latin-1")))
-        return headers if request.place is None else headers + request.place.headers
+def _add_common_headers(headers: list[Header], request: Request) -> list[Header]:
+    # What a response holds depends on the user and the moment, so no proxy may serve it again.
+    if b"cache-control" not in dict(headers):
+        headers.append((b"cache-control", b"no-cache, private"))
+    if request.warnings:  # kubectl prints these
+        headers += [(b"warning", warning_header(text)) for text in bounded(request.warnings)]
+    headers.append((b"audit-id", request.audit_id.encode("latin-1")))
+    if request.place is not None:  # which flow schema and priority level the request got
+        headers += request.place.headers
+    return headers
+
+
+def _upgrade_with_headers(scope: Scope, upgrade: Callable[[bytes], Any], head: bytes) -> Any:
+    """Add the headers to a "101 Switching Protocols", which leaves as bytes and not through `send`."""
+    lines = [b"%b: %b\r\n" % header for header in _add_common_headers([], scope[STATE])]
+    end_of_head = b"\r\n"
+    return upgrade(head.removesuffix(end_of_head) + b"".join(lines) + end_of_head)
 
 
 @dataclass(slots=True)
@@ -160,164 +195,191 @@ class Measure:
 
 @dataclass(slots=True)
 class WriteErrors:
-    """Turns every exception into a Status, without internal details."""
+    """Turns every exception into a Status, the object in which the API reports errors."""
 
     app: App
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
-        accepted = request.headers.get("accept", "")
+        if request.malformed is not None:
+            await _write_error(request, request.malformed, send)
+            return
         try:
-            if request.malformed is None:
-                return await self.app(scope, receive, send)
-            response = failed(request.malformed, accepted)
+            await self.app(scope, receive, send)
         except StatusError as error:
-            response = failed(error, accepted)
+            await _write_error(request, error, send)
         except TimeoutError:
-            response = failed(errors.timeout(TIMED_OUT), accepted)
+            await _write_error(request, errors.timeout(TIMED_OUT), send)
         except Exception:
+            # This is a bug of ours. Its details may show other users' data, so they go only to the log.
             logger.exception("request failed: %s %s", scope["method"], scope["path"])
             request.crashed = True
             why = "the server could not handle the request; see its log"
-            response = failed(errors.internal_error(why), accepted)
-        if request.status:  # the server breaks off a response that is not complete
-            logger.warning(
-                "%s %s: error %d during the response", scope["method"], scope["path"], response.status
-            )
-            return None
-        return await write_response(request, response, send)
+            await _write_error(request, errors.internal_error(why), send)
+
+
+async def _write_error(request: Request, error: StatusError, send: Send) -> None:
+    if request.status:
+        # A status has left already. The HTTP server breaks off the unfinished response, so the client knows.
+        logger.warning("%s %s: error %d during the response", request.method, request.info.path, error.code)
+        return
+    response = failed(error, request.headers.get("accept", ""))
+    await write_response(request, response, send)
 
 
 @dataclass(slots=True)
 class LimitTime:
-    """Aborts a request at its deadline or when its client leaves, unless it is long-running."""
+    """Cancels a request at its deadline, or when its client leaves. Raises TimeoutError for both.
+
+    Long-running requests (watch, exec, logs) are meant to stay open, and have no deadline here.
+    """
 
     app: App
-    longest: float
-    limits: Timetable[Limit] = field(default_factory=lambda: Timetable(Limit.expire))
+    request_timeout: float
+    # All requests share one timer. One `asyncio.timeout` for each would cost several times as much.
+    timetable: Timetable[Limit] = field(default_factory=lambda: Timetable(Limit.expire))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        info: RequestInfo = scope[STATE].info
-        if is_long_running(info):
-            return await self.app(scope, receive, send)
-        limit, extensions = Limit(self.limits, self._seconds(info.first("timeout"))), scope[STATE].extensions
+        request: Request = scope[STATE]
+        if is_long_running(request.info):
+            await self.app(scope, receive, send)
+            return
+        limit = Limit(self.timetable, self._choose_timeout(request.info.first("timeout")))
+        extensions = request.extensions
         extensions[ON_DISCONNECT] = limit.expire
         try:
             with limit:
-                return await self.app(scope, receive, send)
+                await self.app(scope, receive, send)
         finally:
             extensions.pop(ON_DISCONNECT, None)
 
-    def _seconds(self, requested: str) -> float:
-        """The timeout that the client requests, up to this server's limit.
-
-        Raises 400, or TimeoutError if the client gives it no time at all.
-        """
+    def _choose_timeout(self, requested: str) -> float:
+        """The seconds for a request. With `?timeout=`, a client can shorten them but not extend them."""
+        if not requested:
+            return self.request_timeout
         try:
-            seconds = parse_duration(requested) if requested else 0.0
+            seconds = parse_duration(requested)
         except ValueError as error:
             raise errors.bad_request(f"invalid timeout specified in the request URL - {error}") from None
-        if 0 < seconds < SHORTEST:
+        if seconds <= 0:
+            return self.request_timeout
+        if seconds < SHORTEST_TIMEOUT:
             raise TimeoutError
-        return min(seconds, self.longest) if seconds > 0 else self.longest
+        return min(seconds, self.request_timeout)
 
 
 @dataclass(slots=True)
 class Authenticate:
-    """Finds the user. Raises 401."""
+    """Finds out who asks, by the client's certificate or token. Raises 401."""
 
     app: App
     authenticator: Authenticates
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
+        # A browser's WebSocket cannot set `Authorization`, so its token is moved there from another header.
         take_token(request.headers)
         tls = request.extensions.get("tls") or {}
+        # The handshake lets a bad certificate through, because a token may still identify the client.
+        # Without one, the client must learn of its mistake, and not go on as the anonymous user.
         if tls.get("peer_cert_error") and "authorization" not in request.headers:
             log_unverified(tls["peer_cert_error"])
-            raise errors.unauthorized()  # an invalid certificate is refused, not ignored
-        authenticate = self.authenticator.authenticate
+            raise errors.unauthorized()
+        # `decided` calls a function that never waits. If that needs a webhook's answer first, `decided` waits
+        # for it and calls the function again (auth/pending.py).
         request.user = await decided(
-            authenticate, tls.get("peer_cert_der"), request.headers, request.info.path
+            self.authenticator.authenticate, tls.get("peer_cert_der"), request.headers, request.info.path
         )
         await self.app(scope, receive, send)
 
 
 @dataclass(slots=True)
 class Impersonate:
-    """Changes the user to the one in the `Impersonate-*` headers. Raises 403."""
+    """Lets the request act as another user, as `kubectl --as` asks. Raises 403 if the real user may not."""
 
     app: App
     impersonation: Impersonation
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
-        acting = await decided(self.impersonation, request)
-        if acting is not None:
-            request.caller, request.user = request.user, acting.user
+        impersonated = await decided(self.impersonation, request)
+        if impersonated is not None:
+            request.caller = request.user  # only the audit log still sees the real user
+            request.user = impersonated.user
             if request.trail is not None:
-                request.trail.constraint = acting.constraint
+                request.trail.constraint = impersonated.constraint
         await self.app(scope, receive, send)
 
 
 @dataclass(slots=True)
 class TakeSeat:
-    """Flow control: the request waits for a seat of its priority level. Raises 429."""
+    """Priority and fairness: the request waits until it is its turn. Raises 429 if too many wait.
+
+    Each priority level has a number of *seats*, one for each request that may run at a time. So a runaway
+    controller fills only its own level, and leader elections and heartbeats go on.
+    """
 
     app: App
     flow: FlowControl
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
-        place = request.place = self.flow.place(request.user, request.info)
-        if is_long_running(request.info):
-            return await self.app(scope, receive, send)
+        place = self.flow.place(request.user, request.info)  # its flow schema and priority level
+        request.place = place
+        if is_long_running(request.info):  # it would hold its seat for an hour, and do nearly nothing
+            await self.app(scope, receive, send)
+            return
         ticket = await self.flow.start(place, request.user, request.info)
-        # A write may take several steps, and a document is made for all clients. Both go on without this one.
-        if scope["method"] != "GET" or not request.info.is_resource:
+        # From now on, only a get or a list is cancelled if its client leaves. A write should not stop between
+        # two of its steps, and an OpenAPI document is built for later clients too.
+        is_read_of_objects = scope["method"] == "GET" and request.info.is_resource
+        if not is_read_of_objects:
             request.extensions.pop(ON_DISCONNECT, None)
         try:
-            return await self.app(scope, receive, send)
+            await self.app(scope, receive, send)
         finally:
             self.flow.finish(place, ticket)
 
 
 @dataclass(slots=True)
 class Authorize:
-    """Checks that the user may make the request. Raises 403."""
+    """Checks that the user may use this verb on this resource. Raises 403. The body is left to admission."""
 
     app: App
     authorizer: Union
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
-        # The request keeps `check`. If that referred to the request, only the collector would free both.
-        user, annotations = request.user, request.annotations
+        # The request will refer to the function below, which therefore must not refer to the request.
+        user = request.user
+        audit_annotations = request.annotations
 
-        def check(info: RequestInfo) -> None:
-            wanted = attributes_of(user, info)
-            decision, reason = self.authorizer.authorize(wanted)
-            may = decision is Decision.ALLOW
-            annotations["authorization.k8s.io/decision"] = "allow" if may else "forbid"
-            annotations["authorization.k8s.io/reason"] = reason
-            if not may:
-                raise refusal(wanted, reason)
+        def require_permission(info: RequestInfo) -> None:
+            attributes = attributes_of(user, info)
+            decision, reason = self.authorizer.authorize(attributes)
+            allowed = decision is Decision.ALLOW  # if no authorizer has an opinion, the answer is no
+            audit_annotations["authorization.k8s.io/decision"] = "allow" if allowed else "forbid"
+            audit_annotations["authorization.k8s.io/reason"] = reason
+            if not allowed:
+                raise refusal(attributes, reason)
 
-        await decided(check, request.info)
-        request.authorize = check
+        await decided(require_permission, request.info)
+        request.authorize = require_permission  # for an update that turns out to be a creation
         await self.app(scope, receive, send)
 
 
 @dataclass(slots=True)
 class Aggregate:
-    """Passes a request on to the extension API server that `elsewhere` names, if there is one."""
+    """Passes the request on to an extension API server, if an APIService names one for its group."""
 
     app: App
-    elsewhere: Callable[[RequestInfo], Backend | None]
+    find_backend: Callable[[RequestInfo], Backend | None]
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
-        backend = self.elsewhere(request.info)
+        backend = self.find_backend(request.info)
         if backend is None:
-            return await self.app(scope, receive, send)
-        return await write_response(request, await backend.handle(request), send)
+            await self.app(scope, receive, send)
+            return
+        response = await backend.handle(request)
+        await write_response(request, response, send)
