@@ -1,109 +1,151 @@
-"""Decides which objects belong to a controller (client-go's ControllerRefManager): keep, adopt, release."""
+"""Decides which objects belong to an owner, such as the pods of a ReplicaSet.
+
+Selectors can overlap, so a match alone cannot decide: two ReplicaSets would fight over one pod. An object
+belongs to the one owner that its `ownerReferences` mark as controller. Each sync brings that reference into
+line with the selector:
+
+    the object's controller    it matches    it does not
+    this owner                 keep          release
+    none (an orphan)           adopt         -
+    another owner              -             -
+
+Invariants:
+
+- An object has at most one controller. If two owners adopt it at once, the API server refuses the second.
+- A terminating owner neither adopts nor releases. Its dependents are left to the garbage collector.
+
+Upstream: `pkg/controller/controller_ref_manager.go`.
+"""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Generic
 
-from apimachinery import errors
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import errors, objects
+from apimachinery.objects import AnyObject, Object, ObjectT
+from componentbase.log import V2, kobj
+from controllers.runtime import ignore_not_found
 from kubeclient.resources import GVR
 from kubeclient.rest import STRATEGIC, RestClient
 
-Predicate = Callable[[Object], bool]
+log = logging.getLogger(__name__)
+
+Predicate = Callable[[ObjectT], bool]
 
 
 @dataclass(frozen=True, slots=True)
-class Claims:
-    """The candidates sorted by what to do with them."""
+class Claims(Generic[ObjectT]):
+    """The candidates, sorted by what to do with them."""
 
-    keep: tuple[Object, ...] = ()
-    adopt: tuple[Object, ...] = ()
-    release: tuple[Object, ...] = ()
+    keep: tuple[ObjectT, ...] = ()
+    adopt: tuple[ObjectT, ...] = ()
+    release: tuple[ObjectT, ...] = ()
 
 
-def _always(_: Object) -> bool:
+def _always_eligible(_: AnyObject) -> bool:
     return True
 
 
 def compute_claims(
-    owner: Object, matches: Predicate, candidates: Iterable[Object], eligible: Predicate = _always
-) -> Claims:
-    """Sort candidates of the owner's namespace.
+    owner: AnyObject,
+    matches: Predicate[ObjectT],
+    candidates: Iterable[ObjectT],
+    eligible: Predicate[ObjectT] = _always_eligible,
+) -> Claims[ObjectT]:
+    """Sort objects of the owner's namespace by the table above (`ClaimObject`).
 
-    Objects that the owner controls are kept if they match and released if not. Matching orphans are adopted
-    unless they or the owner are terminating. Objects of another controller are never touched.
-    Only `eligible` objects are adopted or released.
+    Only `eligible` objects change their owner. A ReplicaSet, for example, has no use for a finished pod.
     """
-    keep: list[Object] = []
-    adopt: list[Object] = []
-    release: list[Object] = []
+    keep: list[ObjectT] = []
+    adopt: list[ObjectT] = []
+    release: list[ObjectT] = []
+    owner_uid = objects.uid(owner)
     for candidate in candidates:
-        reference = o.controller_of(candidate)
-        if reference is not None:
-            if reference.get("uid") != o.uid(owner):
-                continue
-            if matches(candidate):
-                keep.append(candidate)
-            elif not o.is_terminating(owner) and eligible(candidate):
-                release.append(candidate)
-        elif (
-            not (o.is_terminating(owner) or o.is_terminating(candidate))
-            and eligible(candidate)
-            and matches(candidate)
-        ):
-            adopt.append(candidate)
+        controller = objects.controller_of(candidate)
+        if controller is None:
+            if not objects.is_terminating(candidate) and eligible(candidate) and matches(candidate):
+                adopt.append(candidate)
+        elif controller.get("uid") != owner_uid:
+            continue
+        elif matches(candidate):
+            keep.append(candidate)
+        elif eligible(candidate):
+            release.append(candidate)
+    if objects.is_terminating(owner):
+        return Claims(keep=tuple(keep))
     return Claims(tuple(keep), tuple(adopt), tuple(release))
 
 
 @dataclass(frozen=True, slots=True)
-class Claimer:
-    """Executes claims for one kind of owner and one kind of dependent. Adopted objects get `finalizer`."""
+class Claimer(Generic[ObjectT]):
+    """Executes claims for one kind of owner and one kind of dependent."""
 
     client: RestClient
     owner_gvr: GVR
-    gvr: GVR
-    finalizer: str = ""
-    eligible: Predicate = _always
+    dependent_gvr: GVR
+    finalizer: str = ""  # for adopted objects: a Job must count each of its pods before it vanishes
+    eligible: Predicate[ObjectT] = _always_eligible
 
-    async def claim(self, owner: Object, matches: Predicate, candidates: Iterable[Object]) -> list[Object]:
-        """The owner's objects after adoption and release.
-
-        Adoption first reads the owner from the API. A cached owner may have been deleted and created again
-        under the same name, and the new object must not inherit. Both patches carry the object's UID and
-        change nothing when repeated.
-        """
+    async def claim(
+        self, owner: AnyObject, matches: Predicate[ObjectT], candidates: Iterable[ObjectT]
+    ) -> list[ObjectT]:
+        """Adopt and release. Returns the objects that the owner has afterwards."""
         claims = compute_claims(owner, matches, candidates, self.eligible)
-        mine = list(claims.keep)
-        if claims.adopt and await self._owner_exists(owner):
-            reference = o.owner_reference(owner, self.owner_gvr.api_version, self.owner_gvr.kind)
-            for candidate in claims.adopt:
-                adopted = await self._patch(candidate, [reference], self.finalizer)
+        owned = list(claims.keep)
+        if claims.adopt and await self._can_adopt(owner):
+            for orphan in claims.adopt:
+                adopted = await self._adopt_orphan(owner, orphan)
                 if adopted is not None:
-                    mine.append(adopted)
-        for candidate in claims.release:
-            await self._patch(candidate, [{"$patch": "delete", "uid": o.uid(owner)}])
-        return mine
+                    owned.append(adopted)
+        for dependent in claims.release:
+            await self._release_dependent(owner, dependent)
+        return owned
 
-    async def _owner_exists(self, owner: Object) -> bool:
-        try:
-            fresh = await self.client.get(self.owner_gvr, o.name(owner), o.namespace(owner))
-        except errors.StatusError as error:
-            if errors.is_not_found(error):
-                return False
-            raise
-        return o.uid(fresh) == o.uid(owner) and not o.is_terminating(fresh)
+    async def _can_adopt(self, owner: AnyObject) -> bool:
+        """Ask the API server, and not the cache, whether this very owner is still alive.
 
-    async def _patch(self, target: Object, references: list[Object], finalizer: str = "") -> Object | None:
-        metadata = {"uid": o.uid(target), "ownerReferences": references}
-        body = {"metadata": metadata | ({"finalizers": [finalizer]} if finalizer else {})}
+        After `kubectl delete --cascade=orphan`, the cache may show the orphans before it shows the deletion.
+        If the dead owner adopted them again, the garbage collector would delete them.
+        """
+        request = self.client.get(self.owner_gvr, objects.name(owner), objects.namespace(owner))
+        live = await ignore_not_found(request)
+        if live is None:
+            return False
+        return objects.uid(live) == objects.uid(owner) and not objects.is_terminating(live)
+
+    async def _adopt_orphan(self, owner: AnyObject, orphan: ObjectT) -> ObjectT | None:
+        log.log(V2, "Patching object to add a controllerRef", extra=self._log_fields(owner, orphan))
+        reference = objects.owner_reference(owner, self.owner_gvr.api_version, self.owner_gvr.kind)
+        metadata: Object = {"ownerReferences": [reference]}
+        if self.finalizer:
+            metadata["finalizers"] = [self.finalizer]
+        return await self._patch_metadata(orphan, metadata)
+
+    async def _release_dependent(self, owner: AnyObject, dependent: ObjectT) -> None:
+        log.log(V2, "Patching object to remove its controllerRef", extra=self._log_fields(owner, dependent))
+        removal = {"$patch": "delete", "uid": objects.uid(owner)}
+        await self._patch_metadata(dependent, {"ownerReferences": [removal]})
+
+    async def _patch_metadata(self, dependent: ObjectT, metadata: Object) -> ObjectT | None:
+        """The patched object; None if it is gone, was replaced, or was adopted by someone else.
+
+        A strategic merge patch merges the lists, so other owners stay, and a repetition changes nothing.
+        """
+        # A UID cannot change. So the patch is refused if another object has this name by now.
+        patch = {"metadata": {"uid": objects.uid(dependent), **metadata}}
+        name = objects.name(dependent)
+        namespace = objects.namespace(dependent)
         try:
-            return await self.client.patch(
-                self.gvr, o.name(target), body, o.namespace(target), content_type=STRATEGIC
-            )
+            return await self.client.patch(self.dependent_gvr, name, patch, namespace, content_type=STRATEGIC)
         except errors.StatusError as error:
-            # Deleted, or replaced by another object of the same name: either way it is no longer ours.
-            if errors.is_not_found(error) or error.code == 422 or errors.is_conflict(error):
+            invalid = error.code == HTTPStatus.UNPROCESSABLE_ENTITY
+            if invalid or errors.is_not_found(error) or errors.is_conflict(error):
                 return None
             raise
+
+    def _log_fields(self, owner: AnyObject, dependent: ObjectT) -> dict[str, str]:
+        return {"kind": self.dependent_gvr.kind, "object": kobj(dependent), "controller": objects.name(owner)}

@@ -1,4 +1,13 @@
-"""Creates and deletes pods for an owner, with events, slow start and read-your-own-writes."""
+"""Creates and deletes pods on behalf of their owner: a ReplicaSet, a DaemonSet or a Job.
+
+Invariants:
+
+- Each accepted write is recorded in `Written`, so the owner's next sync waits until the cache shows it.
+- The owner gets an event for each pod, or for the API's refusal. `kubectl describe` shows them.
+- One failed request never cancels another. A cancelled one could still create a pod that nobody has recorded.
+
+Upstream: `RealPodControl` in `pkg/controller/controller_utils.go`, and the ReplicaSet's `slowStartBatch`.
+"""
 
 from __future__ import annotations
 
@@ -7,134 +16,152 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from apimachinery import errors
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import errors, objects
+from apimachinery.api import DeleteOptions, Pod
+from apimachinery.objects import AnyObject, ObjectT
+from componentbase.log import V2, kobj
 from controllers import pods
+from controllers.pods import AnyPod, AnyTemplate
 from controllers.runtime import Controller
 from kubeclient.manager.written import Written
 from kubeclient.resources import GVR, PODS
 
-T = TypeVar("T")
-SLOW_START = 1  # size of the first batch of creations; each following one is twice as large
-
-
-def slow_start_batches(count: int) -> Iterator[int]:
-    """Batches of 1, 2, 4, ... that add up to `count`.
-
-    So a quota or a bad template makes one request fail, not five hundred. Example: 10 pods are created as 1,
-    2, 4 and 3.
-    """
-    size = SLOW_START
-    while count > 0:
-        batch = min(size, count)
-        yield batch
-        count -= batch
-        size *= 2
-
-
-async def for_all(items: Sequence[T], act: Callable[[T], Awaitable[object]]) -> None:
-    """Act on all items at once. The first error is raised after every call has returned."""
-    for result in await asyncio.gather(*map(act, items), return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
-
-
-async def slow_start(items: Sequence[T], act: Callable[[T], Awaitable[object]]) -> None:
-    """Act on the items in growing batches, and stop after a batch with an error."""
-    start = 0
-    for size in slow_start_batches(len(items)):
-        await for_all(items[start : start + size], act)
-        start += size
+Item = TypeVar("Item")
+FIRST_BATCH_SIZE = 1
 
 
 @dataclass(frozen=True, slots=True)
 class PodControl:
-    """Pod writes of one controller. Every write is recorded in `written` under the owner's key."""
+    """The writes of one controller to pods. It uses that controller's client, log and recorder."""
 
     controller: Controller
     owner_gvr: GVR
     written: Written
 
-    async def create(
-        self, owner: Object, template: Object, *, pod_name: str = "", prefix: str = ""
-    ) -> Object:
-        """Create one pod of `owner` from `template`; records SuccessfulCreate or FailedCreate."""
-        reference = o.owner_reference(owner, self.owner_gvr.api_version, self.owner_gvr.kind)
-        pod = pods.from_template(template, owner, reference, pod_name=pod_name, prefix=prefix)
+    async def create_pods(
+        self, owner: AnyObject, templates: Sequence[AnyTemplate], prefixes: Sequence[str] = ()
+    ) -> None:
+        """Create one pod for each template, in growing batches. Raises the first error.
+
+        `prefixes` has each pod's generateName. Without it, the pods are named after their owner.
+        """
+
+        async def create_pod_at(index: int) -> None:
+            prefix = prefixes[index] if prefixes else ""
+            await self._create_pod(owner, templates[index], prefix)
+
         try:
-            created = await self.controller.client.create(PODS, pod, o.namespace(owner))
+            await run_with_slow_start(range(len(templates)), create_pod_at)
         except errors.StatusError as error:
-            # A terminating namespace refuses new objects; that is normal and needs no event.
+            # The owner will be deleted with its namespace, so a retry would be of no use.
+            if not namespace_terminating(error):
+                raise
+
+    async def delete_pods(self, owner: AnyObject, victims: Sequence[AnyPod]) -> None:
+        """Delete all at once, and raise the first error. No quota refuses this, so it needs no slow start."""
+        await run_for_all(victims, lambda pod: self._delete_pod(owner, pod))
+
+    async def _create_pod(self, owner: AnyObject, template: AnyTemplate, prefix: str) -> None:
+        reference = objects.owner_reference(owner, self.owner_gvr.api_version, self.owner_gvr.kind)
+        pod = pods.from_template(template, owner, reference, prefix=prefix)
+        try:
+            created: Pod = await self.controller.client.create(PODS, pod, objects.namespace(owner))
+        except errors.StatusError as error:
+            # A terminating namespace refuses all new objects, and would refuse the event too.
             if not namespace_terminating(error):
                 self.controller.warn(owner, self.owner_gvr, "FailedCreate", f"Error creating: {error}")
             raise
-        self.written.wrote(o.key(owner), created)
-        self.controller.event(owner, self.owner_gvr, "SuccessfulCreate", f"Created pod: {o.name(created)}")
-        return created
+        self.written.wrote(objects.key(owner), created)
+        self.controller.log.debug("Controller created pod", extra=_log_fields(owner, created))
+        self.controller.event(
+            owner, self.owner_gvr, "SuccessfulCreate", f"Created pod: {objects.name(created)}"
+        )
 
-    async def create_many(
-        self, owner: Object, templates: Sequence[Object], prefixes: Sequence[str] = ()
-    ) -> None:
-        """Create a pod per template in slow-start batches.
-
-        After a batch with a failure it stops and raises the error. `prefixes`, if given,
-        holds each pod's generateName.
-        """
-        pairs = list(zip(templates, prefixes or [""] * len(templates), strict=True))
+    async def _delete_pod(self, owner: AnyObject, pod: AnyPod) -> None:
+        self.controller.log.log(V2, "Deleting pod", extra=_log_fields(owner, pod))
+        name = objects.name(pod)
+        # The cache lags. If another pod has this name by now, the UID makes the request fail with a conflict.
+        options: DeleteOptions = {"preconditions": {"uid": objects.uid(pod)}}
         try:
-            await slow_start(pairs, lambda pair: self.create(owner, pair[0], prefix=pair[1]))
+            await self.controller.client.delete(PODS, name, objects.namespace(pod), options=options)
         except errors.StatusError as error:
-            if not namespace_terminating(error):  # the owner is deleted with its namespace: nothing to retry
+            already_gone = errors.is_not_found(error) or errors.is_conflict(error)
+            if not already_gone:
+                self.controller.warn(owner, self.owner_gvr, "FailedDelete", f"Error deleting: {error}")
                 raise
-
-    async def delete(self, owner: Object, pod: Object) -> None:
-        """Delete exactly this pod, by UID. A pod that is already gone is no error.
-
-        Records SuccessfulDelete or FailedDelete.
-        """
-        try:
-            await self.controller.client.delete(
-                PODS, o.name(pod), o.namespace(pod), options={"preconditions": {"uid": o.uid(pod)}}
-            )
-        except errors.StatusError as error:
-            if errors.is_not_found(error) or errors.is_conflict(error):
-                self.written.deleted(o.key(owner), pod)
-                return
-            self.controller.warn(owner, self.owner_gvr, "FailedDelete", f"Error deleting: {error}")
-            raise
-        self.written.deleted(o.key(owner), pod)
-        self.controller.event(owner, self.owner_gvr, "SuccessfulDelete", f"Deleted pod: {o.name(pod)}")
-
-    async def delete_many(self, owner: Object, victims: Sequence[Object]) -> None:
-        """Try to delete all of them, then raise the first error."""
-        await for_all(victims, lambda pod: self.delete(owner, pod))
+        else:
+            self.controller.event(owner, self.owner_gvr, "SuccessfulDelete", f"Deleted pod: {name}")
+        # Whoever deleted the pod, the cache may still show it.
+        self.written.deleted(objects.key(owner), pod)
 
 
-def owner_key(pod: Object, kind: str) -> str | None:
-    """The work-queue key of the pod's controller if that is of `kind`, otherwise None."""
-    reference = o.controller_of(pod)
-    if reference is None or reference.get("kind") != kind:
-        return None
-    return f"{o.namespace(pod)}/{reference['name']}"
-
-
-def enqueue_owner(
-    controller: Controller, kind: str, orphan: Callable[[Object], None]
-) -> Callable[[Object], None]:
-    """A handler that enqueues the owner of a dependent. Dependents without one go to `orphan`."""
-
-    def handle(dependent: Object) -> None:
-        key = owner_key(dependent, kind)
-        if key is not None:
-            controller.queue.add(key)
-        elif o.controller_of(dependent) is None:
-            orphan(dependent)
-
-    return handle
+def _log_fields(owner: AnyObject, pod: AnyPod) -> dict[str, str]:
+    return {"controller": objects.name(owner), "pod": kobj(pod)}
 
 
 def namespace_terminating(error: errors.StatusError) -> bool:
     """True if the API refused a new object because its namespace is terminating."""
-    causes = (error.status.get("details") or {}).get("causes") or ()
-    return any(cause.get("reason") == "NamespaceTerminating" for cause in causes)
+    details = error.status.get("details") or {}
+    return any(cause.get("reason") == "NamespaceTerminating" for cause in details.get("causes") or ())
+
+
+# -- many requests -------------------------------------------------------------------------------------------
+
+
+async def run_with_slow_start(items: Sequence[Item], action: Callable[[Item], Awaitable[object]]) -> None:
+    """Run the action for each item, in growing batches. Stop after a batch with an error.
+
+    So a full quota or a bad template makes one request fail, and not five hundred.
+    """
+    start = 0
+    for size in slow_start_batches(len(items)):
+        await run_for_all(items[start : start + size], action)
+        start += size
+
+
+def slow_start_batches(count: int) -> Iterator[int]:
+    """Sizes that double, and add up to `count`. Example: 10 is 1, 2, 4 and 3."""
+    size = FIRST_BATCH_SIZE
+    remaining = count
+    while remaining > 0:
+        yield min(size, remaining)
+        remaining -= size
+        size *= 2
+
+
+async def run_for_all(items: Sequence[Item], action: Callable[[Item], Awaitable[object]]) -> None:
+    """Run the action for all items at once. The first error is raised only after every call has returned."""
+    calls = [action(item) for item in items]
+    for outcome in await asyncio.gather(*calls, return_exceptions=True):
+        if isinstance(outcome, BaseException):
+            raise outcome
+
+
+# -- from a dependent to its owner ---------------------------------------------------------------------------
+
+
+def owner_key(dependent: AnyObject, kind: str) -> str | None:
+    """The work-queue key of the object's controller; None if it has none of this kind."""
+    reference = objects.controller_of(dependent)
+    if reference is None or reference.get("kind") != kind:
+        return None
+    # A reference has no namespace, because an owner cannot be in another one.
+    return f"{objects.namespace(dependent)}/{reference['name']}"
+
+
+def enqueue_owner(
+    controller: Controller, kind: str, on_orphan: Callable[[ObjectT], None]
+) -> Callable[[ObjectT], None]:
+    """Make an informer's handler, which enqueues the object's controller if that is of this kind.
+
+    An object without any controller goes to `on_orphan`, which can look for someone to adopt it.
+    """
+
+    def handle(dependent: ObjectT) -> None:
+        key = owner_key(dependent, kind)
+        if key is not None:
+            controller.queue.add(key)
+        elif objects.controller_of(dependent) is None:
+            on_orphan(dependent)
+
+    return handle

@@ -1,59 +1,80 @@
-"""Facts about pods for controllers: readiness, activity, and the order of deletion. Pure."""
+"""What controllers ask about a pod: does it count, does it serve, and which one should go first? Pure.
+
+    active      neither finished nor terminating: it counts as a replica, even before it has a node
+    ready       its kubelet says that it can serve
+    available   ready for `minReadySeconds`: a rollout may rely on it
+
+Upstream: `pkg/controller/controller_utils.go` and `pkg/api/v1/pod/util.go`.
+"""
 
 from __future__ import annotations
 
 import functools
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import ContainerStatus, Pod, PodSpec, PodStatus, PodTemplateSpec
+from apimachinery.objects import AnyObject, Object
+from apimachinery.podresources import is_sidecar
+
+# Some controllers declare the types of their objects, and others do not.
+AnyPod = Pod | Object
+AnyTemplate = PodTemplateSpec | Object
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 _PHASE_ORDER = {"Pending": 0, "Unknown": 1, "Running": 2}
+_LEFT_FIRST = -1
+_RIGHT_FIRST = 1
 
 
-def phase(pod: Object) -> str:
-    return str(o.status(pod).get("phase", "Pending"))
+def phase(pod: AnyPod) -> str:
+    return str(objects.status(pod).get("phase", "Pending"))
 
 
-def node_name(pod: Object) -> str:
-    return str(o.spec(pod).get("nodeName") or "")
+def node_name(pod: AnyPod) -> str:
+    return str(objects.spec(pod).get("nodeName") or "")
 
 
-def is_finished(pod: Object) -> bool:
+def is_finished(pod: AnyPod) -> bool:
     """True for Succeeded or Failed pods: their containers will not run again."""
     return phase(pod) in ("Succeeded", "Failed")
 
 
-def is_active(pod: Object) -> bool:
+def is_active(pod: AnyPod) -> bool:
     """True if the pod counts towards the replicas of its owner."""
-    return not is_finished(pod) and not o.is_terminating(pod)
+    return not is_finished(pod) and not objects.is_terminating(pod)
 
 
-def is_shutting_down(pod: Object) -> bool:
+def is_shutting_down(pod: AnyPod) -> bool:
     """True if the pod is being deleted and its containers may still run."""
-    return o.is_terminating(pod) and not is_finished(pod)
+    return objects.is_terminating(pod) and not is_finished(pod)
 
 
-def is_ready(pod: Object) -> bool:
-    return o.condition_status(pod, "Ready") == "True"
+def is_ready(pod: AnyPod) -> bool:
+    return objects.condition_status(pod, "Ready") == "True"
 
 
-def ready_since(pod: Object) -> float:
+def ready_since(pod: AnyPod) -> float:
     """The time the pod last became ready, in seconds since the epoch; 0.0 if it is not ready."""
-    found = o.condition(pod, "Ready")
-    return o.parse_time(found.get("lastTransitionTime")) if found and found.get("status") == "True" else 0.0
+    ready = objects.condition(pod, "Ready")
+    if ready is None or ready.get("status") != "True":
+        return 0.0
+    return objects.parse_time(ready.get("lastTransitionTime"))
 
 
-def is_available(pod: Object, min_ready_seconds: int, now: float) -> bool:
+def is_available(pod: AnyPod, min_ready_seconds: int, now: float) -> bool:
     """True if the pod has been ready for at least `min_ready_seconds`."""
     if not is_ready(pod):
         return False
-    return min_ready_seconds == 0 or 0 < ready_since(pod) <= now - min_ready_seconds
+    if min_ready_seconds == 0:
+        return True
+    # A condition without a time proves nothing.
+    return 0 < ready_since(pod) <= now - min_ready_seconds
 
 
-def available_in(pods: Iterable[Object], min_ready_seconds: int, now: float) -> float | None:
+def available_in(pods: Iterable[AnyPod], min_ready_seconds: int, now: float) -> float | None:
     """Seconds until the next ready pod becomes available; None when there is none to wait for."""
     if min_ready_seconds == 0:
         return None
@@ -65,43 +86,52 @@ def available_in(pods: Iterable[Object], min_ready_seconds: int, now: float) -> 
     return max(min(waits), 0.0) if waits else None
 
 
-def restarts(pod: Object) -> tuple[int, int]:
+def restarts(pod: AnyPod) -> tuple[int, int]:
     """The highest restart count of the pod's containers, and that of its sidecars."""
-    status, inits = o.status(pod), o.spec(pod).get("initContainers") or ()
-    names = {each["name"] for each in inits if each.get("restartPolicy") == "Always"}
-    sidecars = [each for each in status.get("initContainerStatuses") or () if each["name"] in names]
+    status: PodStatus = pod.get("status") or {}
+    spec: PodSpec = pod.get("spec") or {}
+    sidecar_names = {
+        container["name"] for container in spec.get("initContainers") or () if is_sidecar(container)
+    }
+    sidecars = [
+        report for report in status.get("initContainerStatuses") or () if report["name"] in sidecar_names
+    ]
+    return _most_restarts(status.get("containerStatuses") or ()), _most_restarts(sidecars)
 
-    def most(containers: Iterable[Object]) -> int:
-        return max((int(each.get("restartCount", 0)) for each in containers), default=0)
 
-    return most(status.get("containerStatuses") or ()), most(sidecars)
+def _most_restarts(containers: Iterable[ContainerStatus]) -> int:
+    return max((container.get("restartCount", 0) for container in containers), default=0)
 
 
-def deletion_cost(pod: Object) -> int:
+def deletion_cost(pod: AnyPod) -> int:
+    """The user's own hint: a pod with a lower cost is deleted first."""
     try:
-        return int(o.annotations_of(pod).get(DELETION_COST, "0"))
+        return int(objects.annotations_of(pod).get(DELETION_COST, "0"))
     except ValueError:
         return 0
 
 
 def from_template(
-    template: Object, owner: Object, reference: Object, *, pod_name: str = "", prefix: str = ""
+    template: AnyTemplate, owner: AnyObject, reference: AnyObject, *, pod_name: str = "", prefix: str = ""
 ) -> Object:
     """A new pod of `owner`.
 
     It has the template's metadata and spec, the reference to its controller, and a name or generateName
     (`prefix`, or the owner's name).
     """
-    source = o.meta(template)
-    metadata: Object = {"namespace": o.namespace(owner), "ownerReferences": [reference]}
+    metadata: Object = {"namespace": objects.namespace(owner), "ownerReferences": [reference]}
     if pod_name:
         metadata["name"] = pod_name
     else:
-        metadata["generateName"] = prefix or generate_name(o.name(owner))
-    for part in ("labels", "annotations", "finalizers"):
-        if source.get(part):
-            metadata[part] = source[part].copy()
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": dict(template.get("spec") or {})}
+        metadata["generateName"] = prefix or generate_name(objects.name(owner))
+    # These are copied, because the template is in the cache and the caller may add to them.
+    if labels := objects.labels(template):
+        metadata["labels"] = dict(labels)
+    if annotations := objects.annotations_of(template):
+        metadata["annotations"] = dict(annotations)
+    if finalizers := objects.finalizers(template):
+        metadata["finalizers"] = list(finalizers)
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": dict(objects.spec(template))}
 
 
 def generate_name(base: str) -> str:
@@ -112,52 +142,77 @@ def generate_name(base: str) -> str:
     return f"{base}-"
 
 
-def least_advanced_first(pod: Object) -> tuple[float, ...]:
-    """The sort key by which a Job deletes pods (kube-controller-manager `ActivePods`)."""
-    stage = bool(node_name(pod)), _PHASE_ORDER.get(phase(pod), 0), is_ready(pod)
-    return *stage, -ready_since(pod), *(-count for count in restarts(pod)), -o.created_at(pod)
+# -- which pod is deleted first: the one whose loss costs least ----------------------------------------------
 
 
-def rank_for_deletion(pods: Sequence[Object], same_node: Mapping[str, int], now: float) -> list[Object]:
-    """Pods in the order in which a scale-down deletes them (kube-controller-manager `ActivePodsWithRanks`).
+def least_advanced_first(pod: AnyPod) -> tuple[float, ...]:
+    """The sort key by which a Job deletes pods (`ActivePods`). A minus puts the larger value first."""
+    container_restarts, sidecar_restarts = restarts(pod)
+    return (
+        *_progress_of(pod),
+        -ready_since(pod),
+        -container_restarts,
+        -sidecar_restarts,
+        -objects.created_at(pod),
+    )
 
-    `same_node[uid]` is the number of related pods on the pod's node: pods on crowded nodes go first. Ages are
-    compared by powers of two (KEP-2185): pods that are 40 s and 60 s old count as equally old, and then the
-    UID decides. So it is not always the youngest pod that goes.
+
+def rank_for_deletion(pods: Sequence[Pod], same_node: Mapping[str, int], now: float) -> list[Pod]:
+    """Pods in the order in which a ReplicaSet deletes them (`ActivePodsWithRanks`).
+
+    `same_node[uid]` is the number of related pods on the pod's node.
     """
 
-    def compare(a: Object, b: Object) -> int:
-        for left, right in _fixed_ranks(a, b, same_node):
-            if left != right:
-                return -1 if left < right else 1
-        if is_ready(a) and (by_age := _younger_first(a, b, ready_since(a), ready_since(b), now)):
-            return by_age
-        if restarts(a) != restarts(b):
-            return -1 if restarts(a) > restarts(b) else 1
-        return _younger_first(a, b, o.created_at(a), o.created_at(b), now)
+    def rank_of(pod: Pod) -> tuple[int, ...]:
+        crowding = same_node.get(objects.uid(pod), 0)
+        return (*_progress_of(pod), deletion_cost(pod), -crowding)
 
-    return sorted(pods, key=functools.cmp_to_key(compare))
+    def compare(left: _Ranked, right: _Ranked) -> int:
+        if left.rank != right.rank:
+            return _LEFT_FIRST if left.rank < right.rank else _RIGHT_FIRST
+        return _compare_histories(left.pod, right.pod, now)
 
-
-def _fixed_ranks(a: Object, b: Object, same_node: Mapping[str, int]) -> Iterable[tuple[int, int]]:
-    yield int(bool(node_name(a))), int(bool(node_name(b)))
-    yield _PHASE_ORDER.get(phase(a), 0), _PHASE_ORDER.get(phase(b), 0)
-    yield int(is_ready(a)), int(is_ready(b))
-    yield deletion_cost(a), deletion_cost(b)
-    yield -same_node.get(o.uid(a), 0), -same_node.get(o.uid(b), 0)
+    ranked = [_Ranked(rank_of(pod), pod) for pod in pods]
+    ranked.sort(key=functools.cmp_to_key(compare))
+    return [entry.pod for entry in ranked]
 
 
-def _younger_first(a: Object, b: Object, since_a: float, since_b: float, now: float) -> int:
-    if since_a == since_b:
-        return 0
-    if not since_a or not since_b:
-        return -1 if not since_a else 1
-    bucket_a, bucket_b = _bucket(now - since_a), _bucket(now - since_b)
-    if bucket_a != bucket_b:
-        return -1 if bucket_a < bucket_b else 1
-    return -1 if o.uid(a) < o.uid(b) else 1
+class _Ranked(NamedTuple):
+    rank: tuple[int, ...]
+    pod: Pod
 
 
-def _bucket(age: float) -> int:
-    """Kubernetes takes the logarithm of nanoseconds."""
-    return int(math.log2(age * 1e9)) if age > 0 else -1
+def _progress_of(pod: AnyPod) -> tuple[bool, int, bool]:
+    """How far the pod has come: it gets a node, then it runs, then it is ready."""
+    return bool(node_name(pod)), _PHASE_ORDER.get(phase(pod), 0), is_ready(pod)
+
+
+def _compare_histories(left: Pod, right: Pod, now: float) -> int:
+    """The less proven pod goes first: ready for a shorter time, or restarted more often, or younger."""
+    if ready_since(left) != ready_since(right):
+        return _compare_ages(left, right, ready_since, now)
+    if restarts(left) != restarts(right):
+        return _LEFT_FIRST if restarts(left) > restarts(right) else _RIGHT_FIRST
+    if objects.created_at(left) != objects.created_at(right):
+        return _compare_ages(left, right, objects.created_at, now)
+    return 0
+
+
+def _compare_ages(left: Pod, right: Pod, time_of: Callable[[Pod], float], now: float) -> int:
+    """The younger pod goes first, but ages count only by powers of two (KEP-2185).
+
+    Pods of 40 s and 60 s are equally old, and the random UID decides. Otherwise a zone that has recovered
+    from an outage would always lose its pods first, since they are the youngest.
+    """
+
+    def sort_key(pod: Pod) -> tuple[float, str]:
+        since = time_of(pod)
+        age = _age_as_power_of_two(now - since) if since else -math.inf
+        return age, objects.uid(pod)
+
+    return _LEFT_FIRST if sort_key(left) < sort_key(right) else _RIGHT_FIRST
+
+
+def _age_as_power_of_two(seconds: float) -> int:
+    """Kubernetes takes the logarithm of nanoseconds. With seconds, the steps would lie elsewhere."""
+    return int(math.log2(seconds * 1e9)) if seconds > 0 else -1

@@ -1,18 +1,30 @@
-"""ReplicaSet and ReplicationController: keep `spec.replicas` pods of one template running.
+"""The ReplicaSet controller keeps `spec.replicas` pods of one template in existence.
 
-Both share one implementation, as in Kubernetes. A `Flavour` holds the differences: kind and selector.
+One sync counts the set's pods, creates or deletes the difference, and writes the counts into the status. It
+never changes a pod, and it does not care whether one runs: that is the work of the scheduler and the kubelet.
+
+Invariants:
+
+- Only active pods count. A pod that has finished or is terminating is replaced at once.
+- No sync counts before the cache shows the pods that the last one created or deleted. Otherwise it would see
+  the same difference again, and create each pod twice.
+- The status is written even if creating or deleting fails, so that the user sees why.
+
+A ReplicationController is the older form of a ReplicaSet, with a simpler selector. The same code serves it.
+
+Upstream: `pkg/controller/replicaset/replica_set.go`.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, cast
 
-from apimachinery import errors, selectors
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import errors, objects, selectors
+from apimachinery.api import Pod, ReplicaSet, ReplicaSetCondition, ReplicaSetStatus, ReplicationController
+from componentbase.log import V2, kobj
 from controllers import pods
 from controllers.claims import Claimer
 from controllers.podcontrol import PodControl, enqueue_owner, owner_key
@@ -25,87 +37,123 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
+from kubeclient.informer import Informer
 from kubeclient.resources import GVR, PODS, REPLICASETS, REPLICATIONCONTROLLERS
 from kubeclient.rest import ConnectionFailed
 
-BURST = 500  # pods created or deleted in one sync at most
-PROMPT, LAG, MAX_LAG = 100, 0.00125, 0.5  # replicas without delay, seconds per further one, longest delay
-Matcher = Callable[[Mapping[str, str]], bool]
+BURST = 500
+"""The most pods that one sync creates or deletes. Their events cause the next sync, which goes on."""
+
+_REPLICAS_WITHOUT_LAG = 100
+_LAG_SECONDS_PER_REPLICA = 0.00125
+_MAX_LAG_SECONDS = 0.5
+
+
+# -- the decisions: pure -------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The number of pods to create, and the pods to delete."""
+    """The number of pods to create, or the pods to delete. No plan has both."""
 
     create: int = 0
-    delete: tuple[Object, ...] = ()
-
-
-def compute_plan(owner: Object, mine: Sequence[Object], related: Sequence[Object], now: float) -> Plan:
-    """Compare active pods with `spec.replicas`. `related` are the pods of the owner and its siblings."""
-    active = [pod for pod in mine if pods.is_active(pod)]
-    difference = o.replicas(owner) - len(active)
-    if o.is_terminating(owner) or difference == 0:
-        return Plan()
-    if difference > 0:
-        return Plan(create=min(difference, BURST))
-    per_node = Counter(pods.node_name(pod) for pod in related if pods.is_active(pod))
-    crowding = {o.uid(pod): per_node[pods.node_name(pod)] for pod in active}
-    ranked = pods.rank_for_deletion(active, crowding, now)
-    return Plan(delete=tuple(ranked[: min(-difference, BURST)]))
+    delete: tuple[Pod, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """The reason why the last sync could not create or delete pods."""
+    """Why a plan could not be executed, in the words of the condition ReplicaFailure."""
 
     reason: str  # FailedCreate or FailedDelete
     message: str
 
 
-def compute_status(
-    owner: Object, mine: Sequence[Object], failure: Failure | None, now: float, *, terminating: bool = True
-) -> Object:
-    """The complete new `status` of the owner; equal to the old one when nothing changed.
+def compute_plan(replica_set: ReplicaSet, owned: Sequence[Pod], related: Sequence[Pod], now: float) -> Plan:
+    """Compare the active pods with `spec.replicas` (`manageReplicas`).
 
-    With `terminating` it has the number of pods that are being deleted, even if that is 0.
+    `related` are the pods of all ReplicaSets of the same Deployment. They only affect which pods are deleted.
     """
-    active = [pod for pod in mine if pods.is_active(pod)]
+    if objects.is_terminating(replica_set):
+        # The garbage collector is deleting or orphaning its pods. New ones would work against that.
+        return Plan()
+    active = [pod for pod in owned if pods.is_active(pod)]
+    wanted = objects.replicas(replica_set)
+    if len(active) <= wanted:
+        return Plan(create=min(wanted - len(active), BURST))
+
+    # Pods on crowded nodes go first, so that the application stays spread over the nodes.
+    related_per_node = Counter(pods.node_name(pod) for pod in related if pods.is_active(pod))
+    crowding = {objects.uid(pod): related_per_node[pods.node_name(pod)] for pod in active}
+    ranked = pods.rank_for_deletion(active, crowding, now)
+    surplus = min(len(active) - wanted, BURST)
+    return Plan(delete=tuple(ranked[:surplus]))
+
+
+def compute_status(
+    replica_set: ReplicaSet,
+    owned: Sequence[Pod],
+    failure: Failure | None,
+    now: float,
+    *,
+    count_terminating: bool = True,
+) -> ReplicaSetStatus:
+    """The complete new status (`calculateStatus`). It equals the stored one if nothing has changed."""
+    template_labels = objects.labels(objects.spec(replica_set).get("template") or {})
+    min_ready_seconds = _min_ready_seconds(replica_set)
+    active = [pod for pod in owned if pods.is_active(pod)]
+    # An adopted pod matches the selector, but may lack other labels of the template.
+    fully_labeled = [pod for pod in active if template_labels.items() <= objects.labels(pod).items()]
     ready = [pod for pod in active if pods.is_ready(pod)]
-    template_labels = o.labels(o.spec(owner).get("template") or {})
-    min_ready = int(o.spec(owner).get("minReadySeconds") or 0)
-    counts = {
-        "fullyLabeledReplicas": sum(template_labels.items() <= o.labels(pod).items() for pod in active),
-        "readyReplicas": len(ready),
-        "availableReplicas": sum(pods.is_available(pod, min_ready, now) for pod in ready)
-        if min_ready
-        else len(ready),
+    available = ready
+    if min_ready_seconds:
+        available = [pod for pod in ready if pods.is_available(pod, min_ready_seconds, now)]
+    conditions = _compute_conditions(objects.status(replica_set).get("conditions") or [], failure, now)
+
+    status: ReplicaSetStatus = {
+        "replicas": len(active),
+        "observedGeneration": objects.generation(replica_set),
     }
-    out: Object = {"replicas": len(active), "observedGeneration": o.generation(owner)}
-    out.update({field: count for field, count in counts.items() if count})
-    if terminating:
-        out["terminatingReplicas"] = sum(pods.is_shutting_down(pod) for pod in mine)
-    conditions = _failure_conditions(o.status(owner).get("conditions") or [], failure, now)
+    if count_terminating:
+        status["terminatingReplicas"] = sum(pods.is_shutting_down(pod) for pod in owned)
+    # The API server drops these when they are empty. With a 0 in it, our status would always look new.
+    if fully_labeled:
+        status["fullyLabeledReplicas"] = len(fully_labeled)
+    if ready:
+        status["readyReplicas"] = len(ready)
+    if available:
+        status["availableReplicas"] = len(available)
     if conditions:
-        out["conditions"] = conditions
-    return out
+        status["conditions"] = conditions
+    return status
 
 
-def _failure_conditions(old: Sequence[Object], failure: Failure | None, now: float) -> list[Object]:
+def _compute_conditions(
+    stored: list[ReplicaSetCondition], failure: Failure | None, now: float
+) -> list[ReplicaSetCondition]:
+    """The conditions, with ReplicaFailure for as long as syncs fail."""
     if failure is None:
-        return o.drop_condition(old, "ReplicaFailure")
-    if o.find_condition(old, "ReplicaFailure") is not None:
-        return list(old)
-    return o.set_condition(
-        old,
-        {
-            "type": "ReplicaFailure",
-            "status": "True",
-            "reason": failure.reason,
-            "message": failure.message,
-            "lastTransitionTime": o.format_time(now),
-        },
-    )
+        return objects.drop_condition(stored, "ReplicaFailure")
+    if objects.find_condition(stored, "ReplicaFailure") is not None:
+        # The first message stays. Each names another pod, and each write would cause a sync without back-off.
+        return stored
+    condition: ReplicaSetCondition = {
+        "type": "ReplicaFailure",
+        "status": "True",
+        "reason": failure.reason,
+        "message": failure.message,
+        "lastTransitionTime": objects.format_time(now),
+    }
+    return [*stored, condition]
+
+
+def _describe_failure(plan: Plan, error: Exception) -> Failure:
+    if plan.create:
+        return Failure("FailedCreate", str(error))
+    return Failure("FailedDelete", f"unable to delete pods: {error}")
+
+
+def _min_ready_seconds(replica_set: ReplicaSet) -> int:
+    return objects.spec(replica_set).get("minReadySeconds") or 0
 
 
 def status_lag(replicas: int) -> float:
@@ -114,137 +162,163 @@ def status_lag(replicas: int) -> float:
     Up to 100 replicas there is no delay; with 500 it is half a second. In a large set each count reads all
     pods, and each status update triggers a sync of the Deployment.
     """
-    return min(max(replicas - PROMPT, 0) * LAG, MAX_LAG)
+    lagging_replicas = max(replicas - _REPLICAS_WITHOUT_LAG, 0)
+    return min(lagging_replicas * _LAG_SECONDS_PER_REPLICA, _MAX_LAG_SECONDS)
 
 
-def _owner_may_differ(old: Object, new: Object) -> bool:
-    """True if the update may concern another owner than before. Labels matter only for an orphan."""
-    return (
-        o.uid(old) != o.uid(new)
-        or (o.labels(old) != o.labels(new) and o.controller_of(new) is None)
-        or o.owner_references(old) != o.owner_references(new)
-    )
+def _may_change_owner(old: Pod, new: Pod) -> bool:
+    """True if the two versions of a pod may concern different ReplicaSets."""
+    if objects.uid(old) != objects.uid(new):
+        return True
+    if objects.owner_references(old) != objects.owner_references(new):
+        return True
+    # With other labels, an orphan may match another selector. An owned pod must first be released.
+    return objects.labels(old) != objects.labels(new) and objects.controller_of(new) is None
 
 
-@dataclass(frozen=True, slots=True)
-class Flavour:
-    """The differences between ReplicaSets and ReplicationControllers.
-
-    `terminating`: the status counts pods that are being deleted.
-    """
-
-    gvr: GVR
-    selector: Callable[[Object], Matcher]
-    terminating: bool
+def _changes_number_of_pods(old: Pod, new: Pod) -> bool:
+    if pods.is_active(old) != pods.is_active(new):
+        return True
+    return pods.is_shutting_down(old) != pods.is_shutting_down(new)
 
 
-def _label_selector(owner: Object) -> Matcher:
-    return selectors.label_selector_from(o.spec(owner).get("selector") or {}).matches
+def _changes_readiness_or_labels(old: Pod, new: Pod) -> bool:
+    if objects.condition(old, "Ready") != objects.condition(new, "Ready"):
+        return True
+    return objects.labels(old) != objects.labels(new)
 
 
-def _label_map(owner: Object) -> Matcher:
-    return selectors.from_set(o.spec(owner).get("selector") or {}).matches
+# -- the controller ------------------------------------------------------------------------------------------
 
 
-class _Replicas(Controller):
-    """The loop of both controllers."""
+class ReplicaSetController(Controller):
+    """Its keys name ReplicaSets. An event of a pod becomes the key of the set that owns it, or could."""
 
-    flavour: ClassVar[Flavour]
+    name: ClassVar[str] = "replicaset-controller"
+    account: ClassVar[str] = "replicaset-controller"
+    resource: ClassVar[GVR] = REPLICASETS
+    counts_terminating: ClassVar[bool] = True  # the status has `terminatingReplicas`
 
     def __init__(self, ctx: Context, *, workers: int) -> None:
         super().__init__(ctx, workers=workers, component=self.account)
-        gvr = self.flavour.gvr
-        self.owners = self.watch(gvr, self.enqueue)
-        self._wake = enqueue_owner(self, gvr.kind, self._enqueue_adopters)
-        self.pods = ctx.informers.informer(PODS)
-        self.pods.add_handler(self._wake, self._on_pod_update, self._wake)
+        self.replica_sets: Informer[ReplicaSet] = self.watch(self.resource, self.enqueue)
+        self._enqueue_sets_of_pod = enqueue_owner(self, self.resource.kind, self._enqueue_adopters)
+        self.pods: Informer[Pod] = ctx.informers.informer(PODS)
+        self.pods.add_handler(
+            on_add=self._enqueue_sets_of_pod,
+            on_update=self._on_pod_update,
+            on_delete=self._enqueue_sets_of_pod,
+        )
         self.written = self.written_to(PODS)
-        self.control = PodControl(self, gvr, self.written)
-        self.claimer = Claimer(self.client, gvr, PODS, eligible=pods.is_active)
+        self.pod_control = PodControl(self, self.resource, self.written)
+        self.claimer: Claimer[Pod] = Claimer(self.client, self.resource, PODS, eligible=pods.is_active)
 
     async def sync(self, key: str) -> float | None:
-        owner = self.owners.store.get(key)
-        if owner is None:
+        """Claim the pods, correct their number, and report it (`syncReplicaSet`)."""
+        replica_set = self.replica_sets.store.get(key)
+        if replica_set is None:
+            # It was deleted. Its pods are left to the garbage collector.
             self.written.forget(key)
             return None
         if not self.written.settled(key):
             return SETTLE_RETRY
-        matches = self.flavour.selector(owner)
-        mine = await self.claimer.claim(
-            owner, lambda pod: matches(o.labels(pod)), claimable(self.pods, owner)
-        )
-        related = self._related(owner) if len(mine) > o.replicas(owner) else ()
-        plan = compute_plan(owner, mine, related, self.clock.now())
-        failure, error = await self._execute(owner, plan)
-        now = self.clock.now()
-        status = compute_status(owner, mine, failure, now, terminating=self.flavour.terminating)
-        await self._write_status(owner, status)
-        if error is not None:
-            raise error
-        return pods.available_in(mine, int(o.spec(owner).get("minReadySeconds") or 0), now)
 
-    async def _execute(self, owner: Object, plan: Plan) -> tuple[Failure | None, Exception | None]:
+        owned = await self._claim_pods(replica_set)
+        may_scale_down = len(owned) > objects.replicas(replica_set)
+        related = self._list_related_pods(replica_set) if may_scale_down else []
+        plan = compute_plan(replica_set, owned, related, self.clock.now())
         try:
-            if plan.create:
-                await self.control.create_many(owner, [o.spec(owner)["template"]] * plan.create)
-            if plan.delete:
-                await self.control.delete_many(owner, plan.delete)
+            await self._execute_plan(replica_set, plan)
         except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
-            if plan.create:
-                return Failure("FailedCreate", str(error)), error
-            return Failure("FailedDelete", f"unable to delete pods: {error}"), error
-        return None, None
+            await self._write_status(replica_set, owned, _describe_failure(plan, error), self.clock.now())
+            raise
 
-    async def _write_status(self, owner: Object, new: Object) -> None:
-        if new == o.status(owner):
-            return
-        await ignore_not_found(
-            self.client.update(self.flavour.gvr, o.with_status(owner, new), subresource="status")
+        # The status counts the pods from before the plan. Those just created will cause another sync.
+        now = self.clock.now()
+        await self._write_status(replica_set, owned, None, now)
+        # No event says that a ready pod has become available, so we ask to be called at that time.
+        return pods.available_in(owned, _min_ready_seconds(replica_set), now)
+
+    def selector_of(self, replica_set: ReplicaSet) -> selectors.LabelSelector:
+        return selectors.label_selector_from(objects.spec(replica_set).get("selector") or {})
+
+    async def _claim_pods(self, replica_set: ReplicaSet) -> list[Pod]:
+        """The set's pods, after it has adopted matching orphans and released those that no longer match."""
+        selector = self.selector_of(replica_set)
+        candidates = claimable(self.pods, replica_set)
+        return await self.claimer.claim(
+            replica_set, lambda pod: selector.matches(objects.labels(pod)), candidates
         )
 
-    def _related(self, owner: Object) -> list[Object]:
-        """Pods of the owner and of its siblings, such as the old and new ReplicaSets of one Deployment.
+    def _list_related_pods(self, replica_set: ReplicaSet) -> list[Pod]:
+        """The pods of all sets with the same controller, this one included (`getIndirectlyRelatedPods`)."""
+        deployment = objects.controller_of(replica_set)
+        if deployment is None:
+            return []
+        namespace = objects.namespace(replica_set)
+        related: list[Pod] = []
+        for sibling in controlled(self.replica_sets, namespace, deployment["uid"]):
+            related += controlled(self.pods, namespace, objects.uid(sibling))
+        return related
 
-        They only influence which pods are deleted. A set without a controller has no related pods.
-        """
-        parent, namespace = o.controller_of(owner), o.namespace(owner)
-        siblings = controlled(self.owners, namespace, parent["uid"]) if parent else ()
-        return [pod for each in siblings for pod in controlled(self.pods, namespace, o.uid(each))]
+    async def _execute_plan(self, replica_set: ReplicaSet, plan: Plan) -> None:
+        about = {"replicaSet": kobj(replica_set), "need": objects.replicas(replica_set)}
+        if plan.create:
+            self.log.log(V2, "Too few replicas", extra={**about, "creating": plan.create})
+            template = replica_set["spec"]["template"]
+            await self.pod_control.create_pods(replica_set, [template] * plan.create)
+        if plan.delete:
+            self.log.log(V2, "Too many replicas", extra={**about, "deleting": len(plan.delete)})
+            await self.pod_control.delete_pods(replica_set, plan.delete)
 
-    def _on_pod_update(self, old: Object, new: Object) -> None:
-        """Changes in the numbers of active and terminating pods trigger a sync at once.
-
-        Changed readiness or labels do so after `status_lag`: each binding adds the labels of the node's zone.
-        Other changes of a pod do not matter here.
-        """
-        if _owner_may_differ(old, new):
-            self._wake(old)
-            self._wake(new)
-        elif pods.is_active(old) != pods.is_active(new) or pods.is_shutting_down(
-            old
-        ) != pods.is_shutting_down(new):
-            self._wake(new)
-        elif o.condition(old, "Ready") != o.condition(new, "Ready") or o.labels(old) != o.labels(new):
-            key = owner_key(new, self.flavour.gvr.kind)
-            owner = self.owners.store.get(key) if key is not None else None
-            if key is not None and owner is not None:
-                self.queue.add_after(key, status_lag(o.replicas(owner)))
-
-    def _enqueue_adopters(self, pod: Object) -> None:
-        if o.is_terminating(pod):
+    async def _write_status(
+        self, replica_set: ReplicaSet, owned: Sequence[Pod], failure: Failure | None, now: float
+    ) -> None:
+        status = compute_status(replica_set, owned, failure, now, count_terminating=self.counts_terminating)
+        if status == objects.status(replica_set):
             return
-        for owner in in_namespace(self.owners, o.namespace(pod)):
-            if self.flavour.selector(owner)(o.labels(pod)):
-                self.enqueue(owner)
+        updated = objects.with_status(replica_set, status)
+        await ignore_not_found(self.client.update(self.resource, updated, subresource="status"))
+
+    # -- from events to keys ---------------------------------------------------------------------------------
+
+    def _on_pod_update(self, old: Pod, new: Pod) -> None:
+        """Enqueue the sets that this update concerns. Most concern none, and a sync reads every pod."""
+        if _may_change_owner(old, new):
+            self._enqueue_sets_of_pod(old)
+            self._enqueue_sets_of_pod(new)
+        elif _changes_number_of_pods(old, new):
+            self._enqueue_sets_of_pod(new)
+        elif _changes_readiness_or_labels(old, new):
+            # Both happen to every new pod, since its binding adds the labels of the node's zone.
+            self._enqueue_owner_with_lag(new)
+
+    def _enqueue_owner_with_lag(self, pod: Pod) -> None:
+        key = owner_key(pod, self.resource.kind)
+        if key is None:
+            return
+        replica_set = self.replica_sets.store.get(key)
+        if replica_set is not None:
+            self.queue.add_after(key, status_lag(objects.replicas(replica_set)))
+
+    def _enqueue_adopters(self, orphan: Pod) -> None:
+        """Enqueue every set that selects this pod. The first to sync adopts it."""
+        if objects.is_terminating(orphan):
+            return
+        for replica_set in in_namespace(self.replica_sets, objects.namespace(orphan)):
+            if self.selector_of(replica_set).matches(objects.labels(orphan)):
+                self.enqueue(replica_set)
 
 
-class ReplicaSetController(_Replicas):
-    name: ClassVar[str] = "replicaset-controller"
-    account: ClassVar[str] = "replicaset-controller"
-    flavour: ClassVar[Flavour] = Flavour(REPLICASETS, _label_selector, terminating=True)
+class ReplicationControllerController(ReplicaSetController):
+    """Treats each ReplicationController as a ReplicaSet, as `pkg/controller/replication` does."""
 
-
-class ReplicationControllerController(_Replicas):
     name: ClassVar[str] = "replicationcontroller-controller"
     account: ClassVar[str] = "replication-controller"
-    flavour: ClassVar[Flavour] = Flavour(REPLICATIONCONTROLLERS, _label_map, terminating=False)
+    resource: ClassVar[GVR] = REPLICATIONCONTROLLERS
+    counts_terminating: ClassVar[bool] = False
+
+    def selector_of(self, replica_set: ReplicaSet) -> selectors.LabelSelector:
+        """Here the selector is a plain map of labels, without `matchLabels` and `matchExpressions`."""
+        replication_controller = cast("ReplicationController", replica_set)
+        return selectors.from_set(objects.spec(replication_controller).get("selector") or {})

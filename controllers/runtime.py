@@ -1,16 +1,26 @@
-"""The base classes of this manager's controllers: the shared ones with its options, and lookups."""
+"""What every controller of this manager starts from: its base class, and quick lookups in the shared caches.
+
+The base classes are in `kubeclient/manager/loops.py`, which explains the loop. Here they get this manager's
+options.
+
+A sync must not look at every pod of the cluster to find its own. So each lookup uses an index of the store.
+The index is added at its first use, and then serves all controllers that share the informer.
+
+Upstream: client-go's listers, and the indexers in `pkg/controller/controller_utils.go`.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.objects import AnyObject, ObjectT
 from controllers.options import Options
 from kubeclient.informer import Informer
 from kubeclient.manager import loops
 from kubeclient.manager.loops import SETTLE_RETRY, Runnable, TryAgain, ignore_not_found
+from kubeclient.store import IndexFunc
 
 __all__ = ["SETTLE_RETRY", "Context", "Controller", "Periodic", "Runnable", "TryAgain", "ignore_not_found"]
 
@@ -18,68 +28,74 @@ Context = loops.Context[Options]
 Controller = loops.Controller[Options]
 Periodic = loops.Periodic[Options]
 
+_NO_CONTROLLER = ""
 
-def in_namespace(informer: Informer, namespace: str) -> list[Object]:
+
+def in_namespace(informer: Informer[ObjectT], namespace: str) -> list[ObjectT]:
     """The cached objects of one namespace."""
-    return _indexed(informer, "namespace", _namespaces, namespace)
+    _ensure_index(informer, "namespace", _index_by_namespace)
+    return informer.store.by_index("namespace", namespace)
 
 
-def count_in_namespace(informer: Informer, namespace: str) -> int:
+def count_in_namespace(informer: Informer[ObjectT], namespace: str) -> int:
     """The number of cached objects in one namespace."""
-    _index(informer, "namespace", _namespaces)
+    _ensure_index(informer, "namespace", _index_by_namespace)
     return informer.store.count("namespace", namespace)
 
 
-def _namespaces(obj: Object) -> Iterable[str]:
-    return (o.namespace(obj),)
-
-
-def controlled(informer: Informer, namespace: str, controller: str) -> list[Object]:
+def controlled(informer: Informer[ObjectT], namespace: str, controller_uid: str) -> list[ObjectT]:
     """The cached objects of a namespace whose controller has this UID; "" selects those without one."""
-    return _indexed(informer, "controller", _controllers, f"{namespace}/{controller}")
+    _ensure_index(informer, "controller", _index_by_controller)
+    return informer.store.by_index("controller", f"{namespace}/{controller_uid}")
 
 
-def claimable(informer: Informer, owner: Object) -> list[Object]:
-    """Objects in the owner's namespace that it controls or that have no controller."""
-    namespace = o.namespace(owner)
-    return [*controlled(informer, namespace, o.uid(owner)), *controlled(informer, namespace, "")]
+def claimable(informer: Informer[ObjectT], owner: AnyObject) -> list[ObjectT]:
+    """The cached objects that the owner could keep, release or adopt (see `claims.py`)."""
+    namespace = objects.namespace(owner)
+    owned = controlled(informer, namespace, objects.uid(owner))
+    orphans = controlled(informer, namespace, _NO_CONTROLLER)
+    return owned + orphans
 
 
-def _controllers(obj: Object) -> Iterable[str]:
-    reference = o.controller_of(obj)
-    return (f"{o.namespace(obj)}/{reference['uid'] if reference is not None else ''}",)
-
-
-def on_node(pods: Informer, node: str) -> list[Object]:
+def on_node(pods: Informer[ObjectT], node: str) -> list[ObjectT]:
     """The cached pods that are assigned to a node."""
-    return _indexed(pods, "node", lambda pod: filter(None, (o.spec(pod).get("nodeName"),)), node)
+    _ensure_index(pods, "node", _index_by_node)
+    return pods.store.by_index("node", node)
 
 
-def _indexed(
-    informer: Informer, index: str, values: Callable[[Object], Iterable[str]], value: str
-) -> list[Object]:
-    """The objects that the index has for a value."""
-    _index(informer, index, values)
-    return informer.store.by_index(index, value)
+def _ensure_index(informer: Informer[ObjectT], name: str, values_of: IndexFunc[ObjectT]) -> None:
+    if not informer.store.has_index(name):
+        informer.add_index(name, values_of)
 
 
-def _index(informer: Informer, index: str, values: Callable[[Object], Iterable[str]]) -> None:
-    """Create an index at its first use."""
-    if not informer.store.has_index(index):
-        informer.add_index(index, values)
+def _index_by_namespace(obj: AnyObject) -> list[str]:
+    return [objects.namespace(obj)]
+
+
+def _index_by_controller(obj: AnyObject) -> list[str]:
+    reference = objects.controller_of(obj)
+    uid = _NO_CONTROLLER if reference is None else reference["uid"]
+    # With the namespace in the value, an owner finds neither orphans nor pretended dependents elsewhere.
+    return [f"{objects.namespace(obj)}/{uid}"]
+
+
+def _index_by_node(pod: AnyObject) -> list[str]:
+    node = objects.spec(pod).get("nodeName")
+    return [node] if node else []
 
 
 async def gather_limited(calls: Iterable[Callable[[], Awaitable[object]]], limit: int = 16) -> None:
-    """Run all calls, at most `limit` at once. An exception cancels the rest and is raised alone."""
-    gate = asyncio.Semaphore(limit)
+    """Run all calls, at most `limit` at once. The first error cancels the rest."""
+    slots = asyncio.Semaphore(limit)
 
-    async def one(call: Callable[[], Awaitable[object]]) -> None:
-        async with gate:
+    async def call_in_a_slot(call: Callable[[], Awaitable[object]]) -> None:
+        async with slots:
             await call()
 
     try:
         async with asyncio.TaskGroup() as group:
             for call in calls:
-                group.create_task(one(call))
-    except ExceptionGroup as many:
-        raise many.exceptions[0] from many
+                group.create_task(call_in_a_slot(call))
+    except ExceptionGroup as failures:
+        # The worker tells an API error from a bug by its type, which the group would hide.
+        raise failures.exceptions[0] from failures

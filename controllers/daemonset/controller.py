@@ -12,7 +12,7 @@ from componentbase.backoff import Backoff
 from controllers import history, pods
 from controllers.claims import Claimer
 from controllers.daemonset import plan as dp
-from controllers.podcontrol import PodControl, enqueue_owner, for_all
+from controllers.podcontrol import PodControl, enqueue_owner, run_for_all
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -104,8 +104,8 @@ class DaemonSetController(Controller):
     async def _execute(self, ds: Object, plan: dp.Plan, current: str) -> None:
         """Pods are deleted even if a creation fails: that may free the quota which it needs."""
         templates = [dp.template_for(ds, node, current) for node in plan.create]
-        writes = self.control.create_many(ds, templates), self.control.delete_many(ds, plan.delete)
-        await for_all(writes, lambda write: write)
+        writes = self.control.create_pods(ds, templates), self.control.delete_pods(ds, plan.delete)
+        await run_for_all(writes, lambda write: write)
 
     def _back_off_failed(self, ds: Object, plan: dp.Plan) -> tuple[dp.Plan, float | None]:
         """Keep failed pods while the back-off of their node lasts. A changed DaemonSet starts over.

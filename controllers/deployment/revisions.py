@@ -1,15 +1,30 @@
-"""Matches ReplicaSets with templates, and numbers their revisions (`kubectl rollout history`, `undo`).
+"""Matches ReplicaSets with templates, and numbers their revisions (`kubectl rollout history`, `undo`). Pure.
 
-Pure.
+A Deployment's history is nothing but its old ReplicaSets. Each holds a template, and an annotation with its
+number.
+
+Invariants:
+
+- A set is found by comparing templates, never hashes. So a manager with another hash restarts no pod.
+- The hash is a label in each set's selector and on its pods. So the sets never select each other's pods.
+
+Upstream: `util/deployment_util.go` and `rollback.go` in `pkg/controller/deployment`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import cast
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import (
+    Deployment,
+    ObjectMeta,
+    OwnerReference,
+    PodTemplateSpec,
+    ReplicaSet,
+)
 from controllers.hashing import template_hash
 
 HASH_LABEL = "pod-template-hash"
@@ -34,56 +49,65 @@ _OWN_ANNOTATIONS = frozenset(
 )
 
 
-def revision(obj: Object) -> int:
+def revision(obj: Deployment | ReplicaSet) -> int:
     """The revision annotation; 0 when absent or not a number."""
     try:
-        return int(o.annotations_of(obj).get(REVISION, "0"))
+        return int(objects.annotations_of(obj).get(REVISION, "0"))
     except ValueError:
         return 0
 
 
-def same_template(a: Object, b: Object) -> bool:
+def same_template(left: PodTemplateSpec, right: PodTemplateSpec) -> bool:
     """True if the templates are equal, apart from the hash label that the controller adds."""
-    return _comparable(a) == _comparable(b)
+    return _without_hash(left) == _without_hash(right)
 
 
-def _comparable(template: Object) -> Object:
-    metadata = {
-        part: value for part, value in o.meta(template).items() if value and part != "creationTimestamp"
-    }
+def _without_hash(template: PodTemplateSpec) -> PodTemplateSpec:
+    """The template as the user wrote it: without our label, and without the empty fields that clients add."""
+    metadata = cast("ObjectMeta", {field: value for field, value in objects.meta(template).items() if value})
+    metadata.pop("creationTimestamp", None)
     if "labels" in metadata:
-        metadata["labels"] = {k: v for k, v in metadata["labels"].items() if k != HASH_LABEL}
-    return {"metadata": metadata, "spec": template.get("spec")}
+        metadata["labels"] = {key: value for key, value in metadata["labels"].items() if key != HASH_LABEL}
+    return {"metadata": metadata, "spec": objects.spec(template)}
 
 
-def find_new(deployment: Object, owned: Iterable[Object]) -> Object | None:
+def creation_order(replica_set: ReplicaSet) -> tuple[float, str]:
+    """A sort key: the oldest set first. Timestamps have whole seconds, so the name breaks ties."""
+    return objects.created_at(replica_set), objects.name(replica_set)
+
+
+def find_new(deployment: Deployment, owned: Iterable[ReplicaSet]) -> ReplicaSet | None:
     """The ReplicaSet with the Deployment's template. A race can create two; then the oldest counts."""
-    template = o.spec(deployment)["template"]
-    for candidate in sorted(owned, key=lambda rs: (o.created_at(rs), o.name(rs))):
-        if same_template(o.spec(candidate).get("template") or {}, template):
+    template = objects.spec(deployment)["template"]
+    for candidate in sorted(owned, key=creation_order):
+        if same_template(objects.spec(candidate).get("template") or {}, template):
             return candidate
     return None
 
 
-def build_new(deployment: Object, reference: Object, *, size: int, maximum: int, new_revision: int) -> Object:
+def build_new(
+    deployment: Deployment, reference: OwnerReference, *, size: int, maximum: int, new_revision: int
+) -> ReplicaSet:
     """The ReplicaSet for the Deployment's current template."""
-    wanted = o.spec(deployment)
-    code = template_hash(_comparable(wanted["template"]), o.status(deployment).get("collisionCount"))
+    wanted = objects.spec(deployment)
+    hashed = template_hash(
+        _without_hash(wanted["template"]), objects.status(deployment).get("collisionCount")
+    )
     template = wanted["template"]
-    labels = {**o.labels(template), HASH_LABEL: code}
+    labels = {**objects.labels(template), HASH_LABEL: hashed}
     selector = wanted["selector"]
-    match = {**(selector.get("matchLabels") or {}), HASH_LABEL: code}
+    match = {**(selector.get("matchLabels") or {}), HASH_LABEL: hashed}
     return {
         "apiVersion": "apps/v1",
         "kind": "ReplicaSet",
         "metadata": {
-            "name": f"{o.name(deployment)[: _MAX_NAME - len(code) - 1]}-{code}",
-            "namespace": o.namespace(deployment),
+            "name": f"{objects.name(deployment)[: _MAX_NAME - len(hashed) - 1]}-{hashed}",
+            "namespace": objects.namespace(deployment),
             "labels": labels,
             "annotations": {
                 **inherited_annotations(deployment),
                 REVISION: str(new_revision),
-                DESIRED: str(o.replicas(deployment)),
+                DESIRED: str(objects.replicas(deployment)),
                 MAXIMUM: str(maximum),
             },
             "ownerReferences": [reference],
@@ -92,31 +116,35 @@ def build_new(deployment: Object, reference: Object, *, size: int, maximum: int,
             "replicas": size,
             "minReadySeconds": int(wanted.get("minReadySeconds") or 0),
             "selector": {**selector, "matchLabels": match},
-            "template": {**template, "metadata": {**o.meta(template), "labels": labels}},
+            "template": {**template, "metadata": {**objects.meta(template), "labels": labels}},
         },
     }
 
 
-def inherited_annotations(deployment: Object) -> dict[str, str]:
-    return {k: v for k, v in o.annotations_of(deployment).items() if k not in _OWN_ANNOTATIONS}
+def inherited_annotations(obj: Deployment | ReplicaSet) -> dict[str, str]:
+    """The annotations that pass between a Deployment and its new set."""
+    return {key: value for key, value in objects.annotations_of(obj).items() if key not in _OWN_ANNOTATIONS}
 
 
-def renewed_annotations(deployment: Object, new: Object, new_revision: int) -> dict[str, str]:
+def renewed_annotations(deployment: Deployment, new: ReplicaSet, new_revision: int) -> dict[str, str]:
     """The annotations of an existing ReplicaSet that is, or becomes again, the current one.
 
     A rollback gives an old ReplicaSet the next revision; its former revision goes into its history.
     """
-    current = dict(o.annotations_of(new))
-    out = {**current, **inherited_annotations(deployment)}
+    current = dict(objects.annotations_of(new))
+    renewed = {**current, **inherited_annotations(deployment)}
     old_revision = revision(new)
     if old_revision < new_revision:
-        out[REVISION] = str(new_revision)
+        renewed[REVISION] = str(new_revision)
         if REVISION in current:
-            out[REVISION_HISTORY] = _extended(current.get(REVISION_HISTORY, ""), current[REVISION])
-    return out
+            renewed[REVISION_HISTORY] = _append_to_history(
+                current.get(REVISION_HISTORY, ""), current[REVISION]
+            )
+    return renewed
 
 
-def _extended(history: str, entry: str) -> str:
+def _append_to_history(history: str, entry: str) -> str:
+    """Add a number to a list with commas. The oldest ones go when it gets too long."""
     entries = [*filter(None, history.split(",")), entry]
     while len(entries) > 1 and len(",".join(entries)) > _MAX_HISTORY:
         entries.pop(0)
@@ -127,59 +155,75 @@ def _extended(history: str, entry: str) -> str:
 class Rollback:
     """The Deployment after a rollback by annotation, and the event about it."""
 
-    deployment: Object
+    deployment: Deployment
     type: str
     reason: str
     message: str
 
 
-def compute_rollback(deployment: Object, owned: Sequence[Object]) -> Rollback | None:
+def compute_rollback(deployment: Deployment, owned: Sequence[ReplicaSet]) -> Rollback | None:
     """Restore the revision that the annotation names; 0 is the previous one. None without such a request."""
-    annotations = dict(o.annotations_of(deployment))
+    annotations = dict(objects.annotations_of(deployment))
     text = annotations.pop(ROLLBACK_TO, "")
     if not (text.isascii() and text.isdigit()):
         return None
-    bare = {**deployment, "metadata": {**o.meta(deployment), "annotations": annotations}}
-    numbers = [0, 0, *sorted(revision(rs) for rs in owned)]
-    number = int(text) or numbers[-2]
-    found = next((rs for rs in owned if revision(rs) == number), None) if number else None
-    if found is None:
+    # The annotation is removed even if the request fails, or every sync would try it again.
+    answered = deployment.copy()
+    answered["metadata"] = {**objects.meta(deployment), "annotations": annotations}
+
+    number = int(text) or _previous_revision(owned)
+    targets = [replica_set for replica_set in owned if revision(replica_set) == number]
+    if not number or not targets:
         what = "the revision to rollback to" if number else "last revision"
-        return Rollback(bare, "Warning", "DeploymentRollbackRevisionNotFound", f"Unable to find {what}.")
-    template, name = o.spec(found)["template"], f'deployment "{o.name(deployment)}"'
-    if same_template(template, o.spec(deployment)["template"]):
-        text = f"The rollback revision contains the same template as current {name}"
-        return Rollback(bare, "Warning", "DeploymentRollbackTemplateUnchanged", text)
+        return Rollback(answered, "Warning", "DeploymentRollbackRevisionNotFound", f"Unable to find {what}.")
+    template = objects.spec(targets[0])["template"]
+    name = f'deployment "{objects.name(deployment)}"'
+    if same_template(template, objects.spec(deployment)["template"]):
+        message = f"The rollback revision contains the same template as current {name}"
+        return Rollback(answered, "Warning", "DeploymentRollbackTemplateUnchanged", message)
+
+    # The user's annotations go back too, since they describe the template (`change-cause`).
     own = {key: value for key, value in annotations.items() if key in _OWN_ANNOTATIONS}
-    restored = {
-        **deployment,
-        "metadata": {**o.meta(deployment), "annotations": {**own, **inherited_annotations(found)}},
-        "spec": {**o.spec(deployment), "template": _comparable(template)},
-    }
-    return Rollback(restored, "Normal", "DeploymentRollback", f"Rolled back {name} to revision {number}")
+    answered["metadata"]["annotations"] = own | inherited_annotations(targets[0])
+    answered["spec"] = {**objects.spec(deployment), "template": _without_hash(template)}
+    return Rollback(answered, "Normal", "DeploymentRollback", f"Rolled back {name} to revision {number}")
 
 
-def max_revision(sets: Iterable[Object]) -> int:
-    return max((revision(rs) for rs in sets), default=0)
+def _previous_revision(sets: Iterable[ReplicaSet]) -> int:
+    """The second highest revision; 0 if there is none."""
+    numbers = sorted(revision(replica_set) for replica_set in sets)
+    return numbers[-2] if len(numbers) >= 2 else 0
 
 
-def obsolete(deployment: Object, old: Sequence[Object]) -> list[Object]:
+def max_revision(sets: Iterable[ReplicaSet]) -> int:
+    return max((revision(replica_set) for replica_set in sets), default=0)
+
+
+def obsolete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
     """Old ReplicaSets beyond `revisionHistoryLimit`, lowest revisions first; only those without pods."""
-    limit = o.spec(deployment).get("revisionHistoryLimit")
+    limit = objects.spec(deployment).get("revisionHistoryLimit")
     if limit is None:
         return []
     alive = sorted(
-        (rs for rs in old if not o.is_terminating(rs)), key=lambda rs: (revision(rs), o.created_at(rs))
+        (replica_set for replica_set in old if not objects.is_terminating(replica_set)),
+        key=lambda replica_set: (revision(replica_set), objects.created_at(replica_set)),
     )
     surplus = alive[: max(len(alive) - int(limit), 0)]
-    return [rs for rs in surplus if _is_empty(rs)]
+    return [replica_set for replica_set in surplus if _is_empty(replica_set)]
 
 
-def _is_empty(rs: Object) -> bool:
-    settled = o.generation(rs) <= int(o.status(rs).get("observedGeneration") or 0)
-    return settled and o.replicas(rs) == 0 and not o.status(rs).get("replicas")
+def _is_empty(replica_set: ReplicaSet) -> bool:
+    """True if the set wants no pods and has none. A status from before its last change proves nothing."""
+    status_is_current = objects.generation(replica_set) <= (
+        objects.status(replica_set).get("observedGeneration") or 0
+    )
+    return (
+        status_is_current
+        and objects.replicas(replica_set) == 0
+        and not objects.status(replica_set).get("replicas")
+    )
 
 
-def size_annotations(rs: Object, *, desired: int, maximum: int) -> Mapping[str, str]:
-    """The annotations of `rs` with the sizes that proportional scaling needs later."""
-    return {**o.annotations_of(rs), DESIRED: str(desired), MAXIMUM: str(maximum)}
+def size_annotations(replica_set: ReplicaSet, *, desired: int, maximum: int) -> dict[str, str]:
+    """The annotations of `replica_set` with the sizes that proportional scaling needs later."""
+    return {**objects.annotations_of(replica_set), DESIRED: str(desired), MAXIMUM: str(maximum)}

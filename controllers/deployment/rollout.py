@@ -1,12 +1,26 @@
-"""Sizes of a Deployment's ReplicaSets: rolling update, recreate, and proportional scaling. Pure."""
+"""The sizes of a Deployment's ReplicaSets: rolling update, recreate, and proportional scaling. Pure.
+
+A rolling update moves between two limits, which are its invariants:
+
+- All sets together never get more than `replicas + maxSurge` pods. This holds the new set back.
+- No available pod is given up if fewer than `replicas - maxUnavailable` would remain. This keeps old pods.
+
+Each new pod that becomes available lets an old one go, and that makes room for the next new one. If the new
+pods never become available, the rollout stops by itself, and the old ones go on serving.
+
+Upstream: `rolling.go`, `sync.go` and `util/deployment_util.go` in `pkg/controller/deployment`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import (
+    Deployment,
+    ReplicaSet,
+)
 from controllers.deployment import revisions
 
 
@@ -30,171 +44,219 @@ class Bounds:
     unavailable: int
 
 
-def is_rolling(deployment: Object) -> bool:
-    return str((o.spec(deployment).get("strategy") or {}).get("type", "RollingUpdate")) == "RollingUpdate"
+def is_rolling(deployment: Deployment) -> bool:
+    """True for the strategy RollingUpdate, False for Recreate."""
+    strategy = objects.spec(deployment).get("strategy") or {}
+    return strategy.get("type", "RollingUpdate") == "RollingUpdate"
 
 
-def bounds(deployment: Object) -> Bounds:
+def bounds(deployment: Deployment) -> Bounds:
     """maxSurge, rounded up, and maxUnavailable, rounded down.
 
     Example: 25% of 10 replicas is 2.5, so there may be 3 pods more and 2 available pods fewer than 10.
     If both are zero, the update could not move, so one pod may be unavailable. With the strategy Recreate,
     both are zero. The API server sets the defaults of 25% (`apiserver/kinds/deployments.py`).
     """
-    total = o.replicas(deployment)
+    total = objects.replicas(deployment)
     if not is_rolling(deployment):
         return Bounds(0, 0)
-    rolling = (o.spec(deployment).get("strategy") or {}).get("rollingUpdate") or {}
-    surge = o.scaled_value(rolling.get("maxSurge", "25%"), total, round_up=True)
-    unavailable = o.scaled_value(rolling.get("maxUnavailable", "25%"), total, round_up=False)
+    strategy = objects.spec(deployment).get("strategy") or {}
+    rolling = strategy.get("rollingUpdate") or {}
+    surge = objects.scaled_value(rolling.get("maxSurge", "25%"), total, round_up=True)
+    unavailable = objects.scaled_value(rolling.get("maxUnavailable", "25%"), total, round_up=False)
     if surge == 0 and unavailable == 0:
         unavailable = 1
     return Bounds(surge, min(unavailable, total))
 
 
-def maximum(deployment: Object) -> int:
-    return o.replicas(deployment) + bounds(deployment).surge
+def maximum(deployment: Deployment) -> int:
+    """The most pods that all ReplicaSets may have together."""
+    return objects.replicas(deployment) + bounds(deployment).surge
 
 
-def new_size(deployment: Object, new: Object | None, everyone: Sequence[Object]) -> int:
+def new_size(deployment: Deployment, new: ReplicaSet | None, all_sets: Sequence[ReplicaSet]) -> int:
     """The size that the new ReplicaSet may have now, given all the others.
 
     Example: 10 replicas with maxSurge 3 allow 13 pods. Beside 10 old pods the new ReplicaSet starts with 3.
     """
-    wanted, current = o.replicas(deployment), o.replicas(new) if new else 0
+    wanted = objects.replicas(deployment)
+    current = objects.replicas(new) if new else 0
     if not is_rolling(deployment):
         return wanted
-    capacity = maximum(deployment) - _total(everyone)
-    return current if capacity <= 0 else current + min(capacity, wanted - current)
+    capacity = maximum(deployment) - _sum_of_sizes(all_sets)
+    if capacity <= 0:
+        return current
+    return current + min(capacity, wanted - current)
 
 
-def compute_rolling(deployment: Object, new: Object, old: Sequence[Object]) -> list[Scale]:
+def compute_rolling(deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]) -> list[Scale]:
     """The next step of a rolling update; empty when it has to wait for pods, or is done.
 
     Either the new ReplicaSet grows or old ones shrink. Each sync takes one such step, based
     on the observed state.
     """
-    wanted, current = o.replicas(deployment), o.replicas(new)
+    wanted = objects.replicas(deployment)
+    current = objects.replicas(new)
     size = wanted if current > wanted else new_size(deployment, new, [new, *old])
     if size != current:
-        return [Scale(o.name(new), current, size)]
-    return _shrink_old(deployment, new, old)
+        return [Scale(objects.name(new), current, size)]
+    return _shrink_old_sets(deployment, new, old)
 
 
-def _shrink_old(deployment: Object, new: Object, old: Sequence[Object]) -> list[Scale]:
+def _shrink_old_sets(deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]) -> list[Scale]:
     """Scale old ReplicaSets down as far as availability allows.
 
     Example: 10 replicas with maxUnavailable 2 and maxSurge 3 need 8 available pods. At first there are 10 old
     pods and 3 new ones that are not available yet. So 13 - 8 - 3 = 2 old pods may go.
     """
-    minimum_available = o.replicas(deployment) - bounds(deployment).unavailable
-    new_unavailable = o.replicas(new) - _available(new)
-    budget = _total([new, *old]) - minimum_available - new_unavailable
+    minimum_available = objects.replicas(deployment) - bounds(deployment).unavailable
+    new_unavailable = objects.replicas(new) - _available_pods(new)
+    budget = _sum_of_sizes([new, *old]) - minimum_available - new_unavailable
     if budget <= 0:
         return []
-    sizes = {o.name(rs): o.replicas(rs) for rs in old}
-    by_age = sorted(old, key=lambda rs: (o.created_at(rs), o.name(rs)))
-    steps: list[Scale] = []
+    sizes = {objects.name(replica_set): objects.replicas(replica_set) for replica_set in old}
+    oldest_first = sorted(old, key=revisions.creation_order)
+    scalings: list[Scale] = []
 
-    def cut(rs: Object, count: int) -> int:
-        before = sizes[o.name(rs)]
-        sizes[o.name(rs)] = size = before - max(min(count, before), 0)
-        if size != before:
-            steps.append(Scale(o.name(rs), before, size))
-        return before - size
+    def remove_pods(replica_set: ReplicaSet, at_most: int) -> int:
+        """Plan to shrink the set. Returns the number of pods that it loses."""
+        name = objects.name(replica_set)
+        removed = min(at_most, sizes[name])
+        if removed <= 0:
+            return 0
+        scalings.append(Scale(name, sizes[name], sizes[name] - removed))
+        sizes[name] -= removed
+        return removed
 
-    for rs in by_age:  # unavailable pods go first: they serve nothing
-        budget -= cut(rs, min(budget, o.replicas(rs) - _available(rs)))
-    spare = sum(_available(rs) for rs in [new, *old]) - minimum_available
-    for rs in by_age:
-        spare -= cut(rs, spare)
-    return steps
+    # Unavailable pods go first. They serve nothing, and would block the rollout that is to repair them.
+    for replica_set in oldest_first:
+        unavailable = objects.replicas(replica_set) - _available_pods(replica_set)
+        budget -= remove_pods(replica_set, min(budget, unavailable))
+    spare = sum(_available_pods(replica_set) for replica_set in [new, *old]) - minimum_available
+    for replica_set in oldest_first:
+        spare -= remove_pods(replica_set, spare)
+    return scalings
 
 
-def scale_to_zero(sets: Iterable[Object]) -> list[Scale]:
-    return [Scale(o.name(rs), o.replicas(rs), 0) for rs in sets if o.replicas(rs) > 0]
+def scale_to_zero(sets: Iterable[ReplicaSet]) -> list[Scale]:
+    return [
+        Scale(objects.name(replica_set), objects.replicas(replica_set), 0)
+        for replica_set in sets
+        if objects.replicas(replica_set) > 0
+    ]
 
 
-def is_scaling_event(deployment: Object, everyone: Iterable[Object]) -> bool:
+def is_scaling_event(deployment: Deployment, all_sets: Iterable[ReplicaSet]) -> bool:
     """True if `spec.replicas` changed since an active ReplicaSet was last scaled."""
-    for rs in everyone:
-        desired = o.annotations_of(rs).get(revisions.DESIRED)
-        if o.replicas(rs) > 0 and desired is not None and desired != str(o.replicas(deployment)):
+    for replica_set in all_sets:
+        desired = objects.annotations_of(replica_set).get(revisions.DESIRED)
+        if (
+            objects.replicas(replica_set) > 0
+            and desired is not None
+            and desired != str(objects.replicas(deployment))
+        ):
             return True
     return False
 
 
-def compute_scaling(deployment: Object, new: Object | None, old: Sequence[Object]) -> list[Scale]:
+def compute_scaling(deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> list[Scale]:
     """Scale to a changed `spec.replicas` without advancing the rollout.
 
     A paused Deployment does only this.
     """
-    everyone = [*([new] if new else []), *old]
-    active = [rs for rs in everyone if o.replicas(rs) > 0]
-    only = _active_or_latest(new, old, active)
+    active = [replica_set for replica_set in new_and_old(new, old) if objects.replicas(replica_set) > 0]
+    only = _find_active_or_latest(new, old, active)
     if only is not None:
-        return [Scale(o.name(only), o.replicas(only), o.replicas(deployment))]
+        return [Scale(objects.name(only), objects.replicas(only), objects.replicas(deployment))]
     if new is not None and _is_saturated(deployment, new):
         return scale_to_zero(old)
-    return _proportional(deployment, active) if active and is_rolling(deployment) else []
+    if active and is_rolling(deployment):
+        return _scale_proportionally(deployment, active)
+    return []
 
 
-def _active_or_latest(new: Object | None, old: Sequence[Object], active: Sequence[Object]) -> Object | None:
+def _find_active_or_latest(
+    new: ReplicaSet | None, old: Sequence[ReplicaSet], active: Sequence[ReplicaSet]
+) -> ReplicaSet | None:
+    """The one set that takes all replicas; None in the middle of a rollout, when several have pods."""
     if len(active) == 1:
         return active[0]
     if active:
         return None
-    return new or max(old, key=lambda rs: (o.created_at(rs), o.name(rs)), default=None)
+    return new or max(old, key=revisions.creation_order, default=None)
 
 
-def _is_saturated(deployment: Object, new: Object) -> bool:
-    desired = o.annotations_of(new).get(revisions.DESIRED)
-    wanted = o.replicas(deployment)
-    return o.replicas(new) == wanted and desired == str(wanted) and _available(new) == wanted
+def _is_saturated(deployment: Deployment, new: ReplicaSet) -> bool:
+    """True if the new set alone has all wanted pods available, so that no old one is needed."""
+    desired = objects.annotations_of(new).get(revisions.DESIRED)
+    wanted = objects.replicas(deployment)
+    return objects.replicas(new) == wanted and desired == str(wanted) and _available_pods(new) == wanted
 
 
-def _proportional(deployment: Object, active: Sequence[Object]) -> list[Scale]:
+def _scale_proportionally(deployment: Deployment, active: Sequence[ReplicaSet]) -> list[Scale]:
     """Spread the difference over all active ReplicaSets in proportion to their size.
 
     Example: a Deployment with maxSurge 25% is scaled from 10 to 20 replicas in the middle of a rollout. It
     may now have 25 pods instead of 13, so ReplicaSets of 8 and 5 pods grow to 15 and 10. The largest one gets
     what rounding leaves.
     """
-    allowed = maximum(deployment) if o.replicas(deployment) > 0 else 0
-    difference = allowed - _total(active)
-    age = -1 if difference > 0 else 1  # for equal sizes: newer first when growing, older first when shrinking
-    ranked = sorted(active, key=lambda rs: (-o.replicas(rs), age * o.created_at(rs), o.name(rs)))
+    allowed = maximum(deployment) if objects.replicas(deployment) > 0 else 0
+    difference = allowed - _sum_of_sizes(active)
+    # The largest set comes first. Of equal ones, the newer grows first and the older shrinks first.
+    time_order = -1 if difference > 0 else 1
+    ranked = sorted(
+        active,
+        key=lambda replica_set: (
+            -objects.replicas(replica_set),
+            time_order * objects.created_at(replica_set),
+            objects.name(replica_set),
+        ),
+    )
     sizes: list[int] = []
     moved = 0
-    for rs in ranked:
-        share = _share(deployment, rs, difference, moved)
-        sizes.append(o.replicas(rs) + share)
+    for replica_set in ranked:
+        share = _share_of_difference(deployment, replica_set, difference, moved)
+        sizes.append(objects.replicas(replica_set) + share)
         moved += share
     sizes[0] = max(sizes[0] + difference - moved, 0)
-    return [Scale(o.name(rs), o.replicas(rs), size) for rs, size in zip(ranked, sizes, strict=True)]
+    return [
+        Scale(objects.name(replica_set), objects.replicas(replica_set), size)
+        for replica_set, size in zip(ranked, sizes, strict=True)
+    ]
 
 
-def _share(deployment: Object, rs: Object, difference: int, moved: int) -> int:
-    left = difference - moved
-    if left == 0:
+def _share_of_difference(deployment: Deployment, replica_set: ReplicaSet, difference: int, moved: int) -> int:
+    """The pods that this set gains or loses, but no more than earlier sets have left of the difference."""
+    remaining = difference - moved
+    if remaining == 0:
         return 0
-    fraction = _fraction(deployment, rs)
-    return min(fraction, left) if difference > 0 else max(fraction, left)
+    fraction = _proportional_change(deployment, replica_set)
+    return min(fraction, remaining) if difference > 0 else max(fraction, remaining)
 
 
-def _fraction(deployment: Object, rs: Object) -> int:
-    size = o.replicas(rs)
-    if o.replicas(deployment) == 0:
+def _proportional_change(deployment: Deployment, replica_set: ReplicaSet) -> int:
+    """The change that lets the set grow or shrink by the same factor as the Deployment's maximum."""
+    size = objects.replicas(replica_set)
+    if objects.replicas(deployment) == 0:
         return -size
-    before = int(o.annotations_of(rs).get(revisions.MAXIMUM) or o.status(deployment).get("replicas") or 0)
+    before = int(
+        objects.annotations_of(replica_set).get(revisions.MAXIMUM)
+        or objects.status(deployment).get("replicas")
+        or 0
+    )
     if before == 0:
         return 0
-    return int(size * maximum(deployment) / before + 0.5) - size
+    exact_size = size * maximum(deployment) / before
+    return int(exact_size + 0.5) - size  # Go rounds a half up, and Python's `round` to the even number
 
 
-def _total(sets: Iterable[Object]) -> int:
-    return sum(o.replicas(rs) for rs in sets)
+def new_and_old(new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
+    return list(old) if new is None else [new, *old]
 
 
-def _available(rs: Object) -> int:
-    return int(o.status(rs).get("availableReplicas") or 0)
+def _sum_of_sizes(sets: Iterable[ReplicaSet]) -> int:
+    return sum(objects.replicas(replica_set) for replica_set in sets)
+
+
+def _available_pods(replica_set: ReplicaSet) -> int:
+    return objects.status(replica_set).get("availableReplicas") or 0

@@ -1,12 +1,32 @@
-"""A Deployment's status: counts, and the conditions that `kubectl rollout status` waits for. Pure."""
+"""A Deployment's status: counts, and the conditions that `kubectl rollout status` waits for. Pure.
+
+The counts are sums over the ReplicaSets. The conditions answer three questions:
+
+    Available        do enough pods serve, of whichever template?
+    Progressing      is the rollout moving or complete, or has it stood still for `progressDeadlineSeconds`?
+    ReplicaFailure   can a ReplicaSet not create or delete its pods?
+
+Invariants:
+
+- If nothing has changed, the new status equals the old one, times included. Each write causes another sync.
+- The `lastUpdateTime` of Progressing is the time of the last progress. The deadline counts from there.
+
+Upstream: `progress.go`, and `calculateStatus` in `sync.go`, in `pkg/controller/deployment`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Literal, cast
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
-from controllers.deployment.rollout import bounds
+from apimachinery import objects
+from apimachinery.api import (
+    Deployment,
+    DeploymentCondition,
+    DeploymentStatus,
+    ReplicaSet,
+)
+from controllers.deployment.rollout import bounds, new_and_old
 
 NO_DEADLINE = 2**31 - 1
 PROGRESSING = "Progressing"
@@ -15,8 +35,8 @@ TIMED_OUT = "ProgressDeadlineExceeded"
 PAUSED = "DeploymentPaused"
 
 
-def make_condition(kind: str, status: str, reason: str, message: str, now: float) -> Object:
-    stamp = o.format_time(now)
+def make_condition(kind: str, status: str, reason: str, message: str, now: float) -> DeploymentCondition:
+    stamp = objects.format_time(now)
     return {
         "type": kind,
         "status": status,
@@ -27,61 +47,81 @@ def make_condition(kind: str, status: str, reason: str, message: str, now: float
     }
 
 
-def put_condition(conditions: Sequence[Object], new: Object) -> list[Object]:
+def put_condition(
+    conditions: Sequence[DeploymentCondition], new: DeploymentCondition
+) -> list[DeploymentCondition]:
     """Replace the condition of that type, unless status and reason are the same.
 
     If only the status is the same, lastTransitionTime is kept.
     """
-    old = o.find_condition(conditions, new["type"])
+    old = objects.find_condition(conditions, new["type"])
     if old is not None and old.get("status") == new["status"]:
         if old.get("reason") == new["reason"]:
             return list(conditions)
-        new = {**new, "lastTransitionTime": old.get("lastTransitionTime")}
-    return [*o.drop_condition(conditions, new["type"]), new]
+        new = _with_transition_time_of(old, new)
+    return [*objects.drop_condition(conditions, new["type"]), new]
 
 
-def has_deadline(deployment: Object) -> bool:
-    seconds = o.spec(deployment).get("progressDeadlineSeconds")
+def has_deadline(deployment: Deployment) -> bool:
+    seconds = objects.spec(deployment).get("progressDeadlineSeconds")
     return seconds is not None and int(seconds) != NO_DEADLINE
 
 
 def compute_status(
-    deployment: Object, new: Object | None, old: Sequence[Object], now: float, *, rolling_out: bool
-) -> Object:
+    deployment: Deployment,
+    new: ReplicaSet | None,
+    old: Sequence[ReplicaSet],
+    now: float,
+    *,
+    rolling_out: bool,
+) -> DeploymentStatus:
     """The complete new `status`.
 
     `deployment.status` may already carry conditions set earlier in the same sync. `rolling_out` is False
     while the Deployment is paused or only being scaled; then the progress conditions stay as they are.
     """
-    everyone = [*([new] if new else []), *old]
-    out = _counts(deployment, new, everyone)
-    conditions = put_condition(o.status(deployment).get("conditions") or [], _available(deployment, out, now))
+    all_sets = new_and_old(new, old)
+    new_status = _count_pods(deployment, new, all_sets)
+    conditions = put_condition(
+        objects.status(deployment).get("conditions") or [], _judge_availability(deployment, new_status, now)
+    )
     if rolling_out:
-        conditions = _progress(deployment, out, conditions, new, now)
-        conditions = _replica_failure(conditions, new, old, now)
-    out["conditions"] = conditions
-    return out
+        conditions = _judge_progress(deployment, new_status, conditions, new, now)
+        conditions = _copy_replica_failure(conditions, new, old, now)
+    new_status["conditions"] = conditions
+    return new_status
 
 
-def _counts(deployment: Object, new: Object | None, everyone: Sequence[Object]) -> Object:
-    available = _sum(everyone, "availableReplicas")
-    counts = {
-        "replicas": _sum(everyone, "replicas"),
-        "updatedReplicas": int(o.status(new).get("replicas") or 0) if new else 0,
-        "readyReplicas": _sum(everyone, "readyReplicas"),
+def _count_pods(
+    deployment: Deployment, new: ReplicaSet | None, all_sets: Sequence[ReplicaSet]
+) -> DeploymentStatus:
+    available = _sum_over_sets(all_sets, "availableReplicas")
+    wanted = sum(objects.replicas(replica_set) for replica_set in all_sets)
+    counts: DeploymentStatus = {
+        "replicas": _sum_over_sets(all_sets, "replicas"),
+        "updatedReplicas": _sum_over_sets([new], "replicas") if new else 0,
+        "readyReplicas": _sum_over_sets(all_sets, "readyReplicas"),
         "availableReplicas": available,
-        "unavailableReplicas": max(sum(o.replicas(rs) for rs in everyone) - available, 0),
-        "observedGeneration": o.generation(deployment),
-        "collisionCount": o.status(deployment).get("collisionCount") or 0,
+        "unavailableReplicas": max(wanted - available, 0),
+        "observedGeneration": objects.generation(deployment),
+        "collisionCount": objects.status(deployment).get("collisionCount") or 0,
     }
-    out: Object = {name: count for name, count in counts.items() if count}
-    if all("terminatingReplicas" in o.status(rs) for rs in everyone):  # otherwise the sum is not known yet
-        out["terminatingReplicas"] = _sum(everyone, "terminatingReplicas")
-    return out
+    # A stored status has no zeros in these fields, and ours must be able to equal it.
+    new_status = cast("DeploymentStatus", {name: count for name, count in counts.items() if count})
+    if all(
+        "terminatingReplicas" in objects.status(replica_set) for replica_set in all_sets
+    ):  # otherwise the sum is not known yet
+        new_status["terminatingReplicas"] = _sum_over_sets(all_sets, "terminatingReplicas")
+    return new_status
 
 
-def _available(deployment: Object, out: Object, now: float) -> Object:
-    enough = out.get("availableReplicas", 0) >= o.replicas(deployment) - bounds(deployment).unavailable
+def _judge_availability(
+    deployment: Deployment, new_status: DeploymentStatus, now: float
+) -> DeploymentCondition:
+    enough = (
+        new_status.get("availableReplicas", 0)
+        >= objects.replicas(deployment) - bounds(deployment).unavailable
+    )
     if enough:
         text = "Deployment has minimum availability."
         return make_condition("Available", "True", "MinimumReplicasAvailable", text, now)
@@ -89,102 +129,116 @@ def _available(deployment: Object, out: Object, now: float) -> Object:
     return make_condition("Available", "False", "MinimumReplicasUnavailable", text, now)
 
 
-def is_complete(deployment: Object, out: Object) -> bool:
+def is_complete(deployment: Deployment, new_status: DeploymentStatus) -> bool:
     """True if every pod has the new template and is available, and no old one is left."""
-    wanted = o.replicas(deployment)
-    counts = [out.get(name, 0) for name in ("updatedReplicas", "replicas", "availableReplicas")]
-    return counts == [wanted] * 3 and out.get("observedGeneration", 0) >= o.generation(deployment)
+    wanted = objects.replicas(deployment)
+    for field in ("updatedReplicas", "replicas", "availableReplicas"):
+        if new_status.get(field, 0) != wanted:
+            return False
+    return new_status.get("observedGeneration", 0) >= objects.generation(deployment)
 
 
-def _progress(
-    deployment: Object, out: Object, conditions: list[Object], new: Object | None, now: float
-) -> list[Object]:
+def _judge_progress(
+    deployment: Deployment,
+    new_status: DeploymentStatus,
+    conditions: list[DeploymentCondition],
+    new: ReplicaSet | None,
+    now: float,
+) -> list[DeploymentCondition]:
     if not has_deadline(deployment):
-        return o.drop_condition(conditions, PROGRESSING)
-    current = o.find_condition(conditions, PROGRESSING)
-    settled = out.get("replicas", 0) == out.get("updatedReplicas", 0)
-    if settled and current is not None and current.get("reason") == COMPLETE:
+        return objects.drop_condition(conditions, PROGRESSING)
+    current = objects.find_condition(conditions, PROGRESSING)
+    if _count_old_pods(new_status) == 0 and current is not None and current.get("reason") == COMPLETE:
+        # A finished rollout stays finished. A pod that fails later concerns only the condition Available.
         return conditions
-    subject = f'ReplicaSet "{o.name(new)}"' if new else f'Deployment "{o.name(deployment)}"'
-    if is_complete(deployment, out):
+    subject = f'ReplicaSet "{objects.name(new)}"' if new else f'Deployment "{objects.name(deployment)}"'
+    if is_complete(deployment, new_status):
         text = f"{subject} has successfully progressed."
         return put_condition(conditions, make_condition(PROGRESSING, "True", COMPLETE, text, now))
-    if _progressed(o.status(deployment), out):
+    if _has_progressed(objects.status(deployment), new_status):
         text = f"{subject} is progressing."
-        fresh = make_condition(PROGRESSING, "True", "ReplicaSetUpdated", text, now)
+        progressing = make_condition(PROGRESSING, "True", "ReplicaSetUpdated", text, now)
         if current is not None and current.get("status") == "True":
-            fresh["lastTransitionTime"] = current.get("lastTransitionTime")
-        return [
-            *o.drop_condition(conditions, PROGRESSING),
-            fresh,
-        ]  # not put_condition: a new lastUpdateTime restarts the progress deadline
+            progressing = _with_transition_time_of(current, progressing)
+        # `put_condition` would keep the old one. But only a new lastUpdateTime restarts the deadline.
+        return [*objects.drop_condition(conditions, PROGRESSING), progressing]
     if timed_out(deployment, current, now):
         text = f"{subject} has timed out progressing."
         return put_condition(conditions, make_condition(PROGRESSING, "False", TIMED_OUT, text, now))
     return conditions
 
 
-def _progressed(before: Object, after: Object) -> bool:
-    def old_pods(counts: Object) -> int:
-        return int(counts.get("replicas") or 0) - int(counts.get("updatedReplicas") or 0)
-
-    grew = any(
-        after.get(name, 0) > int(before.get(name) or 0)
-        for name in ("updatedReplicas", "readyReplicas", "availableReplicas")
+def _has_progressed(before: DeploymentStatus, after: DeploymentStatus) -> bool:
+    """True if there are more new, ready or available pods than before, or fewer old ones."""
+    return (
+        after.get("updatedReplicas", 0) > before.get("updatedReplicas", 0)
+        or after.get("readyReplicas", 0) > before.get("readyReplicas", 0)
+        or after.get("availableReplicas", 0) > before.get("availableReplicas", 0)
+        or _count_old_pods(after) < _count_old_pods(before)
     )
-    return grew or old_pods(after) < old_pods(before)
 
 
-def timed_out(deployment: Object, current: Object | None, now: float) -> bool:
+def _count_old_pods(counts: DeploymentStatus) -> int:
+    return counts.get("replicas", 0) - counts.get("updatedReplicas", 0)
+
+
+def _with_transition_time_of(old: DeploymentCondition, new: DeploymentCondition) -> DeploymentCondition:
+    """`lastTransitionTime` says since when a condition has its status, whatever the reason."""
+    return {**new, "lastTransitionTime": old.get("lastTransitionTime", new["lastTransitionTime"])}
+
+
+def timed_out(deployment: Deployment, current: DeploymentCondition | None, now: float) -> bool:
     """True if the Progressing condition has not been updated for `progressDeadlineSeconds`."""
     if current is None or current.get("reason") in (COMPLETE, PAUSED):
         return False
     if current.get("reason") == TIMED_OUT:
         return True
-    since = o.parse_time(current.get("lastUpdateTime"))
-    return since + int(o.spec(deployment)["progressDeadlineSeconds"]) < now
+    since = objects.parse_time(current.get("lastUpdateTime"))
+    return since + int(objects.spec(deployment)["progressDeadlineSeconds"]) < now
 
 
-def deadline_in(deployment: Object, out: Object, now: float) -> float | None:
+def deadline_in(deployment: Deployment, new_status: DeploymentStatus, now: float) -> float | None:
     """Seconds until the progress deadline passes; None when there is none to wait for."""
-    current = o.find_condition(out.get("conditions") or (), PROGRESSING)
-    if not has_deadline(deployment) or current is None or is_complete(deployment, out):
+    current = objects.find_condition(new_status.get("conditions") or (), PROGRESSING)
+    if not has_deadline(deployment) or current is None or is_complete(deployment, new_status):
         return None
     if current.get("reason") in (COMPLETE, TIMED_OUT, PAUSED):
         return None
-    since = o.parse_time(current.get("lastUpdateTime"))
-    return max(since + int(o.spec(deployment)["progressDeadlineSeconds"]) - now, 0.0) + 1.0
+    since = objects.parse_time(current.get("lastUpdateTime"))
+    # One more second, so that the deadline has surely passed at that sync.
+    return max(since + int(objects.spec(deployment)["progressDeadlineSeconds"]) - now, 0.0) + 1.0
 
 
-def _replica_failure(
-    conditions: list[Object], new: Object | None, old: Sequence[Object], now: float
-) -> list[Object]:
+def _copy_replica_failure(
+    conditions: list[DeploymentCondition], new: ReplicaSet | None, old: Sequence[ReplicaSet], now: float
+) -> list[DeploymentCondition]:
     """Copy the first ReplicaFailure condition to the Deployment; the new ReplicaSet is checked first."""
-    for rs in [*([new] if new else []), *old]:
-        found = o.condition(rs, "ReplicaFailure")
-        if found is not None:
-            reason, message = str(found.get("reason", "")), str(found.get("message", ""))
+    for replica_set in new_and_old(new, old):
+        failure = objects.condition(replica_set, "ReplicaFailure")
+        if failure is not None:
+            reason = failure.get("reason", "")
+            message = failure.get("message", "")
             return put_condition(conditions, make_condition("ReplicaFailure", "True", reason, message, now))
-    return o.drop_condition(conditions, "ReplicaFailure")
+    return objects.drop_condition(conditions, "ReplicaFailure")
 
 
-def paused_condition(deployment: Object, now: float) -> list[Object] | None:
+def paused_condition(deployment: Deployment, now: float) -> list[DeploymentCondition] | None:
     """The conditions after a pause or a resume; None when nothing has changed.
 
     Both restart the progress deadline, because it must not pass while the Deployment is paused.
     """
     if not has_deadline(deployment):
         return None
-    conditions = o.status(deployment).get("conditions") or []
-    current = o.find_condition(conditions, PROGRESSING)
+    conditions = objects.status(deployment).get("conditions") or []
+    current = objects.find_condition(conditions, PROGRESSING)
     if current is not None and current.get("reason") == TIMED_OUT:
         return None  # a rollout that already failed stays failed
-    noted = current is not None and current.get("reason") == PAUSED
-    paused = bool(o.spec(deployment).get("paused"))
-    if paused and not noted:
+    was_paused = current is not None and current.get("reason") == PAUSED
+    paused = bool(objects.spec(deployment).get("paused"))
+    if paused and not was_paused:
         text = "Deployment is paused"
         return put_condition(conditions, make_condition(PROGRESSING, "Unknown", PAUSED, text, now))
-    if not paused and noted:
+    if not paused and was_paused:
         text = "Deployment is resumed"
         return put_condition(
             conditions, make_condition(PROGRESSING, "Unknown", "DeploymentResumed", text, now)
@@ -192,5 +246,8 @@ def paused_condition(deployment: Object, now: float) -> list[Object] | None:
     return None
 
 
-def _sum(sets: Sequence[Object], field: str) -> int:
-    return sum(int(o.status(rs).get(field) or 0) for rs in sets)
+def _sum_over_sets(
+    sets: Sequence[ReplicaSet],
+    field: Literal["replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"],
+) -> int:
+    return sum((objects.status(replica_set).get(field) or 0) for replica_set in sets)

@@ -13,7 +13,7 @@ from controllers.claims import Claimer
 from controllers.job import backoff
 from controllers.job import plan as jp
 from controllers.job import tracking as jt
-from controllers.podcontrol import PodControl, enqueue_owner, for_all, owner_key
+from controllers.podcontrol import PodControl, enqueue_owner, owner_key, run_for_all
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -100,15 +100,15 @@ class JobController(Controller):
     async def _execute(self, job: Object, plan: jp.Plan, mine: Sequence[Object]) -> None:
         if plan.discard:
             await self._release(o.key(job), plan.discard)
-            await self.control.delete_many(job, plan.discard)
+            await self.control.delete_pods(job, plan.discard)
         if plan.fail:
-            await self.control.delete_many(job, plan.fail)
+            await self.control.delete_pods(job, plan.fail)
         if plan.create:
             before = jt.last_failed(job, mine) if jt.per_index(job) else {}
             numbers: Sequence[int | None] = plan.indexes or [None] * plan.create
             templates = [jp.build_template(job, index, before.get(index or 0)) for index in numbers]
             prefixes = [jp.name_prefix(job, index) for index in numbers]
-            await self.control.create_many(job, templates, prefixes)
+            await self.control.create_pods(job, templates, prefixes)
 
     async def _write_status(self, job: Object, new: Object) -> None:
         old = o.status(job)
@@ -144,7 +144,7 @@ class JobController(Controller):
     # -- finalizers ------------------------------------------------------------------------------------------
 
     async def _release(self, key: str, released: Sequence[Object]) -> None:
-        await for_all(
+        await run_for_all(
             [pod for pod in released if jt.is_tracked(pod)], lambda p: self._remove_finalizer(key, p)
         )
 

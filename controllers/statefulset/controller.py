@@ -10,7 +10,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers import history, pods
 from controllers.claims import Claimer
-from controllers.podcontrol import enqueue_owner, namespace_terminating, slow_start
+from controllers.podcontrol import enqueue_owner, namespace_terminating, run_with_slow_start
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -119,13 +119,13 @@ class StatefulSetController(Controller):
     async def _execute(self, view: View, plan: Plan, by_name: dict[str, Object]) -> None:
         for pod in plan.repair:
             await self._repair(view, pod)
-        await slow_start(plan.restart[:BURST], lambda pod: self._delete(view.sts, pod))
+        await run_with_slow_start(plan.restart[:BURST], lambda pod: self._delete(view.sts, pod))
         for pod in plan.claim_for:
             await self._create_claims(view, identity.ordinal_of(pod))
-        await slow_start(plan.create[:BURST], lambda ordinal: self._create(view, ordinal, by_name))
+        await run_with_slow_start(plan.create[:BURST], lambda ordinal: self._create(view, ordinal, by_name))
         for pod in plan.condemned:  # it has to own its claims before it is deleted
             await self._update_claims(view, pod)
-        await slow_start(plan.delete[:BURST], lambda pod: self._delete(view.sts, pod))
+        await run_with_slow_start(plan.delete[:BURST], lambda pod: self._delete(view.sts, pod))
 
     async def _repair(self, view: View, pod: Object) -> None:
         """Repair the labels of a pod and the owners of its claims."""

@@ -193,7 +193,7 @@ def test_only_active_pods_crowd_a_node() -> None:
 
 
 def test_an_empty_replication_controller_has_a_short_status() -> None:
-    assert replicaset.compute_status({}, [], None, 0, terminating=False) == {
+    assert replicaset.compute_status({}, [], None, 0, count_terminating=False) == {
         "replicas": 0,
         "observedGeneration": 0,
     }

@@ -39,8 +39,8 @@ class Informer:
         self.store = Store()
         self.add_index = self.store.add_index
 
-    def add_handler(self, added: Any, updated: Any, removed: Any = None) -> None:
-        self.updated = updated
+    def add_handler(self, on_add: Any, on_update: Any, on_delete: Any = None) -> None:
+        self.updated = on_update
 
 
 class Bench:
