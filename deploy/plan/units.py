@@ -25,6 +25,8 @@ CLOUD_CONFIG = f"{ETC}/cloud-config.yaml"
 ROUTER_NETNS = "/run/hardway/router.netns"
 OUTSIDE_FD_VARIABLE = "HARDWAY_OUTSIDE_FD"
 AUDIT_POLICY = f"{ETC}/audit-policy.yaml"
+# These run with `--v=2`, which shows what they decide and is quiet at rest.
+DECIDING = frozenset({"apiserver", "controllers", "scheduler", "cloudcontroller", "kubelet", "kubeproxy"})
 TRACE_COLLECTOR = "tracecollector"
 ETCDCTL = (
     *("env", "ETCDCTL_API=3", "etcdctl", f"--endpoints=https://127.0.0.1:{wellknown.ETCD_PORT}"),
@@ -297,6 +299,12 @@ def _haproxy(topology: Topology, host: Host) -> Unit:
     return Unit(name="haproxy", program="haproxy", arguments=("-db", "-f", "/etc/haproxy/haproxy.cfg"))
 
 
+def _observed(topology: Topology, host: Host, unit: Unit) -> Unit:
+    """The unit with the flags for its log."""
+    verbosity = {"v": "2"} if unit.name in DECIDING else {}
+    return replace(unit, flags={**verbosity, **unit.flags})
+
+
 def _override(unit: Unit, override: UnitOverride) -> Unit:
     merged = {**unit.flags, **override.flags}
     unit = replace(unit, flags={flag: value for flag, value in merged.items() if value is not None})
@@ -354,7 +362,7 @@ def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: st
         "overlay": _overlay,
         "haproxy": _haproxy,
     }
-    planned = (builders[name](topology, host) for name in names)
+    planned = (_observed(topology, host, builders[name](topology, host)) for name in names)
     return tuple(_override(unit, topology.change_of(host, unit.name)) for unit in planned)
 
 

@@ -29,6 +29,7 @@ INFO = 6
 # The start of a line: ours and containerd's, then that of Go's klog, which has no year.
 ISO_TIME = re.compile(r'(?:time="|\{.*?"ts":")?(\d{4}-\d\d-\d\d[T ][\d:]{8}(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?)')
 KLOG_TIME = re.compile(r"[IWEF](\d\d)(\d\d) ([\d:]{8}\.\d+)")
+KLOG_JSON_TIME = re.compile(r'\{"ts":(\d{13}(?:\.\d+)?),')  # in milliseconds
 STARTED = re.compile(rf"\S+ INFO {SUPERVISOR} (\S+): started as \d+, logs from byte (\d+)")
 PRIORITIES = ("emerg", "alert", "crit", "err", "warning", "notice", "info", "debug")
 LEVELS = (
@@ -57,6 +58,8 @@ def time_of(line: str) -> float | None:
     try:
         if found := ISO_TIME.match(line):
             return datetime.fromisoformat(found[1]).timestamp()
+        if found := KLOG_JSON_TIME.match(line):
+            return float(found[1]) / 1000
         if found := KLOG_TIME.match(line):
             return datetime.fromisoformat(
                 f"{datetime.now(UTC).year}-{found[1]}-{found[2]} {found[3]}"

@@ -17,7 +17,7 @@ LOGS = {
     (
         "controller-1",
         "scheduler",
-    ): '{"ts":"2026-01-02T03:04:02Z","msg":"second","pod":"shop/web-x7k2p9qz-b4c5d"}\n',
+    ): '{"ts":1767323042000.5,"msg":"second","pod":"shop/web-x7k2p9qz-b4c5d"}\n',
     ("worker-0", "containerd"): 'time="2026-01-02T03:04:04.000000001Z" level=info msg="fifth \x1b[2J"\n',
     ("worker-0", "kubelet"): "2026-01-02T03:04:03.000Z ERROR third pod=other/web\n    fourth\n",
     ("worker-1", "kubelet"): "2026-01-02T03:04:05.000Z INFO sixth pod=shop/web-db\n",
