@@ -51,6 +51,7 @@ from apiserver.rest.bindings import Bindings
 from apiserver.rest.chain import build_chain
 from apiserver.rest.componentstatus import BESIDE, ComponentStatuses, Unhealthy, over_https
 from apiserver.rest.dispatch import Watches
+from apiserver.rest.health import ServerHealth
 from apiserver.rest.openapi import OpenApi
 from apiserver.rest.proxy import BackendProxy
 from apiserver.rest.render import negotiated
@@ -251,35 +252,10 @@ class Server:
         return ComponentStatuses({**beside, "etcd-0": store})
 
     def _health(self) -> Health:
-        health = Health()
-
-        async def etcd_responds() -> None:
-            await self.store.current_revision()
-
-        def cache_listed() -> None:
-            if not self.cacher.ready.is_set():
-                raise RuntimeError("the first list of etcd is not complete")
-
-        def all_readable() -> None:
-            if found := self.cacher.count_unreadable():
-                counts = ", ".join(f"{count} of {resource}" for resource, count in sorted(found.items()))
-                raise RuntimeError(f"stored objects cannot be decrypted or decoded: {counts}")
-
-        async def has_space() -> None:
-            if why := await self.store.lack_of_space():
-                raise RuntimeError(f"writes are refused: {why}")
-
-        def not_stopping() -> None:
-            if self.watches.stopping:
-                raise RuntimeError("shutting down")
-
-        health.add("etcd", etcd_responds, live=False)
-        health.add("informer-sync", cache_listed, live=False)
-        health.warn("storage-readable", all_readable)
-        health.warn("storage-writable", has_space)
+        health = ServerHealth(self.store, self.cacher, self.watches)
         for name in self.bootstrap.names:
             health.add(f"poststarthook/{name}", self.bootstrap.check(name), live=False)
-        health.add("shutdown", not_stopping, live=False)
+        health.add("shutdown", health.check_not_stopping, live=False)
         return health
 
     def _resources(self, verbs: Verbs) -> Resources:

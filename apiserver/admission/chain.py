@@ -18,9 +18,12 @@ Upstream: `admission/chain.go`.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from time import perf_counter
 
 from apimachinery import errors
 from apiserver.admission.base import Plugin
+from apiserver.admission.metrics import PASSED, PHASES, PLUGINS, REJECTED
+from apiserver.admission.webhookrules import operation_of
 from apiserver.registry.call import Call
 from apiserver.storage.watchcache import ResourceCache
 
@@ -29,8 +32,8 @@ class AdmissionChain:
     """All enabled plugins. The registry calls both phases for each write."""
 
     def __init__(self, plugins: Sequence[Plugin]) -> None:
-        self._mutating = _Phase(plugins, "mutate")
-        self._validating = _Phase(plugins, "validate")
+        self._mutating = _Phase(plugins, "mutate", label="admit")
+        self._validating = _Phase(plugins, "validate", label="validate")
 
     async def mutate(self, call: Call) -> None:
         await self._mutating.run_plugins(call)
@@ -46,8 +49,9 @@ class _Phase:
     gets its own short list, once at the start.
     """
 
-    def __init__(self, plugins: Sequence[Plugin], method: str) -> None:
+    def __init__(self, plugins: Sequence[Plugin], method: str, *, label: str) -> None:
         self._method = method
+        self._label = label  # the phase's name in metrics
         members = [plugin for plugin in plugins if _overrides(plugin, method)]
         self._for_any_resource = [plugin for plugin in members if not plugin.resources]
         self._by_resource: dict[str, list[Plugin]] = {}
@@ -57,16 +61,28 @@ class _Phase:
 
     async def run_plugins(self, call: Call) -> None:
         """Give the call to each plugin that it concerns. Raises the StatusError of the first that refuses."""
+        operation = operation_of(call)
+        phase_started = perf_counter()
         for plugin in self._by_resource.get(call.kind.resource, self._for_any_resource):
             rules = plugin.configuration
             if rules is not None and rules.unreadable:
                 _refuse_if_rule_is_unreadable(rules, call)
             if rules is not None and not rules.entries:
                 continue  # for example, the cluster has no webhooks
-            if call.verb == "connect" and not plugin.connects:
+            if operation == "CONNECT" and not plugin.connects:
                 continue
-            if plugin.handles(call):
+            if not plugin.handles(call):
+                continue
+            name = type(plugin).__name__
+            started = perf_counter()
+            try:
                 await getattr(plugin, self._method)(call)
+            except errors.StatusError:
+                PLUGINS.series[name, self._label, operation, REJECTED].observe(perf_counter() - started)
+                PHASES.series[self._label, operation, REJECTED].observe(perf_counter() - phase_started)
+                raise
+            PLUGINS.series[name, self._label, operation, PASSED].observe(perf_counter() - started)
+        PHASES.series[self._label, operation, PASSED].observe(perf_counter() - phase_started)
 
 
 def _overrides(plugin: Plugin, method: str) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import logging
+import time
 import uuid
 from dataclasses import dataclass
 
@@ -16,7 +18,8 @@ from apimachinery.patch import json as json_patch
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts, met
 from apiserver.admission.matching import as_matched, selected, take
-from apiserver.admission.webhookrules import GROUP, review
+from apiserver.admission.metrics import PASSED, REJECTED, WEBHOOKS
+from apiserver.admission.webhookrules import GROUP, operation_of, review
 from apiserver.cel.expressions import CONDITION
 from apiserver.cel.runtime import Failed
 from apiserver.cel.timeouts import with_timeout
@@ -24,7 +27,11 @@ from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
 from apiserver.registry.patching import clone
 from apiserver.registry.webhookclient import CallFailed, WebhookClient
+from apiserver.series import excuse
 from apiserver.storage.watchcache import Derived, ResourceCache
+from componentbase.log import Limited
+
+_log = Limited(logging.getLogger("apiserver.admission"))
 
 REVIEWS = ("v1", "v1beta1")  # supported versions of AdmissionReview
 
@@ -42,6 +49,7 @@ class Webhooks(Plugin):
 
     connects = True
     resource = ""
+    label = ""  # in metrics
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -81,7 +89,16 @@ class Webhooks(Plugin):
         return found if holds else None
 
     async def _call(self, hook: Object, call: Call, original: Call) -> Decision:
-        """Call one webhook. If the call fails, the result depends on its failure policy."""
+        """Call one webhook, and record its time."""
+        started = time.perf_counter()
+        outcome = await self._ask(hook, call, original)
+        rejected = PASSED if outcome.refusal is None else REJECTED
+        labels = (hook["name"], self.label, operation_of(call), rejected)
+        WEBHOOKS.series[labels].observe(time.perf_counter() - started)
+        return outcome
+
+    async def _ask(self, hook: Object, call: Call, original: Call) -> Decision:
+        """The decision of a webhook. If the call fails, the result depends on its failure policy."""
         if call.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
             return Decision(
                 errors.bad_request(f'admission webhook "{hook["name"]}" does not support dry run')
@@ -94,7 +111,9 @@ class Webhooks(Plugin):
         except CallFailed as error:
             failure = str(error)
         if hook.get("failurePolicy") == "Ignore":
+            _log.warning(f"Failed calling webhook, failing open {hook['name']}: {failure}")
             return Decision()
+        _log.warning(f"Failed calling webhook, failing closed {hook['name']}: {failure}")
         return Decision(errors.internal_error(f'failed calling webhook "{hook["name"]}": {failure}'))
 
     async def _post(self, hook: Object, body: bytes, seconds: int) -> Object:
@@ -106,6 +125,7 @@ class Webhooks(Plugin):
 
 class MutatingAdmissionWebhook(Webhooks):
     resource = "mutatingwebhookconfigurations"
+    label = "admit"
 
     async def mutate(self, call: Call) -> None:
         """Call the webhooks in turn.
@@ -133,7 +153,9 @@ class MutatingAdmissionWebhook(Webhooks):
         seen = await self._seen(hook, call, budget)
         if seen is None:
             return False
+        started = time.perf_counter()
         found = await self._call(hook, seen, call)
+        excuse(time.perf_counter() - started)
         if found.refusal is not None:
             raise found.refusal
         if found.patch and call.obj is not None and seen.obj is not None:
@@ -147,13 +169,16 @@ class MutatingAdmissionWebhook(Webhooks):
 
 class ValidatingAdmissionWebhook(Webhooks):
     resource = "validatingwebhookconfigurations"
+    label = "validating"
 
     async def validate(self, call: Call) -> None:
         """Call all matching webhooks in parallel. The first refusal in their order is returned."""
         budget = Budget(BUDGET)
         hooks = [(hook, seen) for hook in self._hooks() if (seen := await self._seen(hook, call, budget))]
+        started = time.perf_counter()
         async with asyncio.TaskGroup() as group:
             sent = [group.create_task(self._call(hook, seen, call), name="webhook") for hook, seen in hooks]
+        excuse(time.perf_counter() - started)
         for task in sent:
             refusal = task.result().refusal
             if refusal is not None:

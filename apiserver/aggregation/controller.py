@@ -20,6 +20,7 @@ from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
+from apiserver import series
 from apiserver.aggregation import documents, local
 from apiserver.aggregation.documents import Documents, GroupVersion
 from apiserver.aggregation.remote import CHECK_SECONDS, Failed, ProxyIdentity, Remote
@@ -35,7 +36,19 @@ from apiserver.request.options import DeleteOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import StorageError
 from apiserver.storage.watchcache import Derived, Entry
+from componentbase import metrics
 from componentbase.clock import until_beat
+from componentbase.log import V2
+
+UNAVAILABLE = metrics.gauge(
+    "aggregator_unavailable_apiservice", "1 if an APIService is unavailable.", ("name",)
+)
+# The library's counter would claim the gauge's name too.
+OUTAGES = series.Counter(
+    "aggregator_unavailable_apiservice_total",
+    "Times that an APIService became unavailable.",
+    ("name", "reason"),
+)
 
 logger = logging.getLogger("apiserver.aggregation")
 
@@ -204,6 +217,10 @@ class Aggregator:
     async def _follow(self) -> None:
         """Compare the APIServices with the known extension servers, and check each server."""
         stored = self._stored()
+        UNAVAILABLE.clear()
+        for service in stored:
+            status = (available_condition(service) or {}).get("status")
+            UNAVAILABLE.labels(service["metadata"]["name"]).set(status != "True")
         self._ranks = {
             local.group_version(item): local.Rank(
                 item["spec"]["groupPriorityMinimum"], item["spec"]["versionPriority"]
@@ -305,6 +322,8 @@ class Aggregator:
         held = available_condition(service) or {}
         if all(held.get(name) == value for name, value in condition.items()):
             return
+        if held.get("status") != condition["status"]:
+            _note_availability(service["metadata"]["name"], held.get("status", "Unknown"), condition)
         now = self._registry.settings.now()
 
         async def change(stored: Object) -> Object:
@@ -320,6 +339,13 @@ class Aggregator:
             if not (errors.is_not_found(error) or errors.is_conflict(error)):
                 raise
             self._wake.set()
+
+
+def _note_availability(name: str, old_status: str, condition: Object) -> None:
+    fields = {"apiService": name, "oldStatus": old_status, "newStatus": condition["status"]}
+    logger.log(V2, "changing APIService availability", extra={**fields, "reason": condition["message"]})
+    if old_status == "True":
+        OUTAGES.series[name, condition["reason"]].value += 1
 
 
 def _is_group_version(parts: list[str]) -> bool:

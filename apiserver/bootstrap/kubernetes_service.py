@@ -131,6 +131,8 @@ class KubernetesService:
         )
 
     async def _publish(self, addresses: list[str]) -> None:
+        if set(addresses) != self._published():
+            logger.info('Resetting endpoints for master service "kubernetes" to [%s]', " ".join(addresses))
         ports = [{"name": "https", "port": self._port, "protocol": "TCP"}]
         subsets = [{"addresses": [{"ip": ip} for ip in addresses], "ports": ports}] if addresses else []
         labels = {MANAGED: "true"}

@@ -22,6 +22,7 @@ from apiserver.flowcontrol.queues import Seats, Ticket
 from apiserver.options import READS_IN_FLIGHT, WRITES_IN_FLIGHT
 from apiserver.request.info import RequestInfo
 from apiserver.request.user import User
+from apiserver.series import excuse
 from componentbase import metrics
 
 QUEUE_SECONDS = 15.0  # a quarter of the request timeout, as in Kubernetes
@@ -176,6 +177,7 @@ class FlowControl:
             raise
         finally:
             waiting.dec()
+            excuse(self._clock() - since)
             executes = "true" if ticket.started else "false"
             WAITED.labels(place.schema.name, place.level.name, executes).observe(self._clock() - since)
 

@@ -56,6 +56,10 @@ class Request:
     crashed: bool = False
     malformed: StatusError | None = None  # the response, if the path could not be parsed
     status: int = 0  # of the response, once it has started
+    # For the metrics.
+    routed: bool = False  # it has reached the handler of a resource
+    terminated: bool = False  # flow control has dropped it, or its time was up
+    response_size: int = 0
 
     @property
     def method(self) -> str:

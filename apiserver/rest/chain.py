@@ -49,16 +49,19 @@ from apiserver.request.message import (
     make_headers,
     warning_header,
 )
+from apiserver.rest import httplog
 from apiserver.rest.audit import Audit, AuditRequest, AuditResponse
 from apiserver.rest.compression import Compress
 from apiserver.rest.impersonation import Impersonation
-from apiserver.rest.metrics import RequestMetrics
+from apiserver.rest.metrics import READS_IN_FLIGHT, WRITES_IN_FLIGHT, RequestMetrics, note_client_certificate
 from apiserver.rest.render import failed
 from apiserver.rest.responsewriters import write_response
 from apiserver.rest.websockets import take_token
+from apiserver.series import EXCUSED_SECONDS
 from componentbase.deadlines import Limit, Timetable
 from componentbase.flags import parse_duration
 from componentbase.http2.asgi import ON_DISCONNECT
+from componentbase.log import V3
 from componentbase.tlserrors import log_unverified
 
 logger = logging.getLogger("apiserver.chain")
@@ -180,7 +183,7 @@ def _upgrade_with_headers(scope: Scope, upgrade: Callable[[bytes], Any], head: b
 
 @dataclass(slots=True)
 class Measure:
-    """Counts and times the requests for resources."""
+    """Counts, times and logs each request when it ends. A watch therefore shows up only when it closes."""
 
     app: App
     request_metrics: RequestMetrics = field(default_factory=RequestMetrics)
@@ -188,9 +191,14 @@ class Measure:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
         started = time.perf_counter()
-        await self.app(scope, receive, send)
-        if request.info.is_resource:
-            self.request_metrics.record(request.info, request.status, time.perf_counter() - started)
+        excused_before = EXCUSED_SECONDS.get()
+        try:
+            await self.app(scope, receive, send)
+        finally:
+            seconds = time.perf_counter() - started
+            self.request_metrics.record(request, seconds, EXCUSED_SECONDS.get() - excused_before)
+            if httplog.logger.isEnabledFor(V3):
+                httplog.log_request(request, seconds)
 
 
 @dataclass(slots=True)
@@ -209,6 +217,7 @@ class WriteErrors:
         except StatusError as error:
             await _write_error(request, error, send)
         except TimeoutError:
+            request.terminated = True
             await _write_error(request, errors.timeout(TIMED_OUT), send)
         except Exception:
             # This is a bug of ours. Its details may show other users' data, so they go only to the log.
@@ -219,6 +228,7 @@ class WriteErrors:
 
 
 async def _write_error(request: Request, error: StatusError, send: Send) -> None:
+    httplog.log_failure(request, error)
     if request.status:
         # A status has left already. The HTTP server breaks off the unfinished response, so the client knows.
         logger.warning("%s %s: error %d during the response", request.method, request.info.path, error.code)
@@ -285,10 +295,13 @@ class Authenticate:
         if tls.get("peer_cert_error") and "authorization" not in request.headers:
             log_unverified(tls["peer_cert_error"])
             raise errors.unauthorized()
+        certificate = tls.get("peer_cert_der")
+        if certificate is not None:
+            note_client_certificate(certificate)
         # `decided` calls a function that never waits. If that needs a webhook's answer first, `decided` waits
         # for it and calls the function again (auth/pending.py).
         request.user = await decided(
-            self.authenticator.authenticate, tls.get("peer_cert_der"), request.headers, request.info.path
+            self.authenticator.authenticate, certificate, request.headers, request.info.path
         )
         await self.app(scope, receive, send)
 
@@ -329,15 +342,22 @@ class TakeSeat:
         if is_long_running(request.info):  # it would hold its seat for an hour, and do nearly nothing
             await self.app(scope, receive, send)
             return
-        ticket = await self.flow.start(place, request.user, request.info)
+        try:
+            ticket = await self.flow.start(place, request.user, request.info)
+        except StatusError:
+            request.terminated = True
+            raise
+        is_read = scope["method"] == "GET"
+        in_flight = READS_IN_FLIGHT if is_read else WRITES_IN_FLIGHT  # only for the metrics
+        in_flight.running += 1
         # From now on, only a get or a list is cancelled if its client leaves. A write should not stop between
         # two of its steps, and an OpenAPI document is built for later clients too.
-        is_read_of_objects = scope["method"] == "GET" and request.info.is_resource
-        if not is_read_of_objects:
+        if not (is_read and request.info.is_resource):
             request.extensions.pop(ON_DISCONNECT, None)
         try:
             await self.app(scope, receive, send)
         finally:
+            in_flight.finish_one(time.monotonic())
             self.flow.finish(place, ticket)
 
 

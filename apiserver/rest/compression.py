@@ -28,14 +28,15 @@ class Compress:
         request: Request = scope[STATE]
         accepted = map(str.strip, request.headers.get("accept-encoding", "").split(","))
         if "gzip" in accepted and request.method != "HEAD" and not is_long_running(request.info):
-            send = _ResponseWriter(send).send
+            send = _ResponseWriter(request, send).send
         await self.app(scope, receive, send)
 
 
 class _ResponseWriter:
     """One response. If its length is not announced, it is held back until it is complete or large."""
 
-    def __init__(self, send: Send) -> None:
+    def __init__(self, request: Request, send: Send) -> None:
+        self._request = request
         self._send = send
         self._start: Message | None = None
         self._held = b""
@@ -65,15 +66,20 @@ class _ResponseWriter:
         kept = [header for header in start["headers"] if header[0] != b"content-length"]
         added = [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
         await self._send({**start, "headers": kept + added})
+        self._request.response_size = 0  # the metrics count the bytes that are sent
         self._packer = zlib.compressobj(1, wbits=_GZIP)
         await self._pack(self._packer, body, more)
 
     async def _pack(self, packer: zlib._Compress, body: bytes, more: bool) -> None:
         async for start in paced(range(0, len(body), _PIECE)):
             if packed := packer.compress(body[start : start + _PIECE]):
-                await self._send({"type": "http.response.body", "body": packed, "more_body": True})
+                await self._send_packed(packed, more=True)
         if not more:
-            await self._send({"type": "http.response.body", "body": packer.flush()})
+            await self._send_packed(packer.flush(), more=False)
+
+    async def _send_packed(self, packed: bytes, *, more: bool) -> None:
+        self._request.response_size += len(packed)
+        await self._send({"type": "http.response.body", "body": packed, "more_body": more})
 
 
 def _may_be_compressed(start: Message) -> bool:

@@ -13,6 +13,7 @@ from apiserver.extensions.serving import CustomKind
 from apiserver.kinds import SCHEME
 from apiserver.request.info import RequestInfo
 from apiserver.request.message import TEXT, AnyResponse, Request, Response
+from apiserver.rest.metrics import note_routed
 from apiserver.rest.reviews import EXTRAS
 from apiserver.rest.verbs import Verbs, unknown_resource
 
@@ -83,6 +84,7 @@ class Resources:
         if virtual is not None and not info.subresource:
             if info.verb not in virtual:
                 raise errors.method_not_supported(info.group, info.resource, info.verb)
+            note_routed(request, deprecated=requested in DEPRECATED)
             return await virtual[info.verb](request)
         kind = self._scheme.resource(*requested) or await self._find_new(info)
         if kind is None or not _scope_fits(kind, info):
@@ -103,6 +105,7 @@ class Resources:
             raise unknown_resource()
         if endpoint is None or info.verb not in kind.verbs or not _addressed(kind, info):
             raise not_allowed()
+        note_routed(request, deprecated=_is_deprecated(kind))
         response = await endpoint(request, kind)
         if kind.group == EXTENSIONS and info.verb in ("update", "patch"):
             with contextlib.suppress(errors.StatusError):  # the write has succeeded
@@ -129,6 +132,7 @@ class Resources:
                 raise errors.method_not_supported(
                     kind.group, f"{kind.resource}/{info.subresource}", info.verb
                 )
+            note_routed(request, deprecated=_is_deprecated(kind))
             return await endpoint(request, kind)
         raise errors.status(
             501,
@@ -136,6 +140,12 @@ class Resources:
             f"{kind.resource}/{info.subresource} is not supported by this server",
             details={},
         )
+
+
+def _is_deprecated(kind: Kind) -> bool:
+    if isinstance(kind, CustomKind):
+        return bool(kind.deprecation)
+    return (kind.group, kind.version, kind.resource) in DEPRECATED
 
 
 def _scope_fits(kind: Kind, info: RequestInfo) -> bool:

@@ -15,14 +15,9 @@ from apiserver.request.message import (
     Stream,
     prettified,
 )
-from componentbase import metrics
 from componentbase.pacing import paced
 
 logger = logging.getLogger("apiserver.sending")
-
-LONG = metrics.gauge(
-    "apiserver_longrunning_requests", "Long-running requests being served.", ("verb", "resource")
-)
 
 
 async def write_response(request: Request, response: AnyResponse, send: Send) -> None:
@@ -30,8 +25,7 @@ async def write_response(request: Request, response: AnyResponse, send: Send) ->
     if isinstance(response, Response):
         await _send_whole(request, response, send)
     elif isinstance(response, Stream):
-        with LONG.labels(request.info.verb, request.info.resource).track_inprogress():
-            await _send_stream(request, response, send)
+        await _send_stream(request, response, send)
     else:
         request.status = 101
 
@@ -55,6 +49,7 @@ async def _send_whole(request: Request, response: Response, send: Send) -> None:
         response.body = b""
     elif request.wants_pretty:
         response = prettified(response)
+    request.response_size = len(response.body)
     await send(_start(response))
     if not isinstance(response.body, Joined):
         await send(_body(response.body, more=False))

@@ -239,6 +239,14 @@ class EtcdStore:
                 return meaning
         return ""
 
+    async def database_size(self) -> int | None:
+        """The bytes of one member's database; None if it does not respond."""
+        try:
+            status = await self._client.status(timeout=ATTEMPT_SECONDS)
+        except etcd.EtcdError:
+            return None
+        return int(status.dbSize)
+
     async def compact(self, revision: int) -> None:
         """Let etcd forget its history up to `revision`. It is no error if another server was faster."""
         with contextlib.suppress(Compacted):

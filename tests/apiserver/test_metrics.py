@@ -1,40 +1,89 @@
-"""Request metrics have labels only for served resources, so that clients cannot create new series."""
+"""Metrics and the log of requests. tests/real/test_metrics.py compares the counters with kube-apiserver's."""
 
 from __future__ import annotations
 
+import logging
+
+import pytest
+
+from apiserver import series
 from apiserver.request.info import parse
-from apiserver.rest.metrics import REQUESTS, RequestMetrics
+from apiserver.request.message import Request
+from apiserver.rest import metrics
+from tests.apiserver.harness import CONFIG_MAPS, PODS, Harness, config_map, run
 
 
-def counted(resource: str) -> dict[tuple[str, str], float]:
-    """The request counts of a resource by verb and code, summed over all other labels."""
-    found: dict[tuple[str, str], float] = {}
-    for metric in REQUESTS.collect():
-        for sample in metric.samples:
-            if sample.name.endswith("_total") and sample.labels["resource"] == resource:
-                key = (sample.labels["verb"], sample.labels["code"])
-                found[key] = found.get(key, 0.0) + sample.value
-    return found
+def counted(resource: str, verb: str, code: str) -> int:
+    matching = [
+        count
+        for labels, count in metrics.REQUESTS.series.items()
+        if (labels[0], labels[3], labels[-1]) == (verb, resource, code)
+    ]
+    return sum(count.value for count in matching)
 
 
-def test_names_that_were_never_served_make_no_series() -> None:
-    request_metrics, before = RequestMetrics(), counted("").get(("LIST", "404"), 0.0)
-    for number in range(50):
-        request_metrics.record(parse("GET", f"/api/v1/nonsense{number}", b""), 404, 0.001)
-    assert not any(counted(f"nonsense{number}") for number in range(50))
-    assert counted("")[("LIST", "404")] == before + 50
-    assert not request_metrics._series
+def finished(path: str, status: int, **state: bool) -> Request:
+    return Request({"method": "GET"}, None, parse("GET", path, b""), {}, status=status, **state)
 
 
-def test_failures_of_what_is_served_count_under_its_name() -> None:
-    request_metrics, before = RequestMetrics(), counted("meterlings")
-    served = parse("POST", "/api/v1/namespaces/a/meterlings", b"")
-    missing = parse("GET", "/api/v1/namespaces/a/meterlings/x", b"")
-    request_metrics.record(missing, 404, 0.001)
-    assert counted("meterlings") == before
-    request_metrics.record(served, 201, 0.001)
-    request_metrics.record(missing, 404, 0.001)
-    request_metrics.record(missing, 404, 0.001)
-    after = counted("meterlings")
-    assert after[("POST", "201")] == before.get(("POST", "201"), 0.0) + 1
-    assert after[("GET", "404")] == before.get(("GET", "404"), 0.0) + 2
+def test_only_served_resources_get_series() -> None:
+    async def body(api: Harness) -> None:
+        before = counted("configmaps", "GET", "404")
+        await api.call("GET", f"{CONFIG_MAPS}/absent")
+        known = set(metrics.REQUESTS.series)
+        for path in ("/api/v1/nonsense", "/nonsense", f"{PODS}/a/nonsense", "/healthz/nonsense"):
+            await api.call("GET", path)
+            await api.call("GET", path, user="nobody")
+        assert set(metrics.REQUESTS.series) == known
+        assert counted("configmaps", "GET", "404") == before + 1
+
+    run(body)
+
+
+def test_a_dropped_request_is_named_only_if_its_resource_is_served() -> None:
+    recorder = metrics.RequestMetrics()
+    nameless = counted("", "LIST", "429")
+    dropped = finished("/api/v1/meterlings", 429, terminated=True)
+    for request in (dropped, finished("/api/v1/meterlings", 200, routed=True), dropped):
+        recorder.record(request, 0.1, 0)
+    assert (counted("", "LIST", "429"), counted("meterlings", "LIST", "429")) == (nameless + 1, 1)
+    (family,) = metrics.TERMINATIONS.collect()
+    assert [sample.value for sample in family.samples if sample.labels["resource"] == "meterlings"] == [1]
+
+
+def test_the_sli_leaves_out_webhooks_and_queues() -> None:
+    metrics.RequestMetrics().record(finished("/api/v1/slowlings", 200, routed=True), 3.0, 2.0)
+    labels = ("LIST", "", "v1", "slowlings", "", "cluster", "apiserver")
+    assert (metrics.DURATION.series[*labels, ""].total, metrics.SLI_DURATION.series[labels].total) == (3, 1)
+
+
+def test_a_bound_belongs_to_its_bucket() -> None:
+    distribution = series.Distribution((1.0, 2.0))
+    for value in (0, 1, 1.5, 2, 9):
+        distribution.observe(value)
+    assert (distribution.counts, distribution.total) == ([2, 2, 1], 13.5)
+
+
+def test_a_burst_is_remembered_for_a_second() -> None:
+    mark = metrics.HighWaterMark()
+    mark.running = 3
+    mark.finish_one(10.5)
+    mark.finish_one(10.6)
+    assert [mark.read(now) for now in (10.7, 11.9, 12.0)] == [3, 3, 1]
+
+
+def test_requests_are_logged_without_secrets(caplog: pytest.LogCaptureFixture) -> None:
+    async def body(api: Harness) -> None:
+        secret = {"authorization": "Bearer hidden"}
+        await api.ok("POST", f"{CONFIG_MAPS}?fieldManager=me", config_map("a", key="hidden"), headers=secret)
+        await api.call("POST", f"{PODS}/a/exec?command=hidden", user="nobody")
+
+    caplog.set_level(logging.DEBUG, "apiserver.httplog")
+    run(body)
+    records = [vars(record) for record in caplog.records if record.name == "apiserver.httplog"]
+    assert [(record["msg"], record.get("verb"), record["URI"], record.get("resp")) for record in records] == [
+        ("HTTP", "POST", f"{CONFIG_MAPS}?fieldManager=me", 201),
+        ("Forbidden", None, f"{PODS}/a/exec", None),
+        ("HTTP", "CONNECT", f"{PODS}/a/exec", 403),
+    ]
+    assert "hidden" not in str(records)

@@ -1,0 +1,26 @@
+"""How long admission takes, and who refuses. Upstream: `admission/metrics`."""
+
+from __future__ import annotations
+
+from apiserver import series
+
+_LABELS = ("type", "operation", "rejected")
+_BOUNDS = (0.005, 0.025, 0.1, 0.5, 1, 2.5)
+REJECTED = "true"
+PASSED = "false"
+
+PHASES = series.Histogram(
+    "apiserver_admission_step_admission_duration_seconds", "Time of a phase of admission.", _LABELS, _BOUNDS
+)
+PLUGINS = series.Histogram(
+    "apiserver_admission_controller_admission_duration_seconds",
+    "Time of a plugin, for the requests that concern it.",
+    ("name", *_LABELS),
+    _BOUNDS,
+)
+WEBHOOKS = series.Histogram(
+    "apiserver_admission_webhook_admission_duration_seconds",
+    "Time of a call of a webhook.",
+    ("name", *_LABELS),
+    (*_BOUNDS, 10, 25),
+)
