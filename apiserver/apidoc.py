@@ -30,9 +30,8 @@ NOT_SERVED_PARTS = (
         "cluster IPs have only the family of `--service-cluster-ip-range`",
     ),
     (
-        "the admission plugin ClusterTrustBundleAttest, and some that are off by default "
-        "(EventRateLimit, ImagePolicyWebhook, PodNodeSelector, PodTolerationRestriction, ...)",
-        "a flag that names one is an error",
+        "the configurations of ResourceQuota and of the webhook plugins in `--admission-control-config-file`",
+        "they are refused at the start",
     ),
 )
 # Requests that Kubernetes 1.36 handles differently.
@@ -122,9 +121,10 @@ def _reviews() -> Iterator[str]:
 def _admission() -> Iterator[str]:
     yield "## Admission plugins, in their order"
     yield ""
-    for plugin in plugins.ORDER:
-        off = " (off unless enabled)" if plugin.__name__ in plugins.DEFAULT_OFF else ""
-        yield f"- {plugin.__name__}{off}"
+    names = [plugin.__name__ for plugin in plugins.ORDER]
+    yield ", ".join(f"({name})" if name in plugins.DEFAULT_OFF else name for name in names) + "."
+    yield from ("", "Those in brackets are off unless `--enable-admission-plugins` names them.")
+    yield f"These do nothing, because their feature gates are off: {', '.join(plugins.GATED_OFF)}."
     yield ""
 
 

@@ -19,8 +19,6 @@ from apimachinery.scheme import Scheme
 from apiserver import options
 from apiserver.addresses import external_address
 from apiserver.admission import plugins
-from apiserver.admission.podsecurity import configuration as podsecurity
-from apiserver.admission.podsecurity.policy import NO_DEFAULTS
 from apiserver.admission.policystatuses import PolicyStatuses
 from apiserver.aggregation.controller import Aggregator
 from apiserver.aggregation.remote import ProxyIdentity
@@ -124,7 +122,6 @@ class Server:
         return Registry(self.store, self.cacher, allocators={"services": services}, settings=self.settings)
 
     def _admission_context(self) -> plugins.Context:
-        file = self.values.admission_control_config_file
         return plugins.Context(
             self.cacher,
             self.registry,
@@ -133,7 +130,7 @@ class Server:
             self.rbac,
             self.hooks,
             self.values.allow_privileged,
-            podsecurity.load(file) if file else NO_DEFAULTS,
+            _admission_settings(self.values),
         )
 
     def _authorizers(self) -> list[Authorizer]:
@@ -510,12 +507,16 @@ async def _serve(server: Server, values: Any, context: ssl.SSLContext) -> None:
             raise
 
 
+def _admission_settings(values: Any) -> dict[str, Any]:
+    file = values.admission_control_config_file
+    return plugins.read_settings(values.enable_admission_plugins, values.disable_admission_plugins, file)
+
+
 def _file_flaws(values: Any) -> list[str]:
     """The faults in the files that flags name."""
     checks: list[tuple[str, Callable[[str], object]]] = [
         ("authentication-config", lambda path: configuration.load(path, "AuthenticationConfiguration")),
         ("authorization-config", lambda path: configuration.load(path, "AuthorizationConfiguration")),
-        ("admission-control-config-file", podsecurity.load),
         ("audit-policy-file", auditpolicy.load),
         ("audit-webhook-config-file", from_kubeconfig),
         ("encryption-provider-config", transform.load),
@@ -535,11 +536,15 @@ def _file_flaws(values: Any) -> list[str]:
                 check(path)
         except (TypeError, ValueError, OSError) as error:
             wrong.append(f"--{name}: {error}")
+    try:
+        _admission_settings(values)
+    except (TypeError, ValueError, OSError) as error:
+        wrong.append(f"--admission-control-config-file: {error}")
     return wrong
 
 
 def main(argv: Sequence[str]) -> int:
-    values = options.parse(argv)
+    values = options.declare_flags(plugins.describe()).parse(argv)
     wrong = options.check(values)
     wrong += plugins.unknown(values.enable_admission_plugins, values.disable_admission_plugins)
     wrong += _file_flaws(values)

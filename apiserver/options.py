@@ -48,7 +48,7 @@ GROUPS = {"", "api", "v1", "apps", "autoscaling", "batch", "extensions", "policy
 GROUPS |= {f"{name}.k8s.io" for name in _K8S_IO.split()}
 
 
-def declare_flags() -> Flags:
+def declare_flags(plugin_names: str = "") -> Flags:
     out = Flags("kube-apiserver", "Serves the Kubernetes API from etcd.", version=VERSION_LINE)
     _serving(out)
     _store(out)
@@ -61,13 +61,9 @@ def declare_flags() -> Flags:
     out.string(
         "authorization-config", "", "AuthorizationConfiguration file, in place of --authorization-mode."
     )
-    out.strings(
-        "enable-admission-plugins", [], "Admission plugins to enable in addition to the default ones."
-    )
+    out.strings("enable-admission-plugins", [], f"Further admission plugins.{plugin_names}")
     out.strings("disable-admission-plugins", [], "Default admission plugins to disable.")
-    out.string(
-        "admission-control-config-file", "", "AdmissionConfiguration file, for the plugin PodSecurity."
-    )
+    out.string("admission-control-config-file", "", "AdmissionConfiguration file.")
     out.string("service-cluster-ip-range", "10.0.0.0/24", "Range for cluster IPs.")
     out.string("service-node-port-range", wellknown.NODE_PORTS, "Range for node ports.")
     out.boolean("allow-privileged", False, "Allow privileged containers.")

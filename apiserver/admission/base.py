@@ -8,15 +8,16 @@ chain.py explains the two phases. Upstream: `admission/interfaces.go` and `admis
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import cast
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, cast
 
 from apimachinery import errors
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
-from apiserver.admission.podsecurity.policy import NO_DEFAULTS, Defaults
+from apiserver.admission.configuration import Section
 from apiserver.auth.authorize import Union
 from apiserver.auth.rbac import RBAC
 from apiserver.registry.call import Call
@@ -38,7 +39,7 @@ class Context:
     rbac: RBAC
     hooks: WebhookConnections
     allow_privileged: bool = True
-    pod_security: Defaults = NO_DEFAULTS
+    settings: Mapping[str, Any] = field(default_factory=dict)  # from `read_settings`, by the plugin's name
 
     def cached(self, group: str, resource: str, namespace: str, name: str) -> Object | None:
         """An object from the watch cache; None if it is not there or if the kind is not served."""
@@ -80,6 +81,12 @@ class Plugin:
     """If this names resources, the plugin gets no calls for others."""
     connects = False
     """True if the plugin also wants to see exec, attach, portforward and proxy, which write nothing."""
+
+    @classmethod
+    def read_settings(cls, section: Section | None) -> Any:
+        """Check the plugin's part of `--admission-control-config-file` at the start. Raises ValueError."""
+        if section is not None:
+            raise ValueError(f"{section.where}: the plugin {cls.__name__!r} has no configuration here")
 
     def __init__(self, context: Context) -> None:
         self.context = context

@@ -1,5 +1,5 @@
 """NamespaceLifecycle: refuses new objects in namespaces that are missing or terminating, and protects
-some namespaces from deletion.
+some namespaces from deletion. Two older plugins for missing namespaces follow it.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from apimachinery import errors
 from apimachinery.objects import Object
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.registry.call import Call
+from apiserver.request.user import LOOPBACK
 
 IMMORTAL = frozenset({"default", "kube-system", "kube-public"})
 
@@ -72,3 +73,33 @@ def _is_terminating(namespace: Object) -> bool:
 def _is_active(rest: bytes) -> bool:
     """True if the namespace with this `Entry.rest` is not terminating."""
     return not _is_terminating(orjson.loads(b"{" + rest))
+
+
+class NamespaceExists(Plugin):
+    """The predecessor of NamespaceLifecycle: it refuses every write in a namespace that is missing."""
+
+    def handles(self, call: Call) -> bool:
+        return call.kind.namespaced
+
+    async def validate(self, call: Call) -> None:
+        if await self.context.current("", "namespaces", "", call.namespace) is None:
+            raise errors.not_found("", "namespaces", call.namespace)
+
+
+class NamespaceAutoProvision(Plugin):
+    """Creates the namespace of a new object if it is missing, whether or not the user could."""
+
+    def handles(self, call: Call) -> bool:
+        return call.kind.namespaced and call.old is None and not call.dry_run
+
+    async def mutate(self, call: Call) -> None:
+        if self.context.objects("", "namespaces").get(call.namespace) is not None:
+            return
+        kind = self.context.scheme.resource("", "v1", "namespaces")
+        assert kind is not None
+        namespace = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": call.namespace}}
+        try:
+            await self.context.registry.create(Call("create", kind, "", call.namespace, LOOPBACK), namespace)
+        except errors.StatusError as error:
+            if not errors.is_already_exists(error):
+                raise forbid(call, str(error)) from error

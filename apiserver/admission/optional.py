@@ -111,3 +111,19 @@ class DenyServiceExternalIPs(Plugin):
 
 def _external(service: Object | None) -> set[str]:
     return set(o.spec(service or {}).get("externalIPs") or ())
+
+
+class AlwaysAdmit(Plugin):
+    """The plugin that admits everything, which is the same as no plugin."""
+
+
+class AlwaysDeny(Plugin):
+    """The plugin that refuses everything, also the writes that a new cluster needs to become ready."""
+
+    connects = True
+
+    async def mutate(self, call: Call) -> None:
+        await self.validate(call)
+
+    async def validate(self, call: Call) -> None:
+        raise forbid(call, "admission control is denying all modifications")

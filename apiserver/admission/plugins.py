@@ -7,6 +7,7 @@ plugins come first, so that webhooks see a complete pod. Upstream: `pkg/kubeapis
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from apiserver.admission.base import Context, Plugin
 from apiserver.admission.certificates import (
@@ -16,18 +17,25 @@ from apiserver.admission.certificates import (
     CertificateSubjectRestriction,
 )
 from apiserver.admission.chain import AdmissionChain
+from apiserver.admission.configuration import load_sections
 from apiserver.admission.devices import AdminAccess
 from apiserver.admission.escalation import EscalationCheck
-from apiserver.admission.lifecycle import NamespaceLifecycle
+from apiserver.admission.eventratelimit import EventRateLimit
+from apiserver.admission.imagepolicy import ImagePolicyWebhook
+from apiserver.admission.lifecycle import NamespaceAutoProvision, NamespaceExists, NamespaceLifecycle
 from apiserver.admission.limitranger import LimitRanger
 from apiserver.admission.mutatingpolicies import MutatingAdmissionPolicy
 from apiserver.admission.noderestriction import NodeRestriction
 from apiserver.admission.optional import (
+    AlwaysAdmit,
+    AlwaysDeny,
     AlwaysPullImages,
     DenyServiceExternalIPs,
     ExtendedResourceToleration,
     LimitPodHardAntiAffinityTopology,
 )
+from apiserver.admission.ownerreferences import OwnerReferencesPermissionEnforcement
+from apiserver.admission.placement import PodNodeSelector, PodTolerationRestriction
 from apiserver.admission.pods import (
     DefaultTolerationSeconds,
     PodTopologyLabels,
@@ -50,19 +58,27 @@ from apiserver.admission.storage import (
 from apiserver.admission.webhooks import MutatingAdmissionWebhook, ValidatingAdmissionWebhook
 
 ORDER: tuple[type[Plugin], ...] = (
+    AlwaysAdmit,
+    NamespaceAutoProvision,
     NamespaceLifecycle,
+    NamespaceExists,
     LimitPodHardAntiAffinityTopology,
     LimitRanger,
     ServiceAccount,
     NodeRestriction,
     TaintNodesByCondition,
     AlwaysPullImages,
+    ImagePolicyWebhook,
     PodSecurity,
+    PodNodeSelector,
     Priority,
     DefaultTolerationSeconds,
+    PodTolerationRestriction,
+    EventRateLimit,
     ExtendedResourceToleration,
     DefaultStorageClass,
     StorageObjectInUseProtection,
+    OwnerReferencesPermissionEnforcement,
     PersistentVolumeClaimResize,
     RuntimeClass,
     CertificateApproval,
@@ -77,17 +93,34 @@ ORDER: tuple[type[Plugin], ...] = (
     MutatingAdmissionWebhook,
     ValidatingAdmissionPolicy,
     ValidatingAdmissionWebhook,
-    ResourceQuota,  # last, so that it charges only objects that the others accept
+    ResourceQuota,  # late, so that it charges only objects that the others accept
+    AlwaysDeny,
 )
 DEFAULT_OFF = frozenset(
     {
+        "AlwaysAdmit",
+        "AlwaysDeny",
         "AlwaysPullImages",
         "DenyServiceExternalIPs",
+        "EventRateLimit",
         "ExtendedResourceToleration",
+        "ImagePolicyWebhook",
         "LimitPodHardAntiAffinityTopology",
+        "NamespaceAutoProvision",
+        "NamespaceExists",
         "NodeRestriction",
+        "OwnerReferencesPermissionEnforcement",
+        "PodNodeSelector",
+        "PodTolerationRestriction",
     }
 )
+GATED_OFF = {
+    "ClusterTrustBundleAttest": "ClusterTrustBundle",
+    "JobValidation": "WorkloadWithJob",
+    "PodGroupProtection": "GenericWorkload",
+    "PodGroupWorkloadExists": "GenericWorkload",
+}
+"""Plugins that do nothing unless their feature gate is on. It is off by default, and always here."""
 # Upstream has these checks inside its registry, so no flag names them.
 ALWAYS_FIRST: tuple[type[Plugin], ...] = (CertificateRequestor, Privileged)
 ALWAYS_LAST: tuple[type[Plugin], ...] = (AdminAccess, EscalationCheck)
@@ -95,18 +128,44 @@ ALWAYS_LAST: tuple[type[Plugin], ...] = (AdminAccess, EscalationCheck)
 
 def unknown(enabled: Sequence[str], disabled: Sequence[str]) -> list[str]:
     """A message for each name in the two flags that is not a plugin."""
-    known = {plugin.__name__ for plugin in ORDER}
+    known = {plugin.__name__ for plugin in ORDER} | GATED_OFF.keys()
     messages = []
     for flag, names in (("--enable-admission-plugins", enabled), ("--disable-admission-plugins", disabled)):
         messages += [f'{flag}: unknown admission plugin "{name}"' for name in names if name not in known]
     return messages
 
 
+def describe() -> str:
+    """The names for `--help`, on a line with the flag's name: guides find them with grep."""
+    by_default = [*(plugin.__name__ for plugin in _choose([], [])), *GATED_OFF]
+    others = ", ".join(sorted(DEFAULT_OFF))
+    return f" On by default: {', '.join(by_default)}. Only with --enable-admission-plugins: {others}."
+
+
+def read_settings(enabled: Sequence[str], disabled: Sequence[str], file: str) -> dict[str, Any]:
+    """`Context.settings`, from the configuration file if there is one. Raises ValueError and OSError."""
+    sections = load_sections(file) if file else {}
+    for name, section in sections.items():
+        if unknown([name], []):
+            raise ValueError(f'{section.where}: unknown admission plugin "{name}"')
+    settings = {}
+    for plugin in _choose(enabled, disabled):
+        try:
+            settings[plugin.__name__] = plugin.read_settings(sections.get(plugin.__name__))
+        except (ValueError, OSError) as error:
+            raise ValueError(f'couldn\'t init admission plugin "{plugin.__name__}": {error}') from None
+    return settings
+
+
 def build(enabled: Sequence[str], disabled: Sequence[str], context: Context) -> AdmissionChain:
-    """The chain for the two flags. They choose plugins, but never change their order."""
+    plugins = (*ALWAYS_FIRST, *_choose(enabled, disabled), *ALWAYS_LAST)
+    return AdmissionChain([plugin(context) for plugin in plugins])
+
+
+def _choose(enabled: Sequence[str], disabled: Sequence[str]) -> list[type[Plugin]]:
+    """The plugins for the two flags, which never change the order."""
     turned_off = (DEFAULT_OFF | set(disabled)) - set(enabled)
-    chosen = [plugin for plugin in ORDER if plugin.__name__ not in turned_off]
-    return AdmissionChain([plugin(context) for plugin in (*ALWAYS_FIRST, *chosen, *ALWAYS_LAST)])
+    return [plugin for plugin in ORDER if plugin.__name__ not in turned_off]
 
 
-__all__ = ["AdmissionChain", "Context", "build", "unknown"]
+__all__ = ["AdmissionChain", "Context", "build", "describe", "read_settings", "unknown"]

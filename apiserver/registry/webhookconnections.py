@@ -12,7 +12,7 @@ from urllib.parse import quote, urlsplit
 
 from apimachinery.objects import Object
 from apiserver.registry import webhookresponses
-from apiserver.registry.webhookresponses import Unusable
+from apiserver.registry.webhookresponses import Overloaded, Unusable
 from kubeclient.http1.message import ConnectionFailed, Request, Transport
 from kubeclient.transport import Target, open_transport
 
@@ -53,7 +53,8 @@ class WebhookConnections:
                 assert response.stream is not None
                 async with contextlib.aclosing(response.stream):
                     if not 200 <= response.status <= 206:
-                        raise Unusable(f"the server responded with {response.status}")
+                        failure = Overloaded if response.status in (429, 500, 504) else Unusable
+                        raise failure(f"the server responded with {response.status}")
                     return await webhookresponses.document(response.headers, response.stream, limit)
         except (ConnectionFailed, ValueError) as error:
             raise Unusable(str(error)) from error

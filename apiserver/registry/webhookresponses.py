@@ -22,6 +22,10 @@ class Unusable(Exception):
     """The error for a response that is not a JSON object. The text is the reason."""
 
 
+class Overloaded(Unusable):
+    """The error for a status after which client-go tries again: 429, 500 and 504."""
+
+
 async def document_of(response: httpx.Response, limit: int) -> Object:
     """Like `document`, and close the response. Raises httpx.HTTPError if the connection breaks."""
     try:

@@ -12,8 +12,11 @@ from apimachinery import objects as o
 from apimachinery.field import quote
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid
+from apiserver.admission.configuration import Section
 from apiserver.admission.podsecurity.checks import containers
+from apiserver.admission.podsecurity.configuration import read_defaults
 from apiserver.admission.podsecurity.policy import (
+    NO_DEFAULTS,
     PREFIX,
     PRIVILEGED,
     Defaults,
@@ -44,6 +47,14 @@ EXEMPT, ENFORCED = f"{PREFIX}exempt", f"{PREFIX}enforce-policy"  # audit annotat
 class PodSecurity(Plugin):
     resources = ("namespaces", "pods", *(resource for _, resource in TEMPLATES))
 
+    @classmethod
+    def read_settings(cls, section: Section | None) -> Defaults:
+        return read_defaults(section)
+
+    @property
+    def _defaults(self) -> Defaults:
+        return self.context.settings.get("PodSecurity") or NO_DEFAULTS
+
     def handles(self, call: Call) -> bool:
         if call.obj is None:
             return False
@@ -57,7 +68,7 @@ class PodSecurity(Plugin):
         if call.is_for("", "namespaces"):
             await self._namespace(call)
             return
-        defaults = self.context.pod_security
+        defaults = self._defaults
         if call.namespace in defaults.namespaces or call.user.name in defaults.users:
             call.annotations[EXEMPT] = "namespace" if call.namespace in defaults.namespaces else "user"
             return
@@ -99,12 +110,12 @@ class PodSecurity(Plugin):
         return exempt
 
     def _has_exempt_class(self, pod: Object) -> bool:
-        return o.spec(pod).get("runtimeClassName") in self.context.pod_security.runtime_classes
+        return o.spec(pod).get("runtimeClassName") in self._defaults.runtime_classes
 
     async def _namespace(self, call: Call) -> None:
         """Refuse invalid labels, and warn about existing pods that violate a new level."""
         assert call.obj is not None
-        defaults, labels = self.context.pod_security, o.labels(call.obj)
+        defaults, labels = self._defaults, o.labels(call.obj)
         new = policy_of(labels, defaults)
         old = None if call.old is None else policy_of(o.labels(call.old), defaults)
         if new.wrong and (old is None or new.wrong != old.wrong):

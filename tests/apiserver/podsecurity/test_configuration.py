@@ -8,12 +8,16 @@ from typing import Any
 import pytest
 import yaml
 
-from apiserver.admission.podsecurity.configuration import load
+from apiserver.admission.plugins import read_settings
 from apiserver.admission.podsecurity.policy import PREFIX, Standard, policy_of
 from tests.apiserver.harness import Harness, run
 
 PLUGIN = {"apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration"}
 PODS = "/api/v1/namespaces/{}/pods"
+
+
+def load(file: str) -> Any:
+    return read_settings([], [], file)["PodSecurity"]
 
 
 def written(folder: Path, name: str = "PodSecurity", **fields: Any) -> str:
@@ -39,7 +43,7 @@ def test_labels_take_precedence_over_defaults(tmp_path: Path) -> None:
         ({"defaults": {"warn-version": "1"}}, "privileged:1 is no Pod Security Standard"),
         ({"kind": "Other"}, "kind must be PodSecurityConfiguration"),
         ({"apiVersion": "v1"}, "apiVersion must be pod-security"),
-        ({"name": "EventRateLimit"}, "'EventRateLimit' has no configuration here"),
+        ({"name": "ResourceQuota"}, "'ResourceQuota' has no configuration here"),
     ],
 )
 def test_faults_are_named(tmp_path: Path, fields: dict[str, Any], why: str) -> None:

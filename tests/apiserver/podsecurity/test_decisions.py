@@ -53,7 +53,9 @@ def admit(
         return namespace(labels)
 
     cache = SimpleNamespace(scan=lambda _: [SimpleNamespace(decoded=each.copy) for each in pods])
-    context: Any = SimpleNamespace(pod_security=defaults, current=current, objects=lambda *_: cache)
+    context: Any = SimpleNamespace(
+        settings={"PodSecurity": defaults}, current=current, objects=lambda *_: cache
+    )
     kind = SCHEME.resource("", "v1", resource)
     assert kind is not None
     call, code = Call("update", kind, where, where, User(user), obj=new, old=old), 200

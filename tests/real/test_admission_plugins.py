@@ -1,0 +1,45 @@
+"""The real kube-apiserver gives the outcomes that the quick tests expect of our optional plugins."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from apiserver.admission import plugins
+from tests.apiserver.optionalplugins import FLOOD, STEPS, configured
+from tests.real import servers
+from tests.real.access.client import Client, User, wait_for
+
+pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver")]
+
+
+def test_the_outcomes_are_those_of_kube_apiserver(tmp_path: Path) -> None:
+    with (
+        configured(tmp_path) as flags,
+        servers.real(tmp_path / "real", *flags) as server,
+        contextlib.closing(Client(server, tmp_path / "unused")) as api,
+    ):
+        for step in STEPS:
+            if step.user:
+                wait_for(
+                    lambda: api.allows(
+                        User("operator"), verb="create", resource="configmaps", namespace="new"
+                    )
+                )
+            response, document = api.send(
+                step.method, step.path, step.body, User(step.user) if step.user else None
+            )
+            step.check(response.status, document)
+        documents = [api.send("POST", FLOOD.path, FLOOD.body)[1] for _ in range(10)]
+        refused = next(document for document in documents if document["kind"] == "Status")
+        FLOOD.check(refused["code"], refused)
+
+
+def test_all_its_plugins_are_known() -> None:
+    text = subprocess.run(["kube-apiserver", "-h"], capture_output=True, text=True, check=True).stdout
+    names = re.findall(r"list of admission plugins: ([\w, ]+)", text)[0].split(", ")
+    assert len(names) > 30 and plugins.unknown(names, []) == []
