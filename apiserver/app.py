@@ -62,7 +62,7 @@ from apiserver.storage.cacher import Cacher
 from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import PREFIX, StorageError, Store
-from componentbase import ciphers, linux, log, sdnotify, tasks, tlsutil
+from componentbase import ciphers, linux, log, sdnotify, tasks, tlsutil, tracingflags
 from componentbase.health import Health
 from componentbase.http.server import serve
 from componentbase.zpages import Pages
@@ -99,7 +99,7 @@ class Server:
         self.hooks = WebhookConnections()
         self.rbac = RBAC(self.cacher, self.scheme)
         self.authorizer = Union(self._authorizers())
-        self.settings = Settings(event_ttl=int(values.event_ttl))
+        self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
         self.registry = self._registry()
         self.registry.admission = plugins.build(
             values.enable_admission_plugins, values.disable_admission_plugins, self._admission_context()
@@ -294,6 +294,7 @@ class Server:
             authenticator=authenticator,
             authorizer=self.authorizer,
             flow=self.flow,
+            trace_objects=self.settings.trace_objects,
             audit=self.auditing.audit,
             find_backend=self.aggregator.remote_of,
             request_timeout=values.request_timeout or REQUEST_SECONDS,
@@ -553,6 +554,7 @@ def main(argv: Sequence[str]) -> int:
             print(f"kube-apiserver: {text}", file=sys.stderr)
         return 2
     log.setup("apiserver", values.v, format=values.logging_format)
+    tracingflags.apply("apiserver", values)
     options.complete(values)
     for note in options.warnings(values):
         logger.warning("%s", note)

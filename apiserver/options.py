@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from apiserver import addresses
-from componentbase import ciphers, commonflags, gates, wellknown
+from componentbase import ciphers, commonflags, gates, tracingflags, wellknown
 from componentbase.flags import Flags
 from componentbase.version import VERSION_LINE
 
@@ -79,6 +79,8 @@ def declare_flags(plugin_names: str = "") -> Flags:
     _apis(out)
     out.duration("event-ttl", EVENT_TTL, "How long events are kept.")
     commonflags.add_logging(out)
+    tracingflags.add_flags(out)
+    out.boolean("trace-objects", False, "Trace the writes of users, and pass traces on in annotations.")
     commonflags.add_serving(out)
     _not_implemented(out)
     return out
@@ -107,7 +109,7 @@ def _not_implemented(out: Flags) -> None:
         max-connection-bytes-per-sec=0 min-request-timeout=1800 peer-advertise-ip= peer-advertise-port=
         peer-ca-file= runtime-config-emulation-forward-compatible=false shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s storage-backend=|etcd3
-        service-account-lookup=true strict-transport-security-directives= tracing-config-file="""
+        service-account-lookup=true strict-transport-security-directives="""
     )
 
 
@@ -349,6 +351,8 @@ def check(values: Any) -> list[str]:
     ]
     if values.authorization_config and values.changed("authorization-mode"):
         wrong.append("--authorization-config and --authorization-mode cannot be given both")
+    if values.trace_objects and not values.tracing_config_file:
+        wrong.append("--trace-objects needs --tracing-config-file")
     wrong += [*_range_flaws(values), *_elsewhere_flaws(values)]
     wrong += [*_store_flaws(values), *_account_flaws(values)]
     for cert, key in (

@@ -8,10 +8,11 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
 
 from componentbase import log
-from componentbase.health import Receive, Scope, Send, respond
+from componentbase.health import respond
 
 PATH = "/debug/flags/v"
 ETCD_PATH = "/config/local/log"  # of etcd 3.4; later versions have no way
@@ -28,6 +29,8 @@ MAX_DIGITS = 9
 MAX_BODY = 256
 BODY_TIMEOUT = 10.0
 
+Receive = Callable[[], Awaitable[Mapping[str, Any]]]
+Send = Callable[[Any], Awaitable[None]]
 Setter = Callable[[str, bytes], tuple[int, str]]
 """Takes the method and the body of a request. Returns the status and the text of the response."""
 
@@ -54,7 +57,9 @@ def set_etcd_level(method: str, body: bytes) -> tuple[int, str]:
     return 204, ""
 
 
-async def serve(scope: Scope, receive: Receive, send: Send, setter: Setter = set_verbosity) -> None:
+async def serve(
+    scope: Mapping[str, Any], receive: Receive, send: Send, setter: Setter = set_verbosity
+) -> None:
     """Answer one request of ASGI."""
     status, text = setter(scope["method"], await _short_body(receive))
     await respond(send, status, text.encode(), head=scope["method"] == "HEAD")
@@ -67,7 +72,7 @@ async def _short_body(receive: Receive) -> bytes:
         async with asyncio.timeout(BODY_TIMEOUT):
             while True:
                 message = await receive()
-                body += message.get("body", b"")
+                body += bytes(message.get("body", b""))
                 if len(body) > MAX_BODY:
                     return b""
                 if not message.get("more_body"):

@@ -18,3 +18,4 @@ CLUSTER_NAME = "kubernetes"
 KUBELET_ROOT = "/var/lib/kubelet"
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
 FLEX_VOLUME_PLUGINS = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec/"
+OTLP_PORT = 4317

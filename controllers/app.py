@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from componentbase import log as logs
-from componentbase import tasks
+from componentbase import tasks, tracingflags
 from componentbase.clock import RealClock
 from componentbase.flags import Values
 from controllers import credentials, registry
@@ -63,6 +63,7 @@ def main(argv: Sequence[str]) -> int:
     """Run until SIGTERM. Returns 2 for unusable flags, 1 when the lease or a controller is lost."""
     values = declare_flags().parse(argv)
     logs.setup("controllers", values.v, format=values.logging_format)
+    tracingflags.apply(AGENT, values)
     try:
         options = to_options(values)
         _check(options)

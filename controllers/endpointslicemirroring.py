@@ -10,6 +10,7 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.tracing.objects import ANNOTATIONS as TRACE_ANNOTATIONS
 from controllers import endpointslices as es
 from controllers import services as sv
 from controllers.runtime import SETTLE_RETRY, Context, Controller, in_namespace
@@ -19,7 +20,7 @@ from kubeclient.resources import ENDPOINTS, ENDPOINTSLICES, SERVICES
 MANAGER = "endpointslicemirroring-controller.k8s.io"
 SKIP = "endpointslice.kubernetes.io/skip-mirror"
 LEADER = "control-plane.alpha.kubernetes.io/leader"
-_NOT_COPIED = ("kubectl.kubernetes.io/last-applied-configuration", sv.TRIGGER_TIME)
+_NOT_COPIED = ("kubectl.kubernetes.io/last-applied-configuration", sv.TRIGGER_TIME, *TRACE_ANNOTATIONS)
 
 Group = tuple[str, es.Ports]  # address family, ports
 

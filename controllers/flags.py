@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from componentbase import commonflags, wellknown
+from componentbase import commonflags, tracingflags, wellknown
 from componentbase.flags import Flags, Values
 from componentbase.version import VERSION_LINE
 from controllers.options import Options
@@ -19,6 +19,7 @@ def declare_flags() -> Flags:
     """All flags of this manager; any other is refused by name."""
     flags = Flags(AGENT, "Runs the control loops of the cluster.", version=VERSION_LINE)
     process.add_flags(flags, AGENT, wellknown.CONTROLLER_MANAGER_PORT)
+    tracingflags.add_flags(flags)
     flags.strings(
         "controllers", ["*"], "Controllers to run: '*' (the default ones), 'foo' (also), '-foo' (not)."
     )

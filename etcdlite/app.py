@@ -21,7 +21,7 @@ from etcdlite.consensus.engine import WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.node import Consensus
 from etcdlite.mvcc.errors import DatabaseDamaged
-from etcdlite.server import compactor
+from etcdlite.server import compactor, traces
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Settings
 from etcdlite.server.grpcserver import ServerTLS
 from etcdlite.server.server import EtcdServer, ListenConfig
@@ -151,6 +151,7 @@ def _declare_behaviour(known: flags.Flags) -> None:
     known.string(
         "log-level", "info", "debug, info, warn or error.", choices=["debug", "info", "warn", "error"]
     )
+    traces.add_flags(known)
     known.string("log-format", "console", "console or json.", choices=["console", "json"])
 
 
@@ -344,6 +345,7 @@ def main(argv: Sequence[str]) -> int:
     async def serve() -> None:
         nonlocal refused
         try:
+            traces.setup(given)
             server = build(given)
         except (ConfigurationError, DatabaseDamaged, OSError, ValueError) as error:
             print(f"etcdlite: {error}", file=sys.stderr)

@@ -59,9 +59,7 @@ def _ignored(flags: Flags) -> None:
     flags.ignore(
         "the feature that it tunes is not supported",
         """discovery-fallback=proxy discovery-proxy= discovery-srv-name= log-rotation-config-json=
-        experimental-compact-hash-check-time=1m experimental-distributed-tracing-address=localhost:4317
-        experimental-distributed-tracing-instance-id= experimental-distributed-tracing-sampling-rate=0
-        experimental-distributed-tracing-service-name=etcd proxy-dial-timeout=1000 proxy-failure-wait=5000
+        experimental-compact-hash-check-time=1m proxy-dial-timeout=1000 proxy-failure-wait=5000
         proxy-read-timeout=0 proxy-refresh-interval=30000 proxy-write-timeout=5000
         self-signed-cert-validity=1""",
     )
@@ -72,7 +70,7 @@ def _refused(flags: Flags) -> None:
         """auth-token=simple auth-token-ttl=300 auto-tls=false bcrypt-cost=10 cipher-suites=
         client-cert-allowed-hostname= client-cert-file= client-crl-file= client-key-file= config-file= cors=*
         debug=false discovery= discovery-srv= enable-grpc-gateway=true enable-log-rotation=false
-        experimental-compact-hash-check-enabled=false experimental-enable-distributed-tracing=false
+        experimental-compact-hash-check-enabled=false
         experimental-enable-lease-checkpoint=false experimental-enable-lease-checkpoint-persist=false
         experimental-enable-v2v3= experimental-peer-skip-client-san-verification=false
         experimental-stop-grpc-service-on-defrag=false host-whitelist=* listen-client-http-urls=

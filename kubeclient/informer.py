@@ -32,6 +32,7 @@ from dataclasses import dataclass
 from typing import Any, Generic
 
 from apimachinery.objects import AnyObject, ObjectT
+from componentbase import tracing
 from componentbase.clock import Clock, RealClock
 from componentbase.tasks import deadline
 from kubeclient.reflector import Reflector, Selection
@@ -122,8 +123,10 @@ class Informer(Generic[ObjectT]):
             await self._reflector.run()
 
     def _notify_handlers(self, change: Change[ObjectT]) -> None:
-        for handler in self._handlers:
-            self._call_handler(handler, change)
+        # The keys that the handlers enqueue inherit this span, which links a write to the syncs it causes.
+        with tracing.delivery(self.gvr.resource, change.old, change.new):
+            for handler in self._handlers:
+                self._call_handler(handler, change)
 
     def _call_handler(self, handler: Handler[ObjectT], change: Change[ObjectT]) -> None:
         try:

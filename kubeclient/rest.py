@@ -26,7 +26,7 @@ import orjson
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import AnyObject, Decoded
-from componentbase import metrics, version
+from componentbase import metrics, tracing, version
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
 from kubeclient import transport as transports
@@ -363,6 +363,8 @@ class RestClient:
         extra: Mapping[str, str] | None = None,
     ) -> Request:
         headers = self._headers.copy()
+        if traceparent := tracing.current():
+            headers.append((b"Traceparent", traceparent.encode("ascii")))
         if self._target.token is not None:
             headers.append((b"Authorization", b"Bearer " + self._target.token().encode("ascii")))
         if content is not None and content_type:

@@ -29,6 +29,7 @@ from collections import deque
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
+from componentbase import tracing
 from componentbase.clock import RealClock, Timer, TimerClock
 from kubeclient.queuemetrics import QueueMetrics
 from kubeclient.ratelimit import TokenBucket
@@ -70,6 +71,7 @@ class WorkQueue(Generic[Key]):
         self._queued: deque[Key] = deque()  # exactly the QUEUED keys, the oldest first
         self._delayed: _DelayedKeys[Key] = _DelayedKeys(self._clock, on_due=self.add)
         self._waiting_workers: deque[asyncio.Future[None]] = deque()
+        self._causes: dict[Key, str] = {}  # with tracing: the traceparent of the last event for each key
         self._shutting_down = False
 
     def __len__(self) -> int:
@@ -81,12 +83,18 @@ class WorkQueue(Generic[Key]):
         """True if no key is queued or being processed; delayed keys do not count."""
         return not self._states
 
+    def take_cause(self, key: Key) -> str:
+        """The traceparent under which `key` was added, or "". So its worker can continue that trace."""
+        return self._causes.pop(key, "")
+
     # -- the three transitions -------------------------------------------------------------------------------
 
     def add(self, key: Key) -> None:
         """Make sure that a worker starts on `key` after this moment."""
         if self._shutting_down:
             return
+        if cause := tracing.current():
+            self._causes[key] = cause
         state = self._states.get(key)
         if state is None:
             self._become_queued(key)
@@ -114,6 +122,7 @@ class WorkQueue(Generic[Key]):
         match self._states.get(key):
             case _State.PROCESSING:
                 del self._states[key]
+                self._causes.pop(key, None)
             case _State.PROCESSING_AND_DIRTY:
                 self._become_queued(key)
             case _:

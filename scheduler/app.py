@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from componentbase import commonflags, tasks, wellknown
+from componentbase import commonflags, tasks, tracingflags, wellknown
 from componentbase import log as logs
 from componentbase.flags import Flags, Values
 from componentbase.health import Health
@@ -69,6 +69,7 @@ def declare_flags() -> Flags:
     LeaderElector.add_flags(flags, COMPONENT)
     secureserving.add_flags(flags, wellknown.SCHEDULER_PORT)
     commonflags.add_logging(flags)
+    tracingflags.add_flags(flags)
     commonflags.add_delegating(flags, tolerates_lookup_failure=True)
     flags.ignore(commonflags.GO_TUNING, "pod-max-in-unschedulable-pods-duration=5m")
     flags.refuse("write-config-to=")
@@ -98,6 +99,7 @@ def main(argv: Sequence[str]) -> int:
     """Run the scheduler; returns the exit code."""
     values = declare_flags().parse(argv)
     logs.setup("scheduler", values.v, format=values.logging_format)
+    tracingflags.apply(COMPONENT, values)
     try:
         config = configuration(values)
     except ConfigError as error:

@@ -26,6 +26,7 @@ from apiserver.admission.metrics import PASSED, PHASES, PLUGINS, REJECTED
 from apiserver.admission.webhookrules import operation_of
 from apiserver.registry.call import Call
 from apiserver.storage.watchcache import ResourceCache
+from componentbase import tracing
 
 
 class AdmissionChain:
@@ -36,10 +37,12 @@ class AdmissionChain:
         self._validating = _Phase(plugins, "validate", label="validate")
 
     async def mutate(self, call: Call) -> None:
-        await self._mutating.run_plugins(call)
+        with tracing.span("mutating admission"):
+            await self._mutating.run_plugins(call)
 
     async def validate(self, call: Call) -> None:
-        await self._validating.run_plugins(call)
+        with tracing.span("validating admission"):
+            await self._validating.run_plugins(call)
 
 
 class _Phase:

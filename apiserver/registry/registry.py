@@ -36,7 +36,7 @@ from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.cel.timeouts import with_timeout
 from apiserver.options import EVENT_TTL
-from apiserver.registry import deletion, kindrules, metadata, storageerrors
+from apiserver.registry import deletion, kindrules, metadata, storageerrors, traceannotations
 from apiserver.registry.call import Call
 from apiserver.registry.ownership import Ownership
 from apiserver.registry.patching import clone
@@ -119,6 +119,7 @@ class Settings:
     new_uid: Callable[[], str] = new_uid
     rng: Random = field(default_factory=Random)
     event_ttl: int = EVENT_TTL
+    trace_objects: bool = False  # see traceannotations.py
 
 
 class _Source(enum.Enum):
@@ -161,6 +162,8 @@ class Registry:
         now = self.settings.now()
         uid = self.settings.new_uid()
         generated_name = self._assign_identity(call, obj, now, uid)
+        if self.settings.trace_objects:
+            traceannotations.keep_stored(obj, None)
         # By this order the writer owns the defaulted fields, and nobody owns what admission adds.
         kind.strategy.default(obj)
         obj = self.ownership.track(call, obj, None, now)
@@ -218,6 +221,8 @@ class Registry:
         """Write a new key. If the random name that we gave the object is taken, draw another."""
         kind = call.kind
         fields: ObjectMeta = obj["metadata"]
+        if self.settings.trace_objects:
+            traceannotations.stamp(kind, obj)
         while True:
             key = storage_key(kind, call.namespace, call.name)
             value = await encode_converted(kind, obj)
@@ -298,6 +303,8 @@ class Registry:
         kindrules.check_update_target(call, new)
         # This is where a client gets its 409, if it sent a resourceVersion that is not the stored one.
         metadata.keep_stored(kind, new, old, patched=call.verb == "patch")
+        if self.settings.trace_objects:
+            traceannotations.keep_stored(new, old)
         if call.subresource == "status":
             call.sent = {**new, "metadata": dict(new["metadata"])}
         metadata.own_status(kind, new, old, call.subresource)
@@ -459,6 +466,8 @@ class Registry:
     async def _replace_if_unchanged(self, call: Call, new: Object, old: Object) -> Stored:
         """Store `new` if etcd still has `old`. Raises RevisionMismatch."""
         key = storage_key(call.kind, call.namespace, call.name)
+        if self.settings.trace_objects:
+            traceannotations.stamp(call.kind, new)
         value = await encode_converted(call.kind, new)
         stored = await self.store.update(key, value, _revision_of(old), ttl=self._time_to_live(call.kind))
         await self._set_version_and_await_cache(call, new, stored.revision)

@@ -56,8 +56,10 @@ from apiserver.rest.impersonation import Impersonation
 from apiserver.rest.metrics import READS_IN_FLIGHT, WRITES_IN_FLIGHT, RequestMetrics, note_client_certificate
 from apiserver.rest.render import failed
 from apiserver.rest.responsewriters import write_response
+from apiserver.rest.traces import Trace
 from apiserver.rest.websockets import take_token
 from apiserver.series import EXCUSED_SECONDS
+from componentbase import tracing
 from componentbase.deadlines import Limit, Timetable
 from componentbase.flags import parse_duration
 from componentbase.http2.asgi import ON_DISCONNECT
@@ -89,8 +91,10 @@ def build_chain(
     audit: Audit | None,
     find_backend: Callable[[RequestInfo], Backend | None],
     request_timeout: float,
+    trace_objects: bool = False,
 ) -> list[Middleware]:
     """The steps in the order of the request. The response passes them in the opposite order."""
+    trace_if_enabled = [Middleware(Trace, trace_objects)] if tracing.enabled() else []
     return [
         Middleware(Describe),
         # These work on the response. They come before WriteErrors, so that they see errors too.
@@ -102,6 +106,7 @@ def build_chain(
         # Every step from here on may wait, for a webhook or in a queue.
         Middleware(LimitTime, request_timeout),
         Middleware(Authenticate, authenticator),
+        *trace_if_enabled,  # not earlier, since it depends on the user whether a request may join a trace
         # The audit policy goes by the real user, so it comes before impersonation.
         Middleware(AuditRequest, audit),
         Middleware(Impersonate, Impersonation(authorizer)),

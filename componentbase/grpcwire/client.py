@@ -12,6 +12,7 @@ import ssl
 from collections import deque
 from typing import Final, cast
 
+from componentbase import tracing
 from componentbase.deadlines import Deadlines
 from componentbase.grpcwire import rpc
 from componentbase.grpcwire.clientconn import ClientConnection
@@ -429,6 +430,8 @@ class Channel:
         return call
 
     def _headers(self, path: str, timeout: float | None, metadata: rpc.Metadata) -> Fields:
+        if traceparent := tracing.current():
+            metadata = (*metadata, ("traceparent", traceparent))
         budget = "" if timeout is None else encode_timeout(timeout)
         known = self._fields.get((path, budget)) if not metadata else None
         if known is not None:

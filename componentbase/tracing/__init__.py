@@ -13,7 +13,7 @@ Until `setup` is called, each function returns at once, and OpenTelemetry's SDK 
 """
 
 from componentbase.tracing.config import Config
-from componentbase.tracing.objects import of
+from componentbase.tracing.objects import delivery, of
 from componentbase.tracing.spans import Span, begin, current, enabled, record, resume, setup, shut_down, span
 
 __all__ = [
@@ -21,6 +21,7 @@ __all__ = [
     "Span",
     "begin",
     "current",
+    "delivery",
     "enabled",
     "of",
     "record",

@@ -8,6 +8,7 @@ only what follows a write closely is its consequence.
 from __future__ import annotations
 
 import re
+import sys
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -44,3 +45,16 @@ def of(obj: Mapping[str, Any]) -> str:
     if time.time() - written > LIFETIME:
         return ""
     return traceparent
+
+
+def delivery(resource: str, old: Mapping[str, Any] | None, new: Mapping[str, Any] | None) -> spans.Span:
+    """The span of a watch event. It begins when the API server has sent the object to etcd."""
+    if new is None or not of(new):
+        return spans.UNTRACED
+    traceparent, written = last_write(new)
+    if old is not None and last_write(old) == (traceparent, written):
+        return spans.UNTRACED  # this write was not traced, and has kept the annotations of an earlier one
+    name = new["metadata"]["name"]
+    return spans.backdated(
+        f"watch {resource}", traceparent, time.time() - written, sys._getframe(1), key=name
+    )

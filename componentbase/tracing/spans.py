@@ -10,7 +10,7 @@ import re
 import sys
 from collections.abc import Callable
 from contextvars import ContextVar
-from types import TracebackType
+from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any
 
 from componentbase.tracing.config import MILLION, Config
@@ -81,7 +81,7 @@ class _Sampled(Span):
             self._recording.set_source(function.__module__, code, code.co_firstlineno)
 
 
-_UNTRACED = Span()
+UNTRACED = Span()
 _current: ContextVar[_Sampled | None] = ContextVar("span", default=None)
 _recorder: Recorder | None = None
 
@@ -117,35 +117,41 @@ def span(name: str, /, **attributes: Value) -> Span:
     """A step of the current span. Outside a trace it does nothing."""
     parent = _current.get()
     if parent is None or not parent.traceparent or _recorder is None:
-        return _UNTRACED
+        return UNTRACED
     return _Sampled(_recorder.start(name, parent.traceparent, attributes, sys._getframe(1)))
 
 
 def resume(name: str, traceparent: str, /, **attributes: Value) -> Span:
     """Continue the trace of another task or daemon. Without one, the sampling rate may begin a new trace."""
     if _recorder is None:
-        return _UNTRACED
+        return UNTRACED
     if valid := _TRACEPARENT.fullmatch(traceparent):
         is_sampled = bool(int(valid[1], 16) & _SAMPLED)
     else:
         traceparent = ""
         is_sampled = random.random() * MILLION < _recorder.config.sampling_rate_per_million
     if not is_sampled:
-        return _UNTRACED
+        return UNTRACED
     return _Sampled(_recorder.start(name, traceparent, attributes, sys._getframe(1)))
 
 
 def begin(name: str, /, **attributes: Value) -> Span:
     """Begin a new trace, whatever the sampling rate is."""
     if _recorder is None:
-        return _UNTRACED
+        return UNTRACED
     return _Sampled(_recorder.start(name, "", attributes, sys._getframe(1)))
 
 
 def record(name: str, traceparent: str, seconds: float, /, **attributes: Value) -> str:
     """Add a step that ends now and took `seconds`: a wait, or work done for many. Returns its traceparent."""
-    if _recorder is None or not _TRACEPARENT.fullmatch(traceparent):
+    if not traceparent:
         return ""
-    recording = _recorder.start(name, traceparent, attributes, sys._getframe(1), age=max(seconds, 0.0))
-    recording.end()
-    return recording.traceparent
+    with backdated(name, traceparent, seconds, sys._getframe(1), **attributes):
+        return current()
+
+
+def backdated(name: str, traceparent: str, age: float, caller: FrameType, /, **attributes: Value) -> Span:
+    """Continue a trace with a step of `caller` that began `age` seconds ago."""
+    if _recorder is None or not _TRACEPARENT.fullmatch(traceparent):
+        return UNTRACED
+    return _Sampled(_recorder.start(name, traceparent, attributes, caller, age=max(age, 0.0)))

@@ -25,6 +25,7 @@ from apimachinery.api import (
     PodTemplateSpec,
     ReplicaSet,
 )
+from componentbase.tracing.objects import ANNOTATIONS as TRACE_ANNOTATIONS
 from controllers.hashing import template_hash
 
 HASH_LABEL = "pod-template-hash"
@@ -45,6 +46,7 @@ _OWN_ANNOTATIONS = frozenset(
         REVISION_HISTORY,
         DESIRED,
         MAXIMUM,
+        *TRACE_ANNOTATIONS,
     }
 )
 

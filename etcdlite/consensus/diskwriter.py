@@ -16,12 +16,14 @@ from collections.abc import Callable
 from concurrent.futures import Executor
 from typing import Final
 
+from componentbase import tracing
 from etcdlite.consensus.engine import DiskJob
 
 FAST: Final = 0.004  # seconds that a write may take on the loop, on average
 _AVERAGED_WRITES: Final = 16  # about this many count in the average; older ones fade out
 _MAX_ENTRIES_ON_LOOP: Final = 2  # more entries mean more clients, and the loop could serve them meanwhile
 _MAX_BYTES_ON_LOOP: Final = 16_384
+_MAX_TRACED: Final = 10_000
 
 # It gets the job, and a function to call. That returns when the job is on disk, or raises its error.
 Finish = Callable[[DiskJob, Callable[[], None]], object]
@@ -35,6 +37,13 @@ class DiskWriter:
         self._clock = clock
         self._loop = asyncio.get_running_loop()
         self._average_seconds = 10 * FAST  # a disk counts as slow until it has shown otherwise
+        self._traceparents: dict[int, str] = {}  # of traced proposals, by the hash of their data
+
+    def trace(self, data: bytes, traceparent: str) -> None:
+        """Add this member's write of a proposal to a trace. Entries carry none, so peers cannot."""
+        if len(self._traceparents) >= _MAX_TRACED:
+            self._traceparents.clear()  # proposals that were lost are never written
+        self._traceparents[hash(data)] = traceparent
 
     def start(self, job: DiskJob, finish: Finish, *, resting: bool = False) -> None:
         """Run a job soon, and call `finish` on the loop."""
@@ -67,3 +76,8 @@ class DiskWriter:
         job.run()
         seconds = self._clock() - began
         self._average_seconds += (seconds - self._average_seconds) / _AVERAGED_WRITES
+        if self._traceparents and job.write is not None:
+            entries = job.write.entries
+            for entry in entries:  # they have shared one fsync
+                traceparent = self._traceparents.pop(hash(entry.data), "")
+                tracing.record("wal fsync", traceparent, seconds, index=entry.index, entries=len(entries))

@@ -24,6 +24,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from componentbase import tracing
 from componentbase.tasks import finish, spawn, threads
 from etcdlite.consensus import bootstrap, raftlog
 from etcdlite.consensus.bootstrap import JOIN_SECONDS
@@ -401,6 +402,9 @@ class Consensus:
         if self._leader() == NOBODY:
             await self.wait_leader(timeout)
         self._running_engine.propose(data, settled)
+        traceparent = tracing.current()
+        if traceparent and self._ready_loop is not None:
+            self._ready_loop.disk_writer.trace(data, traceparent)
         self._schedule_turn()
 
     async def read_index(self, *, timeout: float = 5.0) -> int:

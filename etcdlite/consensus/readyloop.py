@@ -73,7 +73,7 @@ class ReadyLoop:
         self._engine = engine
         self._node = engine.node
         self._transport = transport
-        self._disk_writer = disk_writer
+        self.disk_writer = disk_writer
         self._reads = reads
         self.tasks = tasks
         self._tick_seconds = tick_seconds
@@ -154,7 +154,7 @@ class ReadyLoop:
                 if self._reads.has_queued():
                     self.schedule_turn()
             if effects.job is not None:
-                self._disk_writer.start(effects.job, self._finish_disk_job, resting=raft.resting)
+                self.disk_writer.start(effects.job, self._finish_disk_job, resting=raft.resting)
             self._watch_for_stalled_commit()
             self._after_turn(self._engine)
             if raft.leader == NOBODY:
@@ -265,4 +265,4 @@ class ReadyLoop:
         self._node.transfer_to_best_follower()
         self.schedule_turn()
         await asyncio.sleep(FULL_DISK_RETRY_SECONDS)
-        self._disk_writer.start(job, self._finish_disk_job)
+        self.disk_writer.start(job, self._finish_disk_job)

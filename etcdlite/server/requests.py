@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
 
+from componentbase import tracing
 from componentbase.deadlines import Deadlines
 from etcdlite.auth.store import NOBODY, Caller
 from etcdlite.consensus.errors import ConsensusError, ProposalDropped
@@ -115,8 +116,9 @@ class Requests:
             request.username, request.auth_revision = caller.name, caller.revision
         id, data, future = self._register(request)
         try:
-            await self._propose(data, future)
-            outcome = await future
+            with tracing.span("raft commit and apply"):
+                await self._propose(data, future)
+                outcome = await future
         except ConsensusError as error:
             raise errors.from_consensus(error) from error
         finally:

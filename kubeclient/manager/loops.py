@@ -26,6 +26,7 @@ from typing import ClassVar, Generic, Protocol, TypeVar
 
 from apimachinery import errors, objects
 from apimachinery.objects import AnyObject, ObjectT
+from componentbase import tracing
 from componentbase.clock import RealClock, TimerClock
 from componentbase.log import V1
 from kubeclient.events import EventRecorder
@@ -204,7 +205,9 @@ class Controller(Loop[OptionsT]):
         """Sync one key, and decide when it comes back: after a back-off, when it asked to, or at an event."""
         began = self.clock.monotonic()
         try:
-            sync_again_in = await self.sync(key)
+            with tracing.resume(f"sync {self.name}", self.queue.take_cause(key), key=key) as span:
+                span.runs(self.sync)
+                sync_again_in = await self.sync(key)
         except Exception as error:
             self._log_failure(error, key=key)
             self.queue.add_rate_limited(key)

@@ -17,6 +17,7 @@ from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT
 from kubeclient.leaderelection import LeaderElector, LeaseLost
 from kubeclient.rest import RestClient
+from pki import kubeconfig
 
 
 class BadFlags(ValueError):
@@ -70,7 +71,9 @@ class Manager(abc.ABC):
         ):
             if values.secure_port:
                 app = WithPages(Health(), Pages(self._agent, values.texts()), sets_verbosity=True)
-                serving = secureserving.serve(app, values, self._agent, lease_client)
+                # Without --client-ca-file, the CA of the kubeconfig verifies client certificates.
+                client_ca = kubeconfig.load(values.kubeconfig).ca_pem
+                serving = secureserving.serve(app, values, self._agent, lease_client, client_ca)
                 group.create_task(serving, name="secure-port")
             if elector:
                 await elector.run(lambda: self.lead(client))

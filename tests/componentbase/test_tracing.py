@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextvars
+import socket
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import pytest
 
-from componentbase import tracing
+from componentbase import tracing, tracingflags
 from componentbase.tracing import objects
 from tests.traces import traced
 
@@ -98,3 +100,43 @@ assert not any(name.startswith(("opentelemetry", "grpc")) for name in sys.module
 def test_a_wrong_configuration_names_its_field(fields: dict[str, object], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         tracing.Config.parse(fields)
+
+
+def test_a_watch_event_continues_only_the_trace_of_its_own_write() -> None:
+    written = {"metadata": {"name": "web", "annotations": objects.stamp(PARENT, time.time())}}
+    with traced() as spans:
+        for old, new in ((None, written), (written, written), (written, None)):
+            with tracing.delivery("pods", old, new):
+                pass
+    assert [(span.name, span.parent) for span in spans] == [("watch pods", SPAN)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("listens", [False, True])
+def test_an_absent_or_silent_collector_costs_one_line(listens: bool) -> None:
+    with socket.socket() as collector:
+        collector.bind(("127.0.0.1", 0))
+        if listens:
+            collector.listen()
+        program = f"""
+from componentbase import log, tracing
+log.setup("daemon")
+tracing.setup("daemon", tracing.Config("127.0.0.1:{collector.getsockname()[1]}"))
+for _ in range(10_000):
+    with tracing.begin("work"):
+        pass
+tracing.shut_down()
+"""
+        done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    [line] = done.stderr.splitlines()
+    assert "Failed to export traces" in line
+
+
+def test_the_file_of_the_flag(tmp_path: Path) -> None:
+    file = tmp_path / "tracing.yaml"
+    head = "\ufeffapiVersion: apiserver.config.k8s.io/v1beta1\r\nkind: TracingConfiguration\r\n"
+    file.write_text(head + "samplingRatePerMillion: 100\r\n")
+    assert tracingflags.read(file) == tracing.Config("localhost:4317", 100)
+    file.write_text("kind: Pod")
+    with pytest.raises(ValueError, match="expected a TracingConfiguration"):
+        tracingflags.read(file)
