@@ -112,7 +112,8 @@ def execute(unit: Unit) -> NoReturn:
     environment = {**os.environ, **unit.environment}
     if unit.program is None:
         name = systemd.REAL_NAMES.get(unit.name, unit.name)
-        argv = [sys.executable, "-m", proctitle.__name__, name, str(unit.package), *unit.argv]
+        # With -P, our sources come first in the search path, and not the working directory.
+        argv = [sys.executable, "-P", "-m", proctitle.__name__, name, str(unit.package), *unit.argv]
     else:
         argv = [unit.program, *unit.argv]
     if unit.program is None or unit.wrap:

@@ -53,7 +53,7 @@ def _script(name: str, text: str) -> None:
 
 
 def _module(name: str, module: str, *words: str) -> None:
-    _script(name, f'#!/bin/sh\nexec {shlex.join([sys.executable, "-m", module, *words])} "$@"\n')
+    _script(name, f'#!/bin/sh\nexec {shlex.join([sys.executable, "-P", "-m", module, *words])} "$@"\n')
 
 
 def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> None:
