@@ -7,7 +7,7 @@ import logging
 import os
 import socket
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -21,13 +21,14 @@ from componentbase.flags import Flags
 from componentbase.tasks import Background, run
 from componentbase.version import VERSION_LINE
 from kubeclient.rest import RestClient
-from kubelet.agent import Kubelet, Settings
+from kubelet.agent import Kubelet
 from kubelet.base import defaults
 from kubelet.base.supervisor import supervise
 from kubelet.config import flags
 from kubelet.config.certificates import CertificateStore
 from kubelet.config.credentials import Credentials
 from kubelet.config.file import ConfigurationError
+from kubelet.config.settings import Settings
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import Runtime
 from kubelet.embedded.endpoint import NAME as EMBEDDED
@@ -202,17 +203,13 @@ def report_missing_isolation(settings: Settings, kubelet: Kubelet) -> None:
     """
     for message in settings.not_isolated:
         log.warning("not isolated: %s", message)
-        kubelet.record_event("Warning", "NotIsolated", message)
+        kubelet.record_node_event("Warning", "NotIsolated", message)
 
 
 async def serve_pod_resources(kubelet: Kubelet) -> None:
     """Serve the PodResources API until cancelled."""
     workers = kubelet.workers
-
-    def known() -> list[Mapping[str, Any]]:
-        return [pod for uid in workers.uids() if (pod := workers.pod(uid)) is not None]
-
-    api = PodResources(workers.pods, known, kubelet.clock)
+    api = PodResources(workers.active_pods, workers.known_pods, kubelet.clock)
     await supervise("pod resources", lambda: podresources.serve(api, kubelet.settings.root), kubelet.clock)
 
 
@@ -233,7 +230,7 @@ async def serve(settings: Settings, kubeconfig: str) -> None:
             Background("kubelet") as tasks,
         ):
             kubelet = Kubelet(settings, client, runtime, RealClock(), tasks, event_client)
-            kubelet.record_event("Normal", "Starting", "Starting kubelet.")
+            kubelet.record_node_event("Normal", "Starting", "Starting kubelet.")
             report_missing_isolation(settings, kubelet)
             sdnotify.ready()
             async with asyncio.TaskGroup() as group:

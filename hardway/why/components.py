@@ -73,7 +73,7 @@ INGRESS_START = Component("addon-manager", "controllers/ingress/activator.py")
 PROXY = Component("kube-proxy", "kubeproxy/compiler.py")
 NETWORK_POLICY = Component("kube-proxy", "kubeproxy/policy.py")
 
-POD_WORKER = Component(KUBELET, "kubelet/sync/workers.py")
+POD_WORKER = Component(KUBELET, "kubelet/sync/podsync.py")
 POD_STATUS = Component(KUBELET, "kubelet/pods/status.py")
 STARTING = Component(KUBELET, "kubelet/sync/executor.py")
 RESTARTS = Component(KUBELET, "kubelet/pods/plan.py")

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from apimachinery.qos import BURSTABLE, qos_class
 from kubelet.pods import resources
 
 TIERS = ("", "burstable", "besteffort")
@@ -66,11 +67,7 @@ def widest(one: Limits, other: Limits) -> Limits:
 
 def of_tiers(pods: Iterable[Mapping[str, Any]], allocatable: Mapping[str, str]) -> dict[str, Limits]:
     """The limits of the QoS classes. Burstable gets the sum of its CPU requests, besteffort the minimum."""
-    burstable = sum(
-        resources.pod_request(pod["spec"], "cpu")
-        for pod in pods
-        if resources.qos_class(pod["spec"]) == resources.BURSTABLE
-    )
+    burstable = sum(resources.pod_request(pod["spec"], "cpu") for pod in pods if qos_class(pod) == BURSTABLE)
     everything = Limits(
         shares=resources.cpu_shares(resources.milli(allocatable["cpu"])),
         memory=resources.whole(allocatable["memory"]),

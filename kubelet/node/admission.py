@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from apimachinery.nodeaffinity import pod_matches_node
+from apimachinery.objects import ObjectT
+from apimachinery.qos import BEST_EFFORT, BURSTABLE, GUARANTEED, qos_class
 from apimachinery.tolerations import untolerated
 from kubelet.node.eviction import critical
 from kubelet.node.status import extended
-from kubelet.pods.affinity import selects
 from kubelet.pods.hostports import conflict
-from kubelet.pods.resources import BEST_EFFORT, BURSTABLE, GUARANTEED, insufficient, pod_request, qos_class
+from kubelet.pods.lifecycle import Refusal
+from kubelet.pods.resources import insufficient, pod_request
 from kubelet.pods.static import is_static
 
 Object = Mapping[str, Any]
-Refusal = tuple[str, str]
 
 
 def capacity(node: Object, own: Mapping[str, str]) -> dict[str, str]:
@@ -25,9 +27,9 @@ def capacity(node: Object, own: Mapping[str, str]) -> dict[str, str]:
 def misfit(pod: Object, others: Sequence[Object], node: Object, own: Mapping[str, str]) -> Refusal | None:
     """The reason and message if the pod cannot run beside the others. `node` is empty until it is known."""
     if missing := insufficient(pod, others, capacity(node, own)):
-        return f"OutOf{missing.name}", f"Node didn't have enough resource: {missing}"
+        return Refusal(f"OutOf{missing.name}", f"Node didn't have enough resource: {missing}")
     metadata, spec = node.get("metadata") or {}, pod["spec"]
-    if metadata.get("labels") and not selects(spec, metadata["name"], metadata["labels"]):
+    if metadata.get("labels") and not pod_matches_node(spec, metadata["labels"], metadata["name"]):
         return _failed("NodeAffinity", "didn't match Pod's node affinity/selector")
     if conflict(pod, others) is not None:
         return _failed("NodePorts", "didn't have free ports for the requested pod ports")
@@ -38,10 +40,10 @@ def misfit(pod: Object, others: Sequence[Object], node: Object, own: Mapping[str
 
 
 def _failed(predicate: str, text: str) -> Refusal:
-    return predicate, f"Predicate {predicate} failed: node(s) {text}"
+    return Refusal(predicate, f"Predicate {predicate} failed: node(s) {text}")
 
 
-def victims(pod: Object, others: Sequence[Object], allocatable: Mapping[str, str]) -> list[Object]:
+def victims(pod: Object, others: Sequence[ObjectT], allocatable: Mapping[str, str]) -> list[ObjectT]:
     """The pods that must go for a critical pod; none if it fits, or if it would not fit without them.
 
     Pods of a better QoS class are spared first, and within a class the larger ones.
@@ -52,7 +54,7 @@ def victims(pod: Object, others: Sequence[Object], allocatable: Mapping[str, str
     spared = [each for each in others if critical(each) and _priority(each) >= _priority(pod)]
     if insufficient(pod, spared, allocatable):
         return []
-    chosen: list[Object] = []
+    chosen: list[ObjectT] = []
     for each in sorted(weaker, key=_worth, reverse=True):
         (chosen if insufficient(pod, [*spared, each], allocatable) else spared).append(each)
     return chosen
@@ -64,5 +66,5 @@ def _priority(pod: Object) -> int:
 
 def _worth(pod: Object) -> tuple[int, int, int]:
     spec = pod["spec"]
-    rank = (BEST_EFFORT, BURSTABLE, GUARANTEED).index(qos_class(spec))
+    rank = (BEST_EFFORT, BURSTABLE, GUARANTEED).index(qos_class(pod))
     return rank, pod_request(spec, "memory"), pod_request(spec, "cpu")

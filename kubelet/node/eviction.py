@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import quantity
+from apimachinery.qos import BEST_EFFORT, qos_class
 from apimachinery.tolerations import tolerates
 from kubelet.config.thresholds import DISK, MEMORY, SIGNALS, amount
 from kubelet.node.machine import Free, Machine
@@ -21,7 +22,6 @@ from kubelet.pods.resources import (
     every_container,
     pod_request,
     pod_storage_limit,
-    qos_class,
     storage_limit,
     whole,
 )
@@ -176,7 +176,7 @@ def admits(pod: Pod, pressures: frozenset[str]) -> bool:
         return True
     taint = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
     willing = any(tolerates(each, taint) for each in pod["spec"].get("tolerations") or ())
-    return pressures == {MEMORY} and (willing or qos_class(pod["spec"]) != "BestEffort")
+    return pressures == {MEMORY} and (willing or qos_class(pod) != BEST_EFFORT)
 
 
 def storage_excess(pod: Pod, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:

@@ -10,7 +10,7 @@ import asyncio
 import logging
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -51,9 +51,9 @@ RecordEvent = Callable[[str, str], None]
 
 
 class Pods(Protocol):
-    def pods(self) -> list[Pod]: ...
+    def active_pods(self) -> Sequence[Pod]: ...
 
-    def evict(self, pod: Pod, message: str, grace: float, *, over_limit: bool = ...) -> None: ...
+    def evict_pod(self, pod: Pod, message: str, grace: float, *, over_limit: bool = ...) -> None: ...
 
 
 class EvictionManager:
@@ -97,7 +97,7 @@ class EvictionManager:
             await self._collect_images(left, found)
         except RuntimeFailure as error:  # evicting pods can still free space
             log.warning("images not collected: %s", error)
-        pods = self._pods.pods()
+        pods = self._pods.active_pods()
         stats = await self._stats() if found or any(map(_limited, pods)) else {}
         over = [pod for pod in pods if await self._exceeds(pod, stats)]
         if found and settled and not over:
@@ -126,7 +126,7 @@ class EvictionManager:
         images = await self._runtime.list_images()
         used = {c.image_ref for uid in self._cache.uids() for c in self._cache.view(uid).containers}
         used |= {c.image for uid in self._cache.uids() for c in self._cache.view(uid).containers}
-        used |= volume_images(self._pods.pods())
+        used |= volume_images(self._pods.active_pods())
         now = self._clock.monotonic()
         self._images.observe(images, used, now)
         wanted = excess(left.image_capacity, left.image_disk, self._policy)
@@ -163,7 +163,7 @@ class EvictionManager:
         volumes = await asyncio.to_thread(empty_dirs, self._root / "pods" / uid, pod)
         message = storage_excess(pod, volumes, await self._written(uid, stats.get(uid, [])))
         if message:
-            self._pods.evict(pod, message, MINIMUM_GRACE, over_limit=True)
+            self._pods.evict_pod(pod, message, MINIMUM_GRACE, over_limit=True)
         return bool(message)
 
     async def _written(self, uid: str, stats: Iterable[pb.ContainerStats]) -> dict[str, int]:
@@ -181,7 +181,7 @@ class EvictionManager:
     async def _relieve(
         self,
         threshold: Crossed,
-        pods: list[Pod],
+        pods: Sequence[Pod],
         stats: Mapping[str, list[pb.ContainerStats]],
         left: Free,
     ) -> None:
@@ -194,7 +194,7 @@ class EvictionManager:
         )
         self._record_event("EvictionThresholdMet", f"Attempting to reclaim {threshold.resource}")
         for pod in rank(pods, usage, threshold.resource)[:1]:
-            self._pods.evict(pod, eviction_message(threshold, pod, usage[pod["metadata"]["uid"]]), 0.0)
+            self._pods.evict_pod(pod, eviction_message(threshold, pod, usage[pod["metadata"]["uid"]]), 0.0)
             self._terminating.add(pod["metadata"]["uid"])
 
     async def _disk_usage(

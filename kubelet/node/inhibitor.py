@@ -17,7 +17,8 @@ from typing import Protocol
 
 from componentbase.clock import Clock
 from kubelet.config.graceperiods import GracePeriod
-from kubelet.node.shutdown import MESSAGE, REASON, Pod, Step, compute_steps
+from kubelet.node.shutdown import MESSAGE, Pod, Step, compute_steps
+from kubelet.pods.lifecycle import NODE_SHUTDOWN
 
 log = logging.getLogger(__name__)
 
@@ -27,9 +28,9 @@ INTERVAL = 0.5  # seconds between two checks
 
 
 class Pods(Protocol):
-    def pods(self) -> list[Pod]: ...
+    def active_pods(self) -> Sequence[Pod]: ...
 
-    def evict(self, pod: Pod, message: str, grace: float, reason: str) -> None: ...
+    def evict_pod(self, pod: Pod, message: str, grace: float, reason: str) -> None: ...
 
 
 class ShutdownManager:
@@ -62,10 +63,10 @@ class ShutdownManager:
         while self._periods:
             with self._inhibitor():
                 await self._until(lambda: self._scheduled.exists())
-                log.warning("the machine is shutting down", extra={"pods": len(self._pods.pods())})
+                log.warning("the machine is shutting down", extra={"pods": len(self._pods.active_pods())})
                 self.shutting_down = True
                 await self._publish()
-                for step in compute_steps(self._pods.pods(), self._periods):
+                for step in compute_steps(self._pods.active_pods(), self._periods):
                     await self._take(step)
                 log.info("pods have terminated: the shutdown may continue")
             await self._until(lambda: not self._scheduled.exists())
@@ -90,7 +91,7 @@ class ShutdownManager:
     async def _take(self, step: Step) -> None:
         deadline = self._clock.monotonic() + step.seconds
         for pod in step.pods:
-            self._pods.evict(pod, MESSAGE, step.seconds, REASON)
+            self._pods.evict_pod(pod, MESSAGE, step.seconds, NODE_SHUTDOWN)
         uids = {pod["metadata"]["uid"] for pod in step.pods}
         while any(self._alive(uid) for uid in uids) and self._clock.monotonic() < deadline:
             await self._clock.sleep(INTERVAL / 5)

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from kubelet.config.graceperiods import GracePeriod
+from kubelet.pods.lifecycle import Refusal
 
-REASON = "Terminated"
 MESSAGE = "Pod was terminated in response to imminent node shutdown."
-REFUSED = "NodeShutdown", "Pod was rejected as the node is shutting down."
+REFUSED = Refusal("NodeShutdown", "Pod was rejected as the node is shutting down.")
 NOT_READY = "node is shutting down"
 
 Pod = Mapping[str, Any]

@@ -8,6 +8,7 @@ from typing import Any
 
 import orjson
 
+from apimachinery.qos import qos_class
 from componentbase import wellknown
 from kubelet.base import defaults
 from kubelet.cri.pb import api_pb2 as pb
@@ -188,9 +189,7 @@ def sandbox_config(
         labels={**(metadata.get("labels") or {}), **labels_of(pod)},
         annotations=annotations,
         linux=pb.LinuxPodSandboxConfig(
-            cgroup_parent=resources.cgroup_parent(
-                node.cgroup_root, metadata["uid"], resources.qos_class(spec)
-            ),
+            cgroup_parent=resources.cgroup_parent(node.cgroup_root, metadata["uid"], qos_class(pod)),
             security_context=sandbox_security(spec, users, privileged=privileged),
             sysctls={sysctl["name"]: sysctl.get("value", "") for sysctl in sysctls},
         ),
@@ -217,7 +216,7 @@ def _annotations(
 ) -> dict[str, str]:
     """The annotations from which a restarted kubelet learns about a running container."""
     annotations = {
-        observed.HASH: observed.fingerprint(container),
+        observed.HASH: observed.hash_container(container),
         observed.RESTART_COUNT: str(attempt),
         observed.MESSAGE_PATH: container.get("terminationMessagePath", MESSAGE_PATH),
         observed.MESSAGE_POLICY: container.get("terminationMessagePolicy", "File"),
@@ -265,7 +264,7 @@ def container_config(
         stdin_once=bool(container.get("stdinOnce")),
         tty=bool(container.get("tty")),
         linux=pb.LinuxContainerConfig(
-            resources=resources.linux_resources(pod["spec"], container, node.rules),
+            resources=resources.linux_resources(pod, container, node.rules),
             security_context=security_context(
                 pod, container, image, target, users=users, seccomp_default=node.seccomp_default
             ),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from kubelet.pods.restarts import restartable
+from apimachinery.podresources import is_sidecar
 
 ANY = ("", "0.0.0.0", "::")
 
@@ -28,7 +28,7 @@ class HostPort(NamedTuple):
 
 def taken(spec: Mapping[str, Any]) -> Iterator[HostPort]:
     """The host ports of the pod's containers and sidecars."""
-    sidecars = [each for each in spec.get("initContainers", []) if restartable(each)]
+    sidecars = [each for each in spec.get("initContainers", []) if is_sidecar(each)]
     for container in (*sidecars, *spec.get("containers", [])):
         for port in container.get("ports") or []:
             if number := int(port.get("hostPort") or 0):

@@ -1,24 +1,36 @@
-"""The state of a pod in the runtime, and the labels and annotations that the kubelet stores there.
+"""What the runtime has of a pod: its *view*. Pure.
 
-Everything that the kubelet must remember about a running pod is stored on its sandbox and containers, under
-the names that Kubernetes uses. So a restarted kubelet finds its pods and needs no files of its own for this.
+The runtime knows only sandboxes and containers. The kubelet labels each with its pod's uid, and stores in
+annotations what it must remember, such as the restart count. So the runtime is the kubelet's database: a
+restarted kubelet lists it, and finds its pods again. The keys are Kubernetes' own, so crictl reads them too.
+
+A view has the past as well. A restart creates a new container, and the old one stays for a while:
+
+    containers: web (attempt 2, running), web (attempt 1, exited), setup (attempt 0, exited)
+
+Invariant: a view never changes. A newer one replaces it, so a plan can rely on the view that it was given.
+
+Upstream: `PodStatus` in container/runtime.go, and kuberuntime/labels.go.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
-from typing import Any
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
 import orjson
 
+from apimachinery.objects import AnyObject
 from kubelet.cri.pb import api_pb2 as pb
 
+# Labels
 POD_UID = "io.kubernetes.pod.uid"
 POD_NAME = "io.kubernetes.pod.name"
 POD_NAMESPACE = "io.kubernetes.pod.namespace"
 CONTAINER_NAME = "io.kubernetes.container.name"
+
+# Annotations of a container. They have the values of its creation.
 HASH = "io.kubernetes.container.hash"
 RESTART_COUNT = "io.kubernetes.container.restartCount"
 MESSAGE_PATH = "io.kubernetes.container.terminationMessagePath"
@@ -26,10 +38,14 @@ MESSAGE_POLICY = "io.kubernetes.container.terminationMessagePolicy"
 POD_GRACE = "io.kubernetes.pod.terminationGracePeriod"
 PRE_STOP = "io.kubernetes.container.preStopHandler"
 RESOURCES = "io.kubernetes.container.resources"
-POD_LIMITS = "hardway.dev/pod-limits"  # the pod-level limits when the container was created
+POD_LIMITS = "hardway.dev/pod-limits"
 ROUND = "hardway.dev/round"  # how often the pod had restarted all its containers before this one
 
-CREATED, RUNNING, EXITED, UNKNOWN = "created", "running", "exited", "unknown"
+# A container passes through the first three states once.
+CREATED = "created"  # it has no process yet
+RUNNING = "running"
+EXITED = "exited"
+UNKNOWN = "unknown"  # the runtime has lost track of its process
 _STATES = {
     pb.CONTAINER_CREATED: CREATED,
     pb.CONTAINER_RUNNING: RUNNING,
@@ -70,7 +86,7 @@ class ContainerView:
     user: User | None = None
     """None if the runtime does not report it, like containerd before 2.0."""
     unhealthy: bool = False
-    """True if a probe had it killed. This and `outdated` are set by `restarts.marked`."""
+    """True if a probe had it killed. This and `outdated` are set by `restarts.mark_for_restart`."""
     outdated: bool = False
     """True if the pod has begun to restart all its containers since this one was created."""
 
@@ -82,7 +98,7 @@ class ContainerView:
 
 @dataclass(frozen=True, slots=True)
 class SandboxView:
-    """A sandbox's state in the runtime."""
+    """The namespaces that a pod's containers share. One that has stopped never becomes ready again."""
 
     id: str
     attempt: int
@@ -101,43 +117,55 @@ class PodView:
     sandboxes: tuple[SandboxView, ...] = ()
     containers: tuple[ContainerView, ...] = ()
     round: int = 0
-    """The number of restarts of all its containers. Set by `restarts.marked`."""
+    """The number of restarts of all its containers. Set by `restarts.mark_for_restart`."""
 
     def latest(self, name: str) -> ContainerView | None:
         """The newest container of that name, in any state."""
         return next((container for container in self.containers if container.name == name), None)
 
     def previous(self, name: str) -> ContainerView | None:
-        """The second newest container of that name."""
-        found = [container for container in self.containers if container.name == name]
-        return found[1] if len(found) > 1 else None
+        """The container that the newest one of that name has replaced."""
+        with_name = [container for container in self.containers if container.name == name]
+        return with_name[1] if len(with_name) > 1 else None
+
+    def latest_exited(self, name: str) -> ContainerView | None:
+        for container in self.containers:
+            if container.name == name and container.state == EXITED:
+                return container
+        return None
 
     @property
     def sandbox(self) -> SandboxView | None:
-        """The newest sandbox that is ready, if any."""
+        """The sandbox in which containers can start: the newest that is ready."""
         return next((sandbox for sandbox in self.sandboxes if sandbox.ready), None)
 
     @property
     def alive(self) -> bool:
-        return any(c.alive for c in self.containers) or any(s.ready for s in self.sandboxes)
+        """True if anything is left to stop. A sandbox alone counts, because it holds an address."""
+        return self.sandbox is not None or any(container.alive for container in self.containers)
 
     @property
     def empty(self) -> bool:
+        """True if nothing is left to remove, or nothing has been created yet."""
         return not self.sandboxes and not self.containers
 
 
-def fingerprint(container: Mapping[str, Any]) -> str:
-    """A hash of the container's spec. If it changes, the container is replaced.
+def hash_container(container: AnyObject) -> str:
+    """A hash of a container's spec. A running container with another hash is replaced.
 
-    It covers only name and image, as in Kubernetes since 1.31: of a running container, only the image can be
-    changed in this way.
+    It covers only name and image. Otherwise a resize, or a new default in the API, would restart containers.
     """
-    what = orjson.dumps([container["name"], container.get("image", "")])
-    return hashlib.blake2b(what, digest_size=4).hexdigest()
+    covered = orjson.dumps([container["name"], container.get("image", "")])
+    return hashlib.blake2b(covered, digest_size=4).hexdigest()
+
+
+def _epoch_seconds(nanoseconds: int) -> float:
+    # Runtimes send Go's zero time, a negative number, for what has not happened.
+    return max(0, nanoseconds) / 1e9
 
 
 def container_view(sandbox_id: str, status: pb.ContainerStatus) -> ContainerView:
-    """Convert a CRI container status."""
+    """Convert the response of the call ContainerStatus, which does not name the sandbox."""
     annotations = dict(status.annotations)
     return ContainerView(
         id=status.id,
@@ -146,9 +174,9 @@ def container_view(sandbox_id: str, status: pb.ContainerStatus) -> ContainerView
         attempt=int(annotations.get(RESTART_COUNT, status.metadata.attempt)),
         state=_STATES[status.state],
         hash=annotations.get(HASH, ""),
-        created_at=status.created_at / 1e9,
-        started_at=max(0, status.started_at) / 1e9,
-        finished_at=max(0, status.finished_at) / 1e9,
+        created_at=_epoch_seconds(status.created_at),
+        started_at=_epoch_seconds(status.started_at),
+        finished_at=_epoch_seconds(status.finished_at),
         exit_code=status.exit_code,
         reason=status.reason,
         message=status.message,
@@ -168,29 +196,23 @@ def _reported_user(status: pb.ContainerStatus) -> User | None:
 
 
 def sandbox_view(status: pb.PodSandboxStatus) -> SandboxView:
-    """Convert a CRI sandbox status."""
+    """Convert the response of the call PodSandboxStatus. A sandbox on the host network has no address."""
     ips = [status.network.ip, *(extra.ip for extra in status.network.additional_ips)]
     return SandboxView(
         id=status.id,
         attempt=status.metadata.attempt,
         ready=status.state == pb.SANDBOX_READY,
-        created_at=status.created_at / 1e9,
+        created_at=_epoch_seconds(status.created_at),
         ips=tuple(ip for ip in ips if ip),
     )
 
 
-def assemble(uid: str, name: str, namespace: str, parts: Iterable[SandboxView | ContainerView]) -> PodView:
-    """Combine the sandboxes and containers of a pod, newest first."""
-    held = list(parts)
-    sandboxes = sorted(
-        (p for p in held if isinstance(p, SandboxView)), key=lambda s: (-s.attempt, -s.created_at)
-    )
-    containers = sorted(
-        (p for p in held if isinstance(p, ContainerView)), key=lambda c: (-c.created_at, -c.attempt)
-    )
+def assemble_view(
+    uid: str, name: str, namespace: str, parts: Sequence[SandboxView | ContainerView]
+) -> PodView:
+    """Make a pod's view from its sandboxes and containers, which the runtime lists in no order."""
+    sandboxes = [part for part in parts if isinstance(part, SandboxView)]
+    sandboxes.sort(key=lambda sandbox: (sandbox.attempt, sandbox.created_at), reverse=True)
+    containers = [part for part in parts if isinstance(part, ContainerView)]
+    containers.sort(key=lambda container: (container.created_at, container.attempt), reverse=True)
     return PodView(uid, name, namespace, tuple(sandboxes), tuple(containers))
-
-
-def with_message(view: ContainerView, message: str) -> ContainerView:
-    """The container with its termination message."""
-    return replace(view, message=message)

@@ -1,31 +1,53 @@
-"""The next steps for a pod, from its spec and its state in the runtime. Pure.
+"""Decides what to start and kill next, from a pod's spec and its state in the runtime. Pure.
 
-The rules are those of `computePodActions` in Kubernetes:
-- Without a ready sandbox, a new one is created and everything starts again.
-- Init containers run one after another, each until it succeeds. A sidecar (restartable init container,
-  KEP-753) must have started before the next one begins.
-- Then all containers run at once. They are restarted by the restart policy, after their back-off.
-- If a rule restarts all containers, they are killed at once, and the init containers begin again.
+A *sandbox* holds what the containers of a pod share, above all the network. The rules are:
 
-Each plan is executed at most once. Then a new one is computed from the new state, so every step may fail.
+1. Without a ready sandbox, a new one is created, and the pod begins again with its first init container.
+2. Init containers run one after another, each until it succeeds. A *sidecar* is an init container that keeps
+   running (KEP-753). The next one waits only until it has started.
+3. Then all regular containers run at once. The restart policy says whether one that exits runs again.
+4. A container that keeps crashing waits for its back-off first.
+5. When no regular container will run again, the sidecars and the sandbox are stopped.
+
+A plan holds only what can be done now. A pod with one init container needs two:
+
+    the runtime has                          plan
+    nothing                                  create the sandbox, start `init`
+    sandbox, `init` running                  (empty)
+    sandbox, `init` exited with 0            start `app`
+
+Invariant: a plan depends on no earlier plan. So any action may fail, and the kubelet may be killed between
+any two: the next plan starts from what is really there.
+
+Upstream: `computePodActions` in kuberuntime/kuberuntime_manager.go.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
 
-from kubelet.pods.observed import CREATED, EXITED, RUNNING, UNKNOWN, ContainerView, PodView, fingerprint
-from kubelet.pods.restarts import RESTART_ALL, init_policy, restartable, restarts
-from kubelet.pods.spec import Container
+from apimachinery.api import Container, Pod, PodSpec
+from apimachinery.podresources import is_sidecar
+from kubelet.pods.observed import CREATED, EXITED, RUNNING, UNKNOWN, ContainerView, PodView, hash_container
+from kubelet.pods.restarts import RESTART_ALL, init_policy, should_restart
 
-FORGIVEN_AFTER = 600.0  # after running this many seconds a container's crashes are forgotten
+BACKOFF_RESET_AFTER = 600.0  # seconds that a container must run for its earlier crashes to be forgotten
+
+
+class KillReason(StrEnum):
+    """Why a container is killed. The grace period depends on it."""
+
+    REPLACED = "Replaced"
+    LIVENESS_PROBE = "LivenessProbe"
+    STARTUP_PROBE = "StartupProbe"
+    RESTART_ALL_CONTAINERS = RESTART_ALL
 
 
 @dataclass(frozen=True, slots=True)
 class StartContainer:
-    """Create and start this container. `attempt` is 0 for the first start."""
+    """Create and start a container of this name. `attempt` becomes its restart count."""
 
     name: str
     attempt: int
@@ -39,253 +61,290 @@ class KillContainer:
     id: str
     name: str
     message: str
-    reason: str = ""
-    """The probe that failed, or RestartAllContainers."""
+    reason: KillReason = KillReason.REPLACED
 
 
 @dataclass(frozen=True, slots=True)
 class PodActions:
-    """The steps, in this order: kill the pod or containers, create the sandbox, start containers."""
+    """A plan. It is executed in this order: `kill_pod`, `kill`, `create_sandbox`, `start`."""
 
     kill_pod: bool = False
+    """Stop all containers and sandboxes."""
     create_sandbox: bool = False
     attempt: int = 0
+    """The number of the new sandbox. The runtime makes its name unique with it."""
     kill: tuple[KillContainer, ...] = ()
     start: tuple[StartContainer, ...] = ()
     waiting: Mapping[str, float] = field(default_factory=dict)
-    """Containers that wait for their back-off: name -> start time (epoch seconds)."""
+    """The containers in back-off, each with the time at which it may start (epoch seconds)."""
 
     @property
-    def nothing(self) -> bool:
+    def is_empty(self) -> bool:
+        """True if nothing can be done now."""
         return not (self.kill_pod or self.create_sandbox or self.kill or self.start)
 
 
 @dataclass(frozen=True, slots=True)
-class Backoff:
-    """The seconds between the exit of a crashed container and its restart."""
+class CrashBackoff:
+    """The time between the next exit of a container and its restart."""
 
     seconds: float
-    made_from: str = ""
-    """The image and resources that crashed. With others, the container starts at once."""
+    inputs: str = ""
+    """The image and resources with which it crashed. The worker drops the back-off when they change."""
 
 
 @dataclass(frozen=True, slots=True)
-class Probed:
-    """The latest probe results of one container. None means that there is no result or no such probe."""
+class ProbeResults:
+    """The verdicts of one container's probes. None means that there is no such probe, or no verdict yet."""
 
     startup: bool | None = None
     live: bool | None = None
 
 
-def _has_own_policy(container: Container) -> bool:
-    return bool(container.get("restartPolicy") or container.get("restartPolicyRules"))
-
-
 def compute_pod_actions(
-    pod: Mapping[str, Any],
+    pod: Pod,
     view: PodView,
     *,
     now: float,
-    backoffs: Mapping[str, Backoff],
-    probed: Mapping[str, Probed],
+    backoffs: Mapping[str, CrashBackoff],
+    probed: Mapping[str, ProbeResults],
 ) -> PodActions:
-    """Compute the next steps for a pod that should be running. `probed` is by container id."""
-    spec = pod["spec"]
-    policy = spec.get("restartPolicy", "Always")
-    if view.sandbox is None:
-        return _new_sandbox(spec, view, policy, now, backoffs)
-    if sum(1 for sandbox in view.sandboxes if sandbox.ready) > 1:
-        return PodActions(kill_pod=True, create_sandbox=True, attempt=_next_attempt(view))
-    if outdated := [each for each in view.containers if each.outdated and each.alive]:
-        text = "Container {} is stopped, because all containers restart"
-        return PodActions(
-            kill=tuple(KillContainer(c.id, c.name, text.format(c.name), RESTART_ALL) for c in outdated)
-        )
-    if _finished(spec, view, policy):
+    """The plan for a pod that should run. `backoffs` is by container name, and `probed` by container id."""
+    planner = _Planner(pod["spec"], view, now, backoffs, probed)
+    ready_sandboxes = [sandbox for sandbox in view.sandboxes if sandbox.ready]
+    if not ready_sandboxes:
+        return planner.plan_new_sandbox()
+    if len(ready_sandboxes) > 1:
+        # A call that timed out has succeeded after all. A pod must not have two addresses.
+        return PodActions(kill_pod=True, create_sandbox=True, attempt=_next_sandbox_attempt(view))
+    if outdated := [container for container in view.containers if container.outdated and container.alive]:
+        return _plan_restart_of_all(outdated)
+    if planner.pod_has_finished():
         return PodActions(kill_pod=True)
-    planner = _Planner(spec, view, policy, now, backoffs, probed)
-    planner.plan()
-    planner.debug()
-    return PodActions(kill=tuple(planner.kill), start=tuple(planner.start), waiting=planner.waiting)
+    return planner.plan_containers()
 
 
-def _next_attempt(view: PodView) -> int:
-    return view.sandboxes[0].attempt + 1 if view.sandboxes else 0
+def resets_backoff(exited: ContainerView) -> bool:
+    """True if a container ran for so long that its exit is not part of a crash loop."""
+    if not exited.started_at:
+        return False
+    return exited.finished_at - exited.started_at >= BACKOFF_RESET_AFTER
 
 
-def _new_sandbox(
-    spec: Mapping[str, Any], view: PodView, policy: str, now: float, backoffs: Mapping[str, Backoff]
-) -> PodActions:
-    """The steps for a pod without a ready sandbox.
-
-    A new sandbox is created, except if all containers have exited and none may be restarted.
-    """
-    containers = spec.get("containers", [])
-    once = policy == "Never" and not any(map(_has_own_policy, containers)) and not view.round
-    if view.sandboxes and once and view.containers:
-        return PodActions(kill_pod=view.alive)
-    wanted = [container for container in containers if not _is_done(container, policy, view)]
-    if not wanted:
-        return PodActions(kill_pod=view.alive)
-    attempt = _next_attempt(view)
-    inits = spec.get("initContainers", [])
-    candidates = inits[:1] if inits else wanted
-    start: list[StartContainer] = []
-    waiting: dict[str, float] = {}
-    for container in candidates:
-        last = view.latest(container["name"])
-        ready_at = _ready_at(container["name"], last, backoffs)
-        if ready_at > now:
-            waiting[container["name"]] = ready_at
-        else:
-            start.append(StartContainer(container["name"], last.attempt + 1 if last else 0, bool(inits)))
-    return PodActions(view.alive, True, attempt, start=tuple(start), waiting=waiting)
+def _next_sandbox_attempt(view: PodView) -> int:
+    if not view.sandboxes:
+        return 0
+    return view.sandboxes[0].attempt + 1
 
 
-def forgiven(exited: ContainerView) -> bool:
-    """True if a container has run so long that its back-off begins anew."""
-    return bool(exited.started_at) and exited.finished_at - exited.started_at >= FORGIVEN_AFTER
-
-
-def _ready_at(name: str, last: ContainerView | None, backoffs: Mapping[str, Backoff]) -> float:
-    if last is None or last.state != EXITED or name not in backoffs or forgiven(last):
-        return 0.0
-    return (last.finished_at or last.created_at) + backoffs[name].seconds
-
-
-def _finished(spec: Mapping[str, Any], view: PodView, policy: str) -> bool:
-    """True if only the sandbox is left to stop.
-
-    All containers have exited and none is restarted, or an init container has failed for good.
-    """
-    sandbox = view.sandbox
-    assert sandbox is not None
-    for container in spec.get("initContainers", []):
-        last = view.latest(container["name"])
-        if last is None or last.state != EXITED or last.sandbox_id != sandbox.id or restartable(container):
-            continue
-        if last.exit_code != 0 and not restarts(container, init_policy(policy), last):
-            return True
-    return all(_is_done(container, policy, view) for container in spec.get("containers", []))
-
-
-def _is_done(container: Container, policy: str, view: PodView) -> bool:
-    """True if a container has exited for good, in whichever sandbox."""
-    last = view.latest(container["name"])
-    return last is not None and last.state == EXITED and not restarts(container, policy, last)
+def _plan_restart_of_all(outdated: list[ContainerView]) -> PodActions:
+    """Only kill. The init containers must not run again before all old containers have exited."""
+    kills = []
+    for container in outdated:
+        message = f"Container {container.name} is stopped, because all containers restart"
+        kills.append(KillContainer(container.id, container.name, message, KillReason.RESTART_ALL_CONTAINERS))
+    return PodActions(kill=tuple(kills))
 
 
 class _Planner:
-    """Plans the containers of a pod that has a sandbox."""
+    """Makes one plan. Each method `_plan_*` adds actions to it."""
 
     def __init__(
         self,
-        spec: Mapping[str, Any],
+        spec: PodSpec,
         view: PodView,
-        policy: str,
         now: float,
-        backoffs: Mapping[str, Backoff],
-        probed: Mapping[str, Probed],
+        backoffs: Mapping[str, CrashBackoff],
+        probed: Mapping[str, ProbeResults],
     ) -> None:
-        self.spec, self.view, self.policy = spec, view, policy
-        self.now, self.backoffs, self.probed = now, backoffs, probed
-        self.kill: list[KillContainer] = []
-        self.start: list[StartContainer] = []
-        self.waiting: dict[str, float] = {}
+        self._init_containers = spec.get("initContainers", [])
+        self._regular_containers = spec.get("containers", [])
+        self._ephemeral_containers = spec.get("ephemeralContainers") or []
+        self._policy = spec.get("restartPolicy", "Always")
+        self._view = view
+        self._now = now
+        self._backoffs = backoffs
+        self._probed = probed
+        self._kills: list[KillContainer] = []
+        self._starts: list[StartContainer] = []
+        self._waiting: dict[str, float] = {}
 
-    def plan(self) -> None:
-        if self._initialized():
-            for container in self.spec.get("containers", []):
-                if not _is_done(container, self.policy, self.view):
-                    self._keep(container, self.policy)
+    def _collected_actions(self) -> PodActions:
+        return PodActions(kill=tuple(self._kills), start=tuple(self._starts), waiting=self._waiting)
 
-    def debug(self) -> None:
-        """Start new ephemeral containers. They run once and are never restarted."""
-        for container in self.spec.get("ephemeralContainers") or []:
-            if self.view.latest(container["name"]) is None:
-                self.start.append(StartContainer(container["name"], 0))
+    # -- the pod as a whole ----------------------------------------------------------------------------------
 
-    def _current(self, name: str) -> ContainerView | None:
-        """The newest container of that name in the current sandbox and round."""
-        last = self.view.latest(name)
-        sandbox = self.view.sandbox
-        return last if last and sandbox and last.sandbox_id == sandbox.id and not last.outdated else None
+    def plan_new_sandbox(self) -> PodActions:
+        """The plan for a pod that is new, or whose sandbox has died, as it does in a reboot."""
+        # Containers cannot move to another sandbox, so any that still run must stop.
+        kill_pod = self._view.alive
+        unfinished = self._unfinished_containers()
+        if not unfinished or self._has_had_its_only_run():
+            return PodActions(kill_pod=kill_pod)
+        if self._init_containers:
+            # They run again even if they have succeeded: they may have set up the old sandbox's network.
+            self._plan_start(self._init_containers[0]["name"], init=True)
+        else:
+            for container in unfinished:
+                self._plan_start(container["name"], init=False)
+        attempt = _next_sandbox_attempt(self._view)
+        return replace(self._collected_actions(), kill_pod=kill_pod, create_sandbox=True, attempt=attempt)
 
-    def _initialized(self) -> bool:
-        """Advance the init containers by one step. True if all are done."""
-        inits = self.spec.get("initContainers", [])
-        started = any(
-            (current := self._current(container["name"])) is not None and current.state != CREATED
-            for container in self.spec.get("containers", [])
-        )
-        for container in inits:
-            if restartable(container):
-                self._keep(container, "Always", init=True)
-                if not started and not self._sidecar_up(container):
+    def _has_had_its_only_run(self) -> bool:
+        """True if a new sandbox would break the promise of the policy Never: nothing runs twice."""
+        has_restarted_all = self._view.round > 0
+        if self._policy != "Never" or has_restarted_all:
+            return False
+        for container in self._regular_containers:
+            if container.get("restartPolicy") or container.get("restartPolicyRules"):
+                return False
+        return bool(self._view.sandboxes and self._view.containers)
+
+    def pod_has_finished(self) -> bool:
+        """True if no regular container will run any more. Sidecars do not keep a pod alive."""
+        if any(self._init_has_failed_for_good(container) for container in self._init_containers):
+            return True
+        return not self._unfinished_containers()
+
+    def _init_has_failed_for_good(self, container: Container) -> bool:
+        current = self._current_container(container["name"])
+        if is_sidecar(container) or current is None or current.state != EXITED:
+            return False
+        return current.exit_code != 0 and not should_restart(container, init_policy(self._policy), current)
+
+    def _unfinished_containers(self) -> list[Container]:
+        """The regular containers that have not exited for good, in this sandbox or in an earlier one."""
+        unfinished = []
+        for container in self._regular_containers:
+            last = self._view.latest(container["name"])
+            if last is None or last.state != EXITED or should_restart(container, self._policy, last):
+                unfinished.append(container)
+        return unfinished
+
+    # -- the order of containers -----------------------------------------------------------------------------
+
+    def plan_containers(self) -> PodActions:
+        """The plan for a pod that has its sandbox."""
+        is_initialized = self._plan_init_containers()
+        if is_initialized:
+            for container in self._unfinished_containers():
+                self._plan_container(container, self._policy, init=False)
+        self._plan_ephemeral_containers()
+        return self._collected_actions()
+
+    def _plan_init_containers(self) -> bool:
+        """Plan up to the first init container that others must wait for. True if there is none."""
+        if self._a_regular_container_has_started():
+            # That proves the initialization, even if its containers have been removed since.
+            for sidecar in filter(is_sidecar, self._init_containers):
+                self._plan_container(sidecar, "Always", init=True)
+            return True
+        for container in self._init_containers:
+            if is_sidecar(container):
+                self._plan_container(container, "Always", init=True)
+                if not self._sidecar_has_started(container):
                     return False
-            elif not started and not self._init_done(container):
+            elif not self._init_has_succeeded(container):
+                self._plan_container(container, init_policy(self._policy), init=True)
                 return False
         return True
 
-    def _sidecar_up(self, container: Container) -> bool:
-        current = self._current(container["name"])
-        if current is None or current.state != RUNNING:
-            return False
-        return "startupProbe" not in container or self._result(current).startup is True
+    def _plan_ephemeral_containers(self) -> None:
+        """Start each once. They wait for nothing, so `kubectl debug` can examine a stuck init container."""
+        for container in self._ephemeral_containers:
+            if self._view.latest(container["name"]) is None:
+                self._starts.append(StartContainer(container["name"], attempt=0))
 
-    def _init_done(self, container: Container) -> bool:
-        current = self._current(container["name"])
-        if current is not None and current.state == EXITED and current.exit_code == 0:
-            return True
-        self._keep(container, init_policy(self.policy), init=True)
+    def _a_regular_container_has_started(self) -> bool:
+        for container in self._regular_containers:
+            current = self._current_container(container["name"])
+            if current is not None and current.state != CREATED:
+                return True
         return False
 
-    def _result(self, container: ContainerView) -> Probed:
-        return self.probed.get(container.id, Probed())
+    def _sidecar_has_started(self, container: Container) -> bool:
+        current = self._current_container(container["name"])
+        if current is None or current.state != RUNNING:
+            return False
+        return "startupProbe" not in container or self._probe_results(current).startup is True
 
-    def _keep(self, container: Container, policy: str, *, init: bool = False) -> None:
-        """Start, restart or replace one container if necessary."""
-        name, kind = container["name"], "Init container" if init else "Container"
-        current = self._current(name)
+    def _init_has_succeeded(self, container: Container) -> bool:
+        current = self._current_container(container["name"])
+        return current is not None and current.state == EXITED and current.exit_code == 0
+
+    # -- one container ---------------------------------------------------------------------------------------
+
+    def _plan_container(self, container: Container, policy: str, *, init: bool) -> None:
+        """Start, restart or replace a container whose turn has come. A healthy one needs nothing."""
+        name = container["name"]
+        kind = "Init container" if init else "Container"
+        current = self._current_container(name)
         if current is None:
-            self._start(name, init)
+            self._plan_start(name, init=init)
         elif current.state == EXITED:
-            if restarts(container, policy, current):
-                self._start(name, init)
+            if should_restart(container, policy, current):
+                self._plan_start(name, init=init)
         elif current.state == UNKNOWN:
-            text = f'{kind} is in "{UNKNOWN}" state, try killing it before restart'
-            self._replace(current, init, text)
+            # It may still run, and two containers of one name must never run together.
+            message = f'{kind} is in "{UNKNOWN}" state, try killing it before restart'
+            self._plan_replacement(current, message, init=init)
         elif current.state == CREATED:
-            self._replace(current, init, f"{kind} {name} was created but never started")
-        elif current.hash and current.hash != fingerprint(container):
-            will = "" if init else ", will be restarted"
-            self._replace(current, init, f"{kind} {name} definition changed{will}")
-        elif self._result(current).live is False:
-            self._unhealthy(container, current, init, f"{kind} {name} failed liveness probe", "LivenessProbe")
-        elif self._result(current).startup is False:
-            self._unhealthy(container, current, init, f"{kind} {name} failed startup probe", "StartupProbe")
+            # The kubelet was interrupted between the calls that create and start it.
+            self._plan_replacement(current, f"{kind} {name} was created but never started", init=init)
+        elif current.hash and current.hash != hash_container(container):
+            # The user has changed the image. That restarts a container under any policy.
+            suffix = "" if init else ", will be restarted"
+            self._plan_replacement(current, f"{kind} {name} definition changed{suffix}", init=init)
+        elif self._probe_results(current).live is False:
+            message = f"{kind} {name} failed liveness probe"
+            self._plan_kill_for_probe(container, current, KillReason.LIVENESS_PROBE, message, init=init)
+        elif self._probe_results(current).startup is False:
+            message = f"{kind} {name} failed startup probe"
+            self._plan_kill_for_probe(container, current, KillReason.STARTUP_PROBE, message, init=init)
 
-    def _start(self, name: str, init: bool) -> None:
-        last = self.view.latest(name)
-        ready_at = _ready_at(name, last, self.backoffs)
-        if ready_at > self.now:
-            self.waiting[name] = ready_at
+    def _plan_start(self, name: str, *, init: bool) -> None:
+        """Start a container now, or note when its back-off ends."""
+        last = self._view.latest(name)
+        backoff_end = self._backoff_end(last)
+        if backoff_end > self._now:
+            self._waiting[name] = backoff_end
             return
-        self.start.append(StartContainer(name, last.attempt + 1 if last else 0, init))
+        attempt = 0 if last is None else last.attempt + 1
+        self._starts.append(StartContainer(name, attempt, init))
 
-    def _replace(self, current: ContainerView, init: bool, message: str) -> None:
-        self.kill.append(KillContainer(current.id, current.name, message))
-        self.start.append(StartContainer(current.name, current.attempt + 1, init))
+    def _plan_replacement(self, current: ContainerView, message: str, *, init: bool) -> None:
+        """Kill a container and start its successor. It has not crashed, so there is no back-off."""
+        self._kills.append(KillContainer(current.id, current.name, message))
+        self._starts.append(StartContainer(current.name, current.attempt + 1, init))
 
-    def _unhealthy(
-        self, container: Container, current: ContainerView, init: bool, message: str, reason: str
+    def _plan_kill_for_probe(
+        self, container: Container, current: ContainerView, reason: KillReason, message: str, *, init: bool
     ) -> None:
-        """Kill a container whose probe failed, and restart it unless its policy is Never.
+        """Kill a container whose probe has failed, and restart it unless its policy is Never."""
+        policy = container.get("restartPolicy") or self._policy
+        will_restart = policy != "Never"
+        if will_restart and not init:
+            message += ", will be restarted"
+        self._kills.append(KillContainer(current.id, current.name, message, reason))
+        # It has no exit yet, so the back-off counts from that of its predecessor. If the back-off still
+        # lasts, a later plan does the restart.
+        if will_restart and self._backoff_end(self._view.previous(current.name)) <= self._now:
+            self._starts.append(StartContainer(current.name, current.attempt + 1, init))
 
-        The back-off counts from the exit of its predecessor. While it lasts, a later plan does the restart.
-        """
-        again = (container.get("restartPolicy") or self.policy) != "Never"
-        will = ", will be restarted" if again and not init else ""
-        self.kill.append(KillContainer(current.id, current.name, message + will, reason))
-        if again and _ready_at(current.name, self.view.previous(current.name), self.backoffs) <= self.now:
-            self.start.append(StartContainer(current.name, current.attempt + 1, init))
+    def _backoff_end(self, last: ContainerView | None) -> float:
+        """The earliest time for a start after `last`; 0 if nothing delays it."""
+        if last is None or last.state != EXITED or last.name not in self._backoffs or resets_backoff(last):
+            return 0.0
+        exited_at = last.finished_at or last.created_at
+        return exited_at + self._backoffs[last.name].seconds
+
+    def _current_container(self, name: str) -> ContainerView | None:
+        """The newest container of that name, unless the pod has begun again since it was created."""
+        last = self._view.latest(name)
+        sandbox = self._view.sandbox
+        if last is None or sandbox is None or last.sandbox_id != sandbox.id or last.outdated:
+            return None
+        return last
+
+    def _probe_results(self, container: ContainerView) -> ProbeResults:
+        return self._probed.get(container.id, ProbeResults())

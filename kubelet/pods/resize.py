@@ -11,11 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
 import orjson
 
-from apimachinery import quota
+from apimachinery.api import Pod
+from apimachinery.podresources import format_amounts, pod_limits, pod_requests
+from kubelet.pods.lifecycle import Refusal
 from kubelet.pods.observed import POD_LIMITS, RUNNING, ContainerView, PodView
 from kubelet.pods.resources import every_container, milli, of_pod, pod_limit
 from kubelet.pods.spec import Container
@@ -34,6 +36,17 @@ class Resize:
     restart: bool
 
 
+@dataclass(slots=True)
+class ResizeProgress:
+    """How far a pod's resize has come. A newer one can be refused while an older one is in progress."""
+
+    refusal: Refusal | None = None
+    """Why the node has not allocated the wanted size."""
+    in_progress: bool = False
+    """True from the allocation until every container has the new size."""
+    error: str = ""
+
+
 def amounts(resources: Resources) -> dict[tuple[str, str], int]:
     """The resources as numbers that can be compared: (limits or requests, name) -> thousandths.
 
@@ -48,9 +61,9 @@ def amounts(resources: Resources) -> dict[tuple[str, str], int]:
     }
 
 
-def _effective_amounts(own: Resources, pod_limits: Mapping[str, str]) -> dict[tuple[str, str], int]:
+def _effective_amounts(own: Resources, of_the_pod: Mapping[str, str]) -> dict[tuple[str, str], int]:
     """The `amounts` that hold for a container. Where it has no limit of its own, it has that of its pod."""
-    inherited = {("limits", name): milli(value) for name, value in pod_limits.items()}
+    inherited = {("limits", name): milli(value) for name, value in of_the_pod.items()}
     return inherited | {key: amount for key, amount in amounts(own).items() if amount}
 
 
@@ -65,8 +78,8 @@ def _needs_restart(
     # `given.pod` changes only when the whole resize is done. By it alone, a container that has just been
     # restarted would be restarted again.
     annotation = current.annotations.get(POD_LIMITS)
-    pod_limits = orjson.loads(annotation) if annotation else given.pod.get("limits") or {}
-    old = _effective_amounts(given.containers[current.id], pod_limits)
+    inherited = orjson.loads(annotation) if annotation else given.pod.get("limits") or {}
+    old = _effective_amounts(given.containers[current.id], inherited)
     new = _effective_amounts(container.get("resources") or {}, of_pod(spec, "limits"))
     return any(old.get(key) != new.get(key) for key in {*old, *new} if key[1] in fixed)
 
@@ -114,17 +127,22 @@ def same_sizes(one: Mapping[str, Resources], other: Mapping[str, Resources]) -> 
     return one == other or all(amounts(one[name]) == amounts(other.get(name, {})) for name in one)
 
 
-def with_sizes(pod: Mapping[str, Any], by_name: Mapping[str, Resources]) -> dict[str, Any]:
+def with_sizes(pod: Mapping[str, Any], by_name: Mapping[str, Resources]) -> Pod:
     """The pod with these resources. Parts that are not named keep theirs."""
 
     def sized(part: Mapping[str, Any]) -> dict[str, Any]:
-        return {**part, "resources": by_name.get(part.get("name", ""), part.get("resources") or {})}
+        resources = by_name.get(part.get("name", ""), part.get("resources"))
+        if resources:
+            return {**part, "resources": resources}
+        if part.get("resources"):
+            return {field: value for field, value in part.items() if field != "resources"}
+        return dict(part)  # an empty `spec.resources` that was not there would change the QoS class
 
     spec = sized(pod["spec"])
     for kind in ("initContainers", "containers"):
         if kind in spec:
             spec[kind] = [sized(container) for container in spec[kind]]
-    return {**pod, "spec": spec}
+    return cast(Pod, {**pod, "spec": spec})
 
 
 def given_sizes(view: PodView, given: Actuated) -> dict[str, Resources]:
@@ -143,17 +161,15 @@ def pod_totals(pod: Mapping[str, Any], view: PodView, given: Actuated) -> dict[s
         return {}
     actuated = with_sizes(pod, given_sizes(view, given))
     limits = {
-        name: total for name, total in _total(actuated, "limits").items() if _is_limited(actuated, name)
+        name: total
+        for name, total in format_amounts(pod_limits(actuated["spec"])).items()
+        if _is_limited(actuated, name)
     }
-    totals = {"requests": _total(actuated, "requests"), "limits": limits}
+    totals = {"requests": format_amounts(pod_requests(actuated["spec"])), "limits": limits}
     return {
-        "allocatedResources": _total(pod, "requests"),
+        "allocatedResources": format_amounts(pod_requests(pod["spec"])),
         "resources": {k: v for k, v in totals.items() if v},
     }
-
-
-def _total(pod: Mapping[str, Any], part: str) -> dict[str, str]:
-    return {name: str(amount) for name, amount in quota.pod_total(dict(pod), part).items()}
 
 
 def _is_limited(pod: Mapping[str, Any], resource: str) -> bool:

@@ -1,4 +1,4 @@
-"""Resource calculations for pods: QoS class, cgroup values, requests and limits.
+"""Resource calculations for pods: cgroup values, OOM scores, and whether a pod fits.
 
 The numbers are those of Kubernetes. One core is 1024 CPU shares (minimum 2). A CFS period is 100 ms and a
 quota at least 1 ms. The OOM score is -997 for guaranteed pods and 1000 for best effort; burstable pods are in
@@ -7,17 +7,25 @@ between, lower with a larger memory request.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, NamedTuple
 
 from apimachinery import quantity
+from apimachinery.podresources import (
+    HUGE_PAGES,
+    Amounts,
+    add_to,
+    pod_limits,
+    pod_requests,
+    stated_by,
+    supported_for_pods,
+)
+from apimachinery.qos import BEST_EFFORT, BURSTABLE, GUARANTEED, qos_class
 from kubelet.cri.pb import api_pb2 as pb
 
 CPU_PERIOD = 100_000  # microseconds
-
-GUARANTEED, BURSTABLE, BEST_EFFORT = "Guaranteed", "Burstable", "BestEffort"
 
 
 def milli(amount: object) -> int:
@@ -43,43 +51,14 @@ def every_container(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 def of_pod(spec: Mapping[str, Any], kind: str) -> dict[str, Any]:
     """The pod-level requests or limits (KEP-2837) for CPU, memory and huge pages."""
     held = (spec.get("resources") or {}).get(kind) or {}
-    return {name: value for name, value in held.items() if name in ("cpu", "memory") or _huge(name)}
+    return {name: value for name, value in held.items() if supported_for_pods(name)}
 
 
-def _huge(name: str) -> bool:
-    return name.startswith("hugepages-")
-
-
-def qos_class(spec: Mapping[str, Any]) -> str:
-    """The QoS class of a pod.
-
-    Guaranteed: requests equal limits for CPU and memory, in every container or at pod level. BestEffort:
-    there are no requests or limits. Burstable: all others.
-    """
-    whole_pod = {kind: of_pod(spec, kind) for kind in ("requests", "limits")}
-    given = (
-        [whole_pod] if any(whole_pod.values()) else [c.get("resources") or {} for c in every_container(spec)]
-    )
-    any_set, all_equal = False, True
-    for resources in given:
-        limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
-        for name in ("cpu", "memory"):
-            limit = milli(limits.get(name) or 0)
-            request = milli(requests.get(name, limits.get(name)) or 0)
-            any_set = any_set or bool(limit or request)
-            if not limit or limit != request:
-                all_equal = False
-    if not any_set:
-        return BEST_EFFORT
-    return GUARANTEED if all_equal else BURSTABLE
-
-
-def oom_score(spec: Mapping[str, Any], container: Mapping[str, Any], memory_capacity: int) -> int:
+def oom_score(pod: Mapping[str, Any], container: Mapping[str, Any], memory_capacity: int) -> int:
     """The OOM score of a container. The kernel kills those with high scores first."""
-    if spec.get("priorityClassName") in ("system-node-critical",):
-        return -997
-    qos = qos_class(spec)
-    if qos == GUARANTEED:
+    spec = pod["spec"]
+    qos = qos_class(pod)
+    if qos == GUARANTEED or spec.get("priorityClassName") == "system-node-critical":
         return -997
     if qos == BEST_EFFORT:
         return 1000
@@ -126,14 +105,14 @@ USUAL = Rules()
 
 
 def linux_resources(
-    spec: Mapping[str, Any], container: Mapping[str, Any], rules: Rules
+    pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rules
 ) -> pb.LinuxContainerResources:
     """The cgroup values of one container. If it has no limit of its own, the pod-level limit applies."""
-    limits = {**of_pod(spec, "limits"), **((container.get("resources") or {}).get("limits") or {})}
+    limits = {**of_pod(pod["spec"], "limits"), **((container.get("resources") or {}).get("limits") or {})}
     requested = _request({"resources": {**(container.get("resources") or {}), "limits": limits}}, "cpu")
     out = pb.LinuxContainerResources(
         cpu_shares=cpu_shares(requested),
-        oom_score_adj=oom_score(spec, container, rules.memory_capacity),
+        oom_score_adj=oom_score(pod, container, rules.memory_capacity),
     )
     if rules.cpu_quota and (limit := milli(limits.get("cpu") or 0)):
         out.cpu_period = rules.cpu_period
@@ -160,25 +139,19 @@ def cpu_shares(milli_cpu: int) -> int:
 
 
 def pod_request(spec: Mapping[str, Any], resource: str) -> int:
-    """The request of a pod in thousandths: its pod-level request, otherwise the sum of its containers."""
-    requested = of_pod(spec, "requests").get(resource)
-    if requested is not None:
-        return milli(requested) + _overhead(spec, resource)
-    return _together(spec, resource, lambda container: _request(container, resource))
+    """The total request of a pod in thousandths."""
+    return pod_requests(spec).get(resource, quantity.ZERO).milli()
 
 
 def pod_limit(spec: Mapping[str, Any], resource: str) -> int | None:
-    """The limit of a pod in thousandths; None if neither the pod nor every container has one."""
-    whole_pod = of_pod(spec, "limits").get(resource)
-    if whole_pod is not None:
-        return milli(whole_pod) + _overhead(spec, resource)
-    limits = [
-        ((container.get("resources") or {}).get("limits") or {}).get(resource)
-        for container in every_container(spec)
-    ]
-    if not limits or any(not milli(limit or 0) for limit in limits):
-        return None
-    return _together(spec, resource, lambda container: milli(container["resources"]["limits"][resource]))
+    """The total limit of a pod in thousandths; None if neither the pod nor every container has one."""
+    if resource not in of_pod(spec, "limits"):
+        own_limits = [
+            stated_by(container, "limits").get(resource, quantity.ZERO) for container in every_container(spec)
+        ]
+        if not own_limits or quantity.ZERO in own_limits:
+            return None
+    return pod_limits(spec)[resource].milli()
 
 
 def storage_limit(container: Mapping[str, Any]) -> str:
@@ -188,31 +161,7 @@ def storage_limit(container: Mapping[str, Any]) -> str:
 
 def pod_storage_limit(spec: Mapping[str, Any]) -> int:
     """The bytes of ephemeral storage that a pod may use; 0 if none of its containers has a limit."""
-    if not any(whole(storage_limit(container)) for container in every_container(spec)):
-        return 0
-    return _together(spec, "ephemeral-storage", lambda container: milli(storage_limit(container))) // 1000
-
-
-def _overhead(spec: Mapping[str, Any], resource: str) -> int:
-    """The overhead of the pod's runtime."""
-    return milli((spec.get("overhead") or {}).get(resource) or 0)
-
-
-def _together(spec: Mapping[str, Any], resource: str, requested: Callable[[Mapping[str, Any]], int]) -> int:
-    """The maximum that the pod needs at any time, with overhead.
-
-    This is the larger of two values: all containers together, and the largest init container. Sidecars count
-    with the containers and with each later init container (KEP-753).
-    """
-    sidecars = peak = 0
-    for container in spec.get("initContainers", []):
-        if container.get("restartPolicy") == "Always":
-            sidecars += requested(container)
-            peak = max(peak, sidecars)
-        else:
-            peak = max(peak, sidecars + requested(container))
-    running = sidecars + sum(requested(container) for container in spec.get("containers", []))
-    return max(peak, running) + _overhead(spec, resource)
+    return pod_limits(spec).get("ephemeral-storage", quantity.ZERO).value()
 
 
 def cgroup_parent(root: str, uid: str, qos: str) -> str:
@@ -241,15 +190,21 @@ def insufficient(
     most = whole(allocatable.get("pods", "110"))
     if len(held) + 1 > most:
         return Shortage("pods", 1, len(held), most)
-    parts = [each.get("resources") or {} for each in (pod["spec"], *every_container(pod["spec"]))]
-    requested = {name for part in parts for name in part.get("requests") or ()}
+    requested = pod_requests(pod["spec"])
+    if not requested:
+        return None
+    in_use: Amounts = {}
+    for other in held:
+        add_to(in_use, pod_requests(other["spec"]))
     # An extended resource that the node does not list may belong to the whole cluster.
-    further = sorted(name for name in requested if _huge(name) or ("/" in name and name in allocatable))
+    further = sorted(
+        name for name in requested if name.startswith(HUGE_PAGES) or ("/" in name and name in allocatable)
+    )
     for name in ("cpu", "memory", "ephemeral-storage", *further):
-        if not (wanted := pod_request(pod["spec"], name)):
+        if not (wanted := requested.get(name, quantity.ZERO).milli()):
             continue
         unit = 1 if name == "cpu" else 1000
-        used = sum(pod_request(other["spec"], name) for other in held)
+        used = in_use.get(name, quantity.ZERO).milli()
         free = milli(allocatable.get(name, "0"))
         if wanted + used > free:
             return Shortage(name, wanted // unit, used // unit, free // unit)

@@ -17,11 +17,6 @@ from kubelet.pods.spec import Container
 RESTART_ALL = "RestartAllContainers"
 
 
-def restartable(container: Container) -> bool:
-    """True if an init container is a sidecar."""
-    return container.get("restartPolicy") == "Always"
-
-
 def init_policy(policy: str) -> str:
     """The restart policy for init containers. They must succeed only once, so Always becomes OnFailure."""
     return "OnFailure" if policy == "Always" else policy
@@ -36,7 +31,7 @@ def _action(container: Container, code: int) -> str:
     return ""
 
 
-def restarts(container: Container, policy: str, exited: ContainerView) -> bool:
+def should_restart(container: Container, policy: str, exited: ContainerView) -> bool:
     """True if a container that has exited is restarted.
 
     Its own rules are checked first, then its own policy (KEP-5307), then the pod's policy. A container that a
@@ -53,7 +48,7 @@ def can_restart_all(spec: Mapping[str, Any]) -> bool:
     return any(rule.get("action") == RESTART_ALL for rule in rules)
 
 
-def marked(spec: Mapping[str, Any], view: PodView, unhealthy: Collection[str] = ()) -> PodView:
+def mark_for_restart(spec: Mapping[str, Any], view: PodView, unhealthy: Collection[str] = ()) -> PodView:
     """The view with the pod's round and the marks of its containers. `unhealthy` has ids."""
     if not unhealthy and not can_restart_all(spec):
         return view

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import PurePosixPath
-from typing import Any
+from typing import Any, cast
+
+from apimachinery import api
 
 Container = Mapping[str, Any]
 KINDS = ("initContainers", "containers", "ephemeralContainers")
@@ -15,12 +17,12 @@ def known_containers(spec: Mapping[str, Any]) -> list[Container]:
     return [container for kind in KINDS for container in spec.get(kind) or []]
 
 
-def find_container(spec: Mapping[str, Any], name: str) -> Container:
+def find_container(spec: Mapping[str, Any], name: str) -> api.Container:
     """The container of that name. Raises `KeyError`."""
     found = next((container for container in known_containers(spec) if container["name"] == name), None)
     if found is None:
         raise KeyError(name)
-    return found
+    return cast(api.Container, found)
 
 
 def field_path(spec: Mapping[str, Any], name: str) -> str:

@@ -12,6 +12,7 @@ import itertools
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -133,7 +134,7 @@ class RuntimeCache:
             return
         self._on_change(uid)
 
-    def known(self, uid: str) -> None:
+    def raise_if_unreadable(self, uid: str) -> None:
         """Raise `RuntimeFailure` if the runtime has this pod but its state cannot be read."""
         if uid in self._unread:
             raise RuntimeFailure(self._unread[uid])
@@ -168,7 +169,7 @@ class RuntimeCache:
             self._marks.pop(uid, None)
             return
         name, namespace = labels.get(observed.POD_NAME, ""), labels.get(observed.POD_NAMESPACE, "")
-        self._views[uid] = observed.assemble(uid, name, namespace, parts)
+        self._views[uid] = observed.assemble_view(uid, name, namespace, parts)
         unsettled = any(item.id in self._killed_at and item.id not in self._exited for item in containers)
         self._marks[uid] = None if unsettled else listed.mark(uid)
 
@@ -205,7 +206,7 @@ class RuntimeCache:
         fallback = view.annotations.get(observed.MESSAGE_POLICY) == "FallbackToLogsOnError"
         if not text and fallback and view.exit_code != 0 and view.log_path:
             text = _log_tail(Path(view.log_path))
-        return observed.with_message(view, text or view.message)
+        return replace(view, message=text or view.message)
 
 
 def _log_tail(path: Path) -> str:

@@ -1,7 +1,14 @@
-"""Decides when the kubelet lists the runtime's pods.
+"""Notices that a container has exited, by listing the runtime's containers again and again.
 
-It lists them every second. containerd announces its changes, so a quiet containerd is listed less often.
-An event only ends the quiet: the state always comes from the list.
+The kubelet is not the parent of its containers, so no signal tells it of an exit. Each second, one *relist*
+asks the runtime for the states of all containers. `cache.py` compares them with the last list, and wakes the
+workers of the pods that differ. Upstream calls it the pod lifecycle event generator, PLEG (pleg/generic.go).
+
+This file decides when to relist. containerd announces its changes, so it is listed less often while it is
+quiet. That saves CPU on an idle node.
+
+Invariant: the state always comes from a list, never from an event. A lost event only delays the news, by at
+most `QUIET_PERIOD`.
 """
 
 from __future__ import annotations
@@ -16,7 +23,7 @@ from kubelet.cri.interface import EventSource, Runtime, RuntimeFailure, Unimplem
 
 log = logging.getLogger(__name__)
 
-QUIET_AFTER = 5.0  # seconds after an event; containerd may announce an exit before its list shows it
+QUIET_AFTER = 5.0  # seconds after an event
 QUIET_PERIOD = 10.0  # seconds between two lists of a quiet runtime
 
 
@@ -26,48 +33,56 @@ class Cache(Protocol):
     relisted_at: float | None
 
     @property
-    def settled(self) -> bool: ...
+    def settled(self) -> bool:
+        """False if a pod must be read again, for example because the last attempt failed."""
 
     async def relist(self) -> None: ...
 
 
 class Relister:
-    """Calls `relist` of the cache, unless nothing can have changed."""
+    """Has the cache relist, unless nothing can have changed."""
 
     def __init__(self, runtime: Runtime | EventSource, cache: Cache, clock: Clock) -> None:
-        self._runtime, self._cache, self._clock = runtime, cache, clock
-        self._heard_at: float | None = None  # None while events could be missed
+        self._runtime = runtime
+        self._cache = cache
+        self._clock = clock
+        # None while there is no subscription. Silence then proves nothing.
+        self._last_event_at: float | None = None
 
-    async def once(self) -> None:
-        """Relist if that is due. Raises `RuntimeFailure`."""
-        if self._may_skip():
+    async def relist_if_due(self) -> None:
+        """The agent calls this each second. Raises `RuntimeFailure`."""
+        if self._can_skip_relist():
             return
         if self._cache.relisted_at is not None:
             metrics.RELIST_INTERVAL.observe(self._clock.monotonic() - self._cache.relisted_at)
         with metrics.RELIST_SECONDS.time():
             await self._cache.relist()
 
-    def _may_skip(self) -> bool:
-        listed_at = self._cache.relisted_at
-        if self._heard_at is None or listed_at is None or not self._cache.settled:
+    def _can_skip_relist(self) -> bool:
+        relisted_at = self._cache.relisted_at
+        if self._last_event_at is None or relisted_at is None or not self._cache.settled:
             return False
-        return (
-            listed_at >= self._heard_at + QUIET_AFTER and self._clock.monotonic() < listed_at + QUIET_PERIOD
-        )
+        # containerd can announce an exit before its list shows it. So one list after the event is not enough.
+        if relisted_at < self._last_event_at + QUIET_AFTER:
+            return False
+        return self._clock.monotonic() < relisted_at + QUIET_PERIOD
 
-    async def listen(self) -> None:
-        """Follow the runtime's events until cancelled. Returns at once if it has none."""
+    async def follow_events(self) -> None:
+        """Stay subscribed to the runtime's events until cancelled. Returns at once if it has none."""
+        if not isinstance(self._runtime, EventSource):
+            return
         backoff = Backoff(1.0, 10.0)
-        while isinstance(self._runtime, EventSource):
+        while True:
             try:
-                await self._runtime.announce(self._heard)
+                # The subscription itself counts as an event, because anything may have happened before it.
+                await self._runtime.announce(self._note_event)
             except Unimplemented:
                 return
             except RuntimeFailure as error:
-                log.debug("no events from the runtime: %s", error)
+                log.debug("No events from the runtime", extra={"err": error})
             finally:
-                self._heard_at = None
+                self._last_event_at = None
             await self._clock.sleep(backoff.next())
 
-    def _heard(self) -> None:
-        self._heard_at = self._clock.monotonic()
+    def _note_event(self) -> None:
+        self._last_event_at = self._clock.monotonic()

@@ -22,11 +22,12 @@ from componentbase.health import Health
 from componentbase.http.server import serve
 from componentbase.tasks import Background
 from componentbase.zpages import FLAGZ, STATUSZ, Pages, WithPages
-from kubelet.agent import Kubelet, Settings
+from kubelet.agent import Kubelet
 from kubelet.base.supervisor import supervise
 from kubelet.config import configz
 from kubelet.config.certificates import CertificateStore, renew, serving
 from kubelet.config.file import KubeletConfig
+from kubelet.config.settings import Settings
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.pods.observed import CREATED, EXITED, ContainerView
 from kubelet.pods.spec import known_containers
@@ -144,7 +145,7 @@ class Server:
         elif request.segments == ["debug", "flags", "v"] and config.debug_flags_handler:
             await debugflags.serve(request.scope, receive, send)
         elif first == "pods":
-            items = [self._with_status(uid) for uid in sorted(self._kubelet.workers.uids())]
+            items = [self._with_status(uid) for uid in sorted(self._kubelet.workers.known_uids())]
             await respond_json(send, {"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items})
         elif request.segments == ["configz"]:
             await respond_json(send, {"kubeletconfig": configz.document(config)})
@@ -206,12 +207,12 @@ class Server:
                 await send_stream(send, receive, nodelogs.content(found.file))
 
     def _with_status(self, uid: str) -> dict[str, Any]:
-        pod = self._kubelet.workers.pod(uid)
+        pod = self._kubelet.workers.find_pod(uid)
         assert pod is not None
-        return {**pod, "status": self._kubelet.statuses.latest(pod)}
+        return {**pod, "status": self._kubelet.statuses.latest_status(pod)}
 
     def _find_pod(self, namespace: str, name: str, uid: str = "") -> str:
-        for known in self._kubelet.workers.named(f"{namespace}/{name}"):
+        for known in self._kubelet.workers.uids_with_name(f"{namespace}/{name}"):
             if uid in ("", known):
                 return known
         raise Refused(404, f'pod "{name}" not found')
@@ -224,7 +225,7 @@ class Server:
         uid = self._find_pod(parts[0], parts[1], parts[2] if len(parts) == 4 else "")
         view = self._kubelet.cache.view(uid).latest(parts[-1])
         if view is None:
-            pod = self._kubelet.workers.pod(uid) or {"spec": {}}
+            pod = self._kubelet.workers.find_pod(uid) or {"spec": {}}
             spec = pod["spec"]
             names = {container["name"] for container in known_containers(spec)}
             if parts[-1] not in names:
@@ -235,8 +236,8 @@ class Server:
 
     def _waiting(self, uid: str, container: str) -> Mapping[str, str]:
         """The waiting state of a container in its pod's status; empty if it does not wait."""
-        pod = self._kubelet.workers.pod(uid)
-        status = self._kubelet.statuses.latest(pod) if pod is not None else {}
+        pod = self._kubelet.workers.find_pod(uid)
+        status: Mapping[str, Any] = self._kubelet.statuses.latest_status(pod) if pod is not None else {}
         kinds = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
         every = [held for kind in kinds for held in status.get(kind) or []]
         return next((held["state"].get("waiting") for held in every if held["name"] == container), None) or {}
@@ -299,7 +300,7 @@ class Server:
     def _is_tty(self, request: Request) -> bool:
         """True if the container has a terminal. Attach must use the same setting."""
         uid = self._find_pod(request.segments[1], request.segments[2])
-        spec = (self._kubelet.workers.pod(uid) or {"spec": {}})["spec"]
+        spec = (self._kubelet.workers.find_pod(uid) or {"spec": {}})["spec"]
         return any(c["name"] == request.segments[-1] and c.get("tty") for c in known_containers(spec))
 
 

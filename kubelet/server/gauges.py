@@ -30,7 +30,7 @@ VOLUME_GAUGES = {
 
 
 def _of_pods(kubelet: Kubelet) -> Iterator[Sample]:
-    views, pods = [kubelet.cache.view(uid) for uid in kubelet.cache.uids()], kubelet.workers.pods()
+    views, pods = [kubelet.cache.view(uid) for uid in kubelet.cache.uids()], kubelet.workers.active_pods()
     yield "kubelet_node_name", "The node's name.", {"node": kubelet.settings.node_name}, 1
     yield "kubernetes_build_info", "The version.", {"git_version": version.GIT_VERSION}, 1
     yield "kubelet_running_pods", "Pods with a ready sandbox.", {}, sum(bool(view.sandbox) for view in views)
@@ -54,7 +54,7 @@ def _of_pods(kubelet: Kubelet) -> Iterator[Sample]:
 
 
 async def _of_claims(kubelet: Kubelet) -> list[Sample]:
-    pods = kubelet.workers.pods()
+    pods = kubelet.workers.active_pods()
     found = await asyncio.gather(*(kubelet.volumes.usage(pod, only_claims=True) for pod in pods))
     return [
         (

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.qos import qos_class
 from kubelet.base.directories import tree_size
 from kubelet.cri.interface import Filesystems, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
@@ -19,7 +20,7 @@ from kubelet.linux.pressure import Pressure, with_pressure
 from kubelet.node.machine import free
 from kubelet.pods import observed
 from kubelet.pods.config import log_directory
-from kubelet.pods.resources import cgroup_parent, qos_class
+from kubelet.pods.resources import cgroup_parent
 from kubelet.volumes import host
 from kubelet.volumes.manager import Usage
 
@@ -117,7 +118,7 @@ async def _add_details(
 ) -> None:
     """Add the network, the volumes and the use of disks to the entry of a pod."""
     reference, now = summary["podRef"], node["cpu"]["time"]
-    if (pod := kubelet.workers.pod(uid := reference["uid"])) is None or uid not in paths:
+    if (pod := kubelet.workers.find_pod(uid := reference["uid"])) is None or uid not in paths:
         return
     if interfaces := await asyncio.to_thread(accounting.network_of_pod, paths[uid]):
         summary["network"] = _network(interfaces, now)
@@ -141,9 +142,9 @@ def group_paths(kubelet: Kubelet, pods: Mapping[str, Iterable[pb.ContainerStats]
     """The cgroups of the node (the key is ""), of pods (by uid) and of their containers (by id)."""
     paths = {"": "/"}
     for uid, found in pods.items():
-        if (pod := kubelet.workers.pod(uid)) is not None:
+        if (pod := kubelet.workers.find_pod(uid)) is not None:
             root, driver = kubelet.node_facts.cgroup_root, kubelet.cgroup_driver
-            paths[uid] = parent = driver.path(cgroup_parent(root, uid, qos_class(pod["spec"])))
+            paths[uid] = parent = driver.path(cgroup_parent(root, uid, qos_class(pod)))
             paths |= {
                 stats.attributes.id: f"{parent}/{driver.container(stats.attributes.id)}" for stats in found
             }

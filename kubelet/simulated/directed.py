@@ -12,10 +12,11 @@ from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
+from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
+from apimachinery.podresources import is_sidecar
 from componentbase.clock import TimerClock
 from componentbase.tasks import Background
 from kubeclient.informer import Informer
@@ -28,21 +29,19 @@ from kubelet.embedded.crilog import Lines
 from kubelet.embedded.streaming import StreamServer, exit_status
 from kubelet.pods import observed
 from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, directions, faults
-from kubelet.pods.restarts import restartable
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.server.app import run_servers
 from kubelet.server.remotecommand import Pipe, StreamOptions
 from kubelet.simulated.hollow import (
     BETWEEN_STARTS,
-    HollowExecutor,
     HollowKubelet,
     HollowNodes,
     HollowRuntime,
     Shared,
 )
+from kubelet.sync.configuring import ContainerStart
+from kubelet.sync.executor import Executor
 from kubelet.sync.probeworkers import Probes
-
-Pod = Mapping[str, Any]
 
 
 class Directions:
@@ -73,7 +72,7 @@ class Directions:
         """True if the container must exit before the pod's regular containers start."""
         held = self._shared.pods.store.get(f"{namespace}/{pod}") or {"spec": {}}
         initial = held["spec"].get("initContainers") or []
-        return any(each["name"] == container and not restartable(each) for each in initial)
+        return any(each["name"] == container and not is_sidecar(each) for each in initial)
 
     async def let_run(self, pod: Pod) -> None:
         """Wait until the pod may run.
@@ -227,25 +226,23 @@ class DirectedProbes(Probes):
         return super().ready() | self._runtime.readiness()
 
 
-class DirectedExecutor(HollowExecutor):
-    """An executor that starts pods when they may run, and keeps real logs."""
+class DirectedExecutor(Executor):
+    """An executor that starts pods when they may run."""
 
-    @property
-    def _directions(self) -> Directions:
-        assert isinstance(self._runtime, DirectedRuntime)
-        return self._runtime.directions
+    runtime: DirectedRuntime
 
-    async def create_sandbox(self, pod: Pod, attempt: int) -> str:
-        await self._directions.let_run(pod)
-        return await super().create_sandbox(pod, attempt)
+    async def create_sandbox(self, pod: Pod, attempt: int) -> None:
+        await self.runtime.directions.let_run(pod)
+        await super().create_sandbox(pod, attempt)
 
-    async def _image(
-        self, pod: Pod, container: Mapping[str, Any], wanted: Mapping[str, Any], config: pb.PodSandboxConfig
+    async def _ensure_image(
+        self, start: ContainerStart, reference: str, policy: str | None, sandbox_config: pb.PodSandboxConfig
     ) -> pb.Image:
         """Pull an image again if an error is directed, because another pod may have pulled it."""
-        if self._directions.of(pod["metadata"]["namespace"], pod["metadata"]["name"]).pull:
-            wanted = {**wanted, "imagePullPolicy": "Always"}
-        return await super()._image(pod, container, wanted, config)
+        metadata = start.pod["metadata"]
+        if self.runtime.directions.of(metadata["namespace"], metadata["name"]).pull:
+            policy = "Always"
+        return await super()._ensure_image(start, reference, policy, sandbox_config)
 
 
 class DirectedKubelet(HollowKubelet):
@@ -255,11 +252,11 @@ class DirectedKubelet(HollowKubelet):
     probes_type = DirectedProbes
     runtime: DirectedRuntime
 
-    def _log_files(self) -> LogFiles:
+    def _make_log_files(self) -> LogFiles:
         return LogFiles(self.settings.log_root)
 
-    def _pod_changed(self, pod: Pod) -> None:
-        super()._pod_changed(pod)
+    def handle_pod_update(self, pod: Pod) -> None:
+        super().handle_pod_update(pod)
         uid, text = pod["metadata"]["uid"], self.runtime.directions.annotations(pod)
         before = self.runtime.followed.get(uid)
         if text == before:
@@ -268,16 +265,16 @@ class DirectedKubelet(HollowKubelet):
         for fault in (*faults(text[0]), *faults(text[1])):
             self.recorder.event(dict(pod), "Warning", "NotSimulated", fault)
         if message := behaviour("", text[1]).evict:
-            self.workers.evict(pod, message, 0.0)
+            self.workers.evict_pod(pod, message, 0.0)
         if before is not None:
             self.images.forget_pod(uid)
-            self.workers.retry(uid)
+            self.workers.retry_failed_starts(uid)
             if self.runtime.follow(uid):
                 self._tasks.spawn("relist", self.cache.relist())
         self.runtime.directions.notify()
 
-    def _pod_gone(self, pod: Pod) -> None:
-        super()._pod_gone(pod)
+    def handle_pod_removal(self, pod: Pod) -> None:
+        super().handle_pod_removal(pod)
         self.runtime.followed.pop(pod["metadata"]["uid"], None)
 
 

@@ -12,31 +12,34 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
-from apimachinery.objects import Object
+from apimachinery.api import Pod, Service
+from apimachinery.objects import AnyObject
 from componentbase.backoff import Backoff
 from componentbase.clock import TimerClock
 from componentbase.tasks import Background, forever
 from kubeclient.informer import Informer, Store
 from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
-from kubelet.agent import Kubelet, Settings, Source
+from kubelet.agent import Kubelet
 from kubelet.base.supervisor import supervise
 from kubelet.config.file import KubeletConfig
+from kubelet.config.settings import Settings
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.node.machine import Machine
-from kubelet.pods.observed import ContainerView, PodView
+from kubelet.pods.observed import ContainerView
 from kubelet.pods.spec import known_containers
 from kubelet.runtime.logfiles import LogFiles
-from kubelet.sync.executor import Executor
+from kubelet.sync.admitting import Admitter
+from kubelet.sync.configuring import ConfigBuilder, ContainerStart
 from kubelet.sync.prober import Outcome
 from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
 from kubelet.volumes.manager import DEVICES, VolumeManager
 from kubelet.volumes.mounts import PodVolumes, mounts
+from kubelet.wiring import PodSource
 
 RELIST = 30.0  # seconds; rare, because each pod is also read again after every action
 BETWEEN_STARTS = 0.01  # seconds, so that the nodes do not all register at the same moment
@@ -51,7 +54,6 @@ MACHINE = Machine(
     os_image="Hollow",
     architecture="amd64",
 )
-Pod = Mapping[str, Any]
 
 
 async def _healthy(*_: object) -> Outcome:
@@ -77,13 +79,13 @@ class HollowVolumes(VolumeManager):
     def uids(self) -> set[str]:
         return set()
 
-    async def ensure(self, pod: Pod, *, in_use: bool = False) -> dict[str, Path]:
+    async def ensure(self, pod: AnyObject, *, in_use: bool = False) -> dict[str, Path]:
         path, spec = self.pod_dir(pod["metadata"]["uid"]), pod["spec"]
         block = {each["name"] for one in known_containers(spec) for each in one.get("volumeDevices") or ()}
         names = (volume["name"] for volume in spec.get("volumes", []))
         return {name: path / (DEVICES if name in block else "volumes") / name for name in names}
 
-    async def refresh(self, pod: Pod) -> None:
+    async def refresh(self, pod: AnyObject) -> None:
         return
 
     async def tear_down(self, uid: str) -> None:
@@ -93,16 +95,19 @@ class HollowVolumes(VolumeManager):
         return
 
 
-class HollowExecutor(Executor):
-    """An executor that writes no files."""
+class HollowConfigBuilder(ConfigBuilder):
+    """Builds configurations without writing files."""
 
-    async def _volume_mounts(
-        self, pod: Pod, container: Mapping[str, Any], given: PodVolumes, env: Mapping[str, str]
+    async def _allocate_user_namespace(self, pod: Pod, handler: str) -> pb.UserNamespace | None:
+        return None
+
+    async def _make_volume_mounts(
+        self, start: ContainerStart, volumes: PodVolumes, env: Mapping[str, str]
     ) -> list[pb.Mount]:
-        return mounts(container, given, env, lambda volume, sub, _: volume / sub)
+        return mounts(start.container, volumes, env, lambda volume, sub, _: volume / sub)
 
-    async def _managed_files(
-        self, pod: Pod, container: Mapping[str, Any], attempt: int, view: PodView, taken: Sequence[pb.Mount]
+    async def _make_managed_mounts(
+        self, start: ContainerStart, volume_mounts: Sequence[pb.Mount]
     ) -> list[pb.Mount]:
         return []
 
@@ -110,46 +115,46 @@ class HollowExecutor(Executor):
 class NoLogFiles(LogFiles):
     """The logs of containers that write none."""
 
-    async def make_directory(self, pod: Pod) -> None:
+    async def make_directory(self, pod: AnyObject) -> None:
         return
 
-    async def remove_container(self, pod: Pod, container: ContainerView) -> None:
+    async def remove_container(self, pod: AnyObject, container: ContainerView) -> None:
         return
 
-    async def remove_pod(self, pod: Pod) -> None:
+    async def remove_pod(self, pod: AnyObject) -> None:
         return
 
 
 class Slice:
     """The pods of one node, taken from a shared informer. `Shared` calls `deliver` for each change."""
 
-    def __init__(self, shared: Informer) -> None:
+    def __init__(self, shared: Informer[Pod]) -> None:
         self._shared = shared
-        self._handlers: list[tuple[Callable[[Object], None], Callable[[Object], None]]] = []
-        self._held: dict[str, Object] = {}
+        self._handlers: list[tuple[Callable[[Pod], None], Callable[[Pod], None]]] = []
+        self._held: dict[str, Pod] = {}
 
     @property
     def synced(self) -> bool:
         return self._shared.synced
 
     @property
-    def store(self) -> Store:
+    def store(self) -> Store[Pod]:
         return self._shared.store
 
     def add_handler(
         self,
-        on_add: Callable[[Object], None],
-        on_update: Callable[[Object, Object], None],
-        on_delete: Callable[[Object], None],
+        on_add: Callable[[Pod], None],
+        on_update: Callable[[Pod, Pod], None],
+        on_delete: Callable[[Pod], None],
     ) -> None:
-        def changed(obj: Object) -> None:
+        def changed(obj: Pod) -> None:
             on_update(obj, obj)
 
         self._handlers.append((changed, on_delete))
         for obj in self._held.values():
             on_add(obj)
 
-    def deliver(self, obj: Object, *, gone: bool) -> None:
+    def deliver(self, obj: Pod, *, gone: bool) -> None:
         if gone:
             self._held.pop(obj["metadata"]["uid"], None)
         else:
@@ -165,7 +170,8 @@ class Shared:
     """The parts that all hollow nodes of a process share."""
 
     def __init__(self, client: RestClient, clock: TimerClock) -> None:
-        self.pods, self.services = Informer(client, PODS), Informer(client, SERVICES)
+        self.pods: Informer[Pod] = Informer(client, PODS)
+        self.services: Informer[Service] = Informer(client, SERVICES)
         self.statuses = StatusManager(client, clock)
         self._clock = clock
         self._slices: dict[str, Slice] = {}
@@ -179,11 +185,11 @@ class Shared:
             made.deliver(pod, gone=False)
         return made
 
-    def seen(self, pod: Object) -> None:
+    def seen(self, pod: Pod) -> None:
         if (node := pod["spec"].get("nodeName")) in self._slices:
             self._slices[node].deliver(pod, gone=False)
 
-    def _gone(self, pod: Object) -> None:
+    def _gone(self, pod: Pod) -> None:
         if (node := pod["spec"].get("nodeName")) in self._slices:
             self._slices[node].deliver(pod, gone=True)
 
@@ -197,7 +203,7 @@ class Shared:
 class HollowKubelet(Kubelet):
     """The agent of one hollow node."""
 
-    executor_type: type[Executor] = HollowExecutor
+    config_builder_type = HollowConfigBuilder
     run_action = staticmethod(_healthy)
 
     def __init__(
@@ -212,29 +218,26 @@ class HollowKubelet(Kubelet):
         self._shared = shared
         super().__init__(settings, client, runtime, clock, tasks)
 
-    def _inspect(self) -> Machine:
+    def _inspect_machine(self) -> Machine:
         return MACHINE
 
-    def _csi(self) -> None:
+    def _make_csi(self) -> None:
         return None
 
-    def _volumes(self) -> VolumeManager:
-        return HollowVolumes(self.settings.root, self.objects, self.sources)
+    def _make_volumes(self) -> VolumeManager:
+        return HollowVolumes(self.settings.root, self.objects, self.downward_sources)
 
-    def _statuses(self) -> StatusManager:
+    def _make_statuses(self) -> StatusManager:
         return self._shared.statuses
 
-    def _log_files(self) -> LogFiles:
+    def _make_log_files(self) -> LogFiles:
         return NoLogFiles(self.settings.log_root)
 
-    def _resizer(self) -> Resizer:
-        return Resizer(self.runtime, self, self.recorder, self.clock, self.node_facts.rules, None)
+    def _make_resizer(self, admitter: Admitter, pod_dir: Callable[[str], Path] | None) -> Resizer:
+        return super()._make_resizer(admitter, None)
 
-    def _informers(self) -> tuple[Source, Source]:
+    def _make_informers(self) -> tuple[PodSource, Informer[Service]]:
         return self._shared.slice_of(self.settings.node_name), self._shared.services
-
-    async def own_users(self, pod: Pod, handler: str) -> pb.UserNamespace | None:
-        return None
 
     async def run(self) -> None:
         """Run until cancelled. `Shared.run` must run at the same time."""
@@ -245,12 +248,10 @@ class HollowKubelet(Kubelet):
                 name="relist",
             )
             group.create_task(supervise("node", self.node.run, self.clock), name="node")
-            await self._until_known()
+            await self._wait_for_runtime()
             while not self.service_informer.synced:
                 await self.clock.sleep(0.1)
-            self.pod_informer.add_handler(
-                self._pod_changed, lambda _, new: self._pod_changed(new), self._pod_gone
-            )
+            self._add_pod_handlers()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,433 +1,274 @@
-"""Starts sandboxes and containers on the runtime, with their files and their postStart hooks."""
+"""Starts sandboxes and containers. Here a pod of the API becomes calls to the runtime (CRI).
+
+    step                      call              event      reason in the status if it fails
+    the sandbox, once         RunPodSandbox     -          ContainerCreating
+    1. the image              PullImage         Pulled     ErrImagePull, ImagePullBackOff
+    2. variables and mounts   -                 -          CreateContainerConfigError
+    3. the container          CreateContainer   Created    CreateContainerError
+    4. its process            StartContainer    Started    RunContainerError
+    5. the postStart hook     ExecSync or HTTP  -          PostStartHookError
+
+Invariants:
+- Whatever goes wrong becomes an event and a `StartFailure`. The caller decides when to try again.
+- A call that creates or starts something is never cancelled. A pull or a hook can be.
+
+Upstream: `createPodSandbox` and `startContainer` in kuberuntime/.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import TypeVar
 
-from componentbase.clock import Clock
+from apimachinery.api import Container, Pod
+from componentbase.log import V2
 from componentbase.tasks import Background
-from kubelet.base.blocking import BlockingCalls
-from kubelet.base.supervisor import reason as why
-from kubelet.cri.interface import Handler, Runtime, RuntimeFailure
+from kubelet.base import supervisor
+from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.linux.driver import CgroupDriver
 from kubelet.objects.source import Objects
-from kubelet.pods import observed
-from kubelet.pods.config import (
-    MESSAGE_PATH,
-    NodeFacts,
-    container_config,
-    dns_warnings,
-    grace_period,
-    hosts_file,
-    sandbox_config,
-)
-from kubelet.pods.environment import ConfigError, Sources, environment, file_references, references
-from kubelet.pods.observed import PodView
+from kubelet.pods.config import NodeFacts, dns_warnings, grace_period
+from kubelet.pods.environment import ConfigError
+from kubelet.pods.facts import Waiting
+from kubelet.pods.observed import PodView, container_view
 from kubelet.pods.spec import about_container, find_container
-from kubelet.pods.status import Waiting, pod_ips
+from kubelet.pods.status import primary_pod_ip
 from kubelet.runtime.logfiles import LogFiles
+from kubelet.sync.configuring import ConfigBuilder, ContainerStart
 from kubelet.sync.images import ImageError, ImagePuller, pull_secrets
 from kubelet.sync.prober import RunAction, as_hook
 from kubelet.sync.startlimit import Priority, PrioritySemaphore
 from kubelet.sync.stopping import Stopper
-from kubelet.sync.work import Pod, Recorder
-from kubelet.volumes.claims import read_only
-from kubelet.volumes.manager import DEVICES, SUB_PATHS
-from kubelet.volumes.mounts import PodVolumes, bind_sub_path, devices, mounts, read_in_volume
+from kubelet.sync.work import Recorder, log_fields
 
 log = logging.getLogger(__name__)
 
 LONGEST_HOOK = 86_400.0  # seconds for a postStart hook; Kubernetes has no limit
-IN_VOLUMES = 120.0  # seconds for a subPath or an env file, whose volume may have lost its server
 Result = TypeVar("Result")
 
 
-class Host(Protocol):
-    """Properties of the node and its runtime that pods need."""
-
-    cgroup_driver: CgroupDriver
-
-    async def own_users(self, pod: Pod, handler: str) -> pb.UserNamespace | None:
-        """The pod's own user namespace, if any. Raises `ConfigError`, OSError."""
-
-    def handler(self, name: str) -> Handler:
-        """The features of one runtime handler."""
-
-
 class StartFailure(Exception):
-    """A sandbox or container did not start, and an event has the cause.
+    """A sandbox or container did not start. `waiting` is what its status should say.
 
-    `retry` is the seconds until the next attempt. Without it, the worker's back-off applies.
+    `retry_after` is in seconds, for a step that knows best when to try again, as a pull in back-off does.
     """
 
-    def __init__(self, waiting: Waiting, retry: float | None = None) -> None:
+    def __init__(self, waiting: Waiting, retry_after: float | None = None) -> None:
         super().__init__(waiting.message)
         self.waiting = waiting
-        self.retry = retry
+        self.retry_after = retry_after
 
 
-@dataclass(frozen=True, slots=True)
-class PodPaths:
-    """The paths of a pod's files."""
-
-    pod_dir: Path
-
-    def message_file(self, container: str, attempt: int) -> Path:
-        return self.pod_dir / "containers" / container / str(attempt)
-
-    @property
-    def sub_paths(self) -> Path:
-        return self.pod_dir / SUB_PATHS
-
-    @property
-    def hosts(self) -> Path:
-        return self.pod_dir / "etc-hosts"
-
-
+@dataclass(kw_only=True)
 class Executor:
-    """Creates and starts sandboxes and containers. `run_action` runs a hook."""
+    """Starts the sandboxes and containers of all pods of the node."""
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        images: ImagePuller,
-        objects: Objects,
-        recorder: Recorder,
-        clock: Clock,
-        node: NodeFacts,
-        paths: Callable[[str], Path],
-        sources: Callable[[Pod], Sources],
-        start_limit: PrioritySemaphore,
-        host: Host,
-        *,
-        stopper: Stopper,
-        logs: LogFiles,
-        run_action: RunAction,
-        tasks: Background,
-    ) -> None:
-        self._runtime = runtime
-        self._images = images
-        self._objects = objects
-        self._events = recorder
-        self._clock = clock
-        self._node = node
-        self._paths = paths
-        self._sources = sources
-        self._start_limit = start_limit
-        self._host = host
-        self._stopper, self._logs, self._run_action, self._tasks = stopper, logs, run_action, tasks
-        self._calls: dict[str, asyncio.Task[None]] = {}
-        self._blocking = BlockingCalls(IN_VOLUMES)
+    runtime: Runtime
+    images: ImagePuller
+    configs: ConfigBuilder
+    objects: Objects
+    stopper: Stopper
+    logs: LogFiles
+    run_action: RunAction
+    """Runs a hook. Hooks have the same actions as probes."""
+    start_limit: PrioritySemaphore
+    node: NodeFacts
+    recorder: Recorder
+    tasks: Background
+    _pending_starts: dict[str, asyncio.Task[None]] = field(default_factory=dict)  # by the pod's uid
 
-    def place(self, uid: str) -> PodPaths:
-        return PodPaths(self._paths(uid))
-
-    async def _whole(
-        self, pod: Pod, rank: Priority, call: Callable[[], Coroutine[Any, Any, Result]]
-    ) -> Result:
-        """Make a call to the runtime within the start limit. Once begun, it outlives a cancelled caller.
-
-        containerd reports a start that was cancelled as a failed container, or leaves it half finished.
-        """
-        uid, results = pod["metadata"]["uid"], list[Result | Exception]()
-
-        async def run() -> None:
-            try:
-                results.append(await call())
-            except Exception as error:
-                results.append(error)
-            finally:
-                del self._calls[uid]
-
-        async with self._start_limit.slot(rank):
-            self._calls[uid] = self._tasks.spawn(f"start/{uid}", run())
-            await self.settled(uid)
-        if isinstance(results[0], Exception):
-            raise results[0]
-        return results[0]
-
-    async def settled(self, uid: str) -> None:
-        """Wait until no call that starts something of this pod is under way."""
-        if uid in self._calls:
-            await asyncio.wait([self._calls[uid]])
-
-    async def _sandbox_config(self, pod: Pod, attempt: int, handler: str) -> pb.PodSandboxConfig:
-        config = sandbox_config(pod, self._node, attempt, await self._host.own_users(pod, handler))
-        config.linux.cgroup_parent = self._host.cgroup_driver.path(config.linux.cgroup_parent)
-        return config
-
-    async def create_sandbox(self, pod: Pod, attempt: int) -> str:
-        """Create the pod's sandbox. Raises `StartFailure`."""
+    async def create_sandbox(self, pod: Pod, attempt: int) -> None:
+        """Have the runtime create the pod's namespaces, and its network with CNI. Raises `StartFailure`."""
         try:
-            handler = await self._handler(pod)
-            config = await self._sandbox_config(pod, attempt, handler)
-            for text in dns_warnings(pod, self._node):
-                self._events.event(pod, "Warning", "DNSConfigForming", text)
-            await self._logs.make_directory(pod)
-            return await self._whole(
-                pod, Priority.SANDBOX, lambda: self._runtime.run_sandbox(config, handler)
-            )
+            handler = await self._find_runtime_handler(pod)
+            config = await self.configs.build_sandbox_config(pod, attempt, handler)
+            for warning in dns_warnings(pod, self.node):
+                self.recorder.event(pod, "Warning", "DNSConfigForming", warning)
+            await self.logs.make_directory(pod)
+            run_sandbox = partial(self.runtime.run_sandbox, config, handler)
+            sandbox_id = await self._call_uninterrupted(pod, Priority.SANDBOX, run_sandbox)
         except Exception as error:
-            text = f"Failed to create pod sandbox: {cause(error)}"
-            self._events.event(pod, "Warning", "FailedCreatePodSandBox", text)
-            raise StartFailure(Waiting("ContainerCreating", text)) from error
-
-    async def _handler(self, pod: Pod) -> str:
-        """The runtime handler of the pod's RuntimeClass. Raises `ConfigError`."""
-        return await self._objects.runtime_handler(pod["spec"].get("runtimeClassName") or "")
+            message = f"Failed to create pod sandbox: {describe_error(error)}"
+            self.recorder.event(pod, "Warning", "FailedCreatePodSandBox", message)
+            raise StartFailure(Waiting("CreatePodSandboxError", message)) from error
+        log.log(V2, "Created PodSandbox for pod", extra=log_fields(pod, podSandboxID=sandbox_id))
 
     async def start_container(
-        self, pod: Pod, name: str, attempt: int, view: PodView, volumes: Mapping[str, Path]
-    ) -> str:
-        """Pull the image, create and start the container, and run the postStart hook.
-
-        Returns the container's id. Raises `StartFailure`, whatever went wrong.
-        """
+        self, pod: Pod, name: str, attempt: int, view: PodView, volume_paths: Mapping[str, Path]
+    ) -> None:
+        """Take one container through all five steps. Raises `StartFailure`."""
+        start = ContainerStart(pod, find_container(pod["spec"], name), attempt, view, volume_paths)
         try:
-            return await self._start(pod, name, attempt, view, volumes)
+            container_id = await self._create_container(start)
+            await self._start_process(start, container_id)
+            await self._run_post_start_hook(start, container_id)
         except StartFailure:
             raise
         except ConfigError as error:
-            raise self._failure(pod, name, "CreateContainerConfigError", error) from error
+            raise self._record_failure(start, "CreateContainerConfigError", error) from error
         except Exception as error:
-            raise self._failure(pod, name, "CreateContainerError", error) from error
+            raise self._record_failure(start, "CreateContainerError", error) from error
 
-    def _failure(self, pod: Pod, name: str, reason: str, error: Exception) -> StartFailure:
-        text = cause(error)
-        self._events.event(about_container(pod, name), "Warning", "Failed", f"Error: {text}")
-        return StartFailure(Waiting(reason, text))
-
-    async def _start(
-        self, pod: Pod, name: str, attempt: int, view: PodView, volumes: Mapping[str, Path]
-    ) -> str:
-        sandbox = view.sandbox
+    async def _create_container(self, start: ContainerStart) -> str:
+        """Steps 1 to 3. Returns the id of a container that has its files, but no process yet."""
+        pod = start.pod
+        sandbox = start.view.sandbox
         if sandbox is None:
-            raise StartFailure(Waiting("ContainerCreating"), 0.5)
-        container, uid = find_container(pod["spec"], name), pod["metadata"]["uid"]
-        handler = await self._handler(pod)
-        config = await self._sandbox_config(pod, sandbox.attempt, handler)
-        image = await self._image(pod, container, container, config)
-        given = PodVolumes(
-            volumes,
-            await self._image_volumes(pod, container, config),
-            read_only(pod["spec"]),
-            self._host.handler(handler).recursive_read_only,
-            [each for each, path in volumes.items() if path.is_relative_to(self.place(uid).pod_dir)],
-            [each for each, path in volumes.items() if path.parent == self.place(uid).pod_dir / DEVICES],
+            # It has died right after its creation. The next plan makes another.
+            raise StartFailure(Waiting("ContainerCreating"), retry_after=0.5)
+        # CRI wants the sandbox's configuration again with each pull and each container.
+        handler = await self._find_runtime_handler(pod)
+        sandbox_config = await self.configs.build_sandbox_config(pod, sandbox.attempt, handler)
+
+        policy = start.container.get("imagePullPolicy")
+        image = await self._ensure_image(start, start.container["image"], policy, sandbox_config)
+        volume_images = await self._ensure_volume_images(start, sandbox_config)
+        config = await self.configs.build_container_config(
+            start, image, volume_images, sandbox_config, handler
         )
-        wanted = await self._configure(pod, container, attempt, view, given, image, config)
-        about = about_container(pod, name)
-        container_id = await self._whole(
-            pod, Priority.CONTAINER, lambda: self._runtime.create_container(sandbox.id, wanted, config)
-        )
-        self._events.event(about, "Normal", "Created", "Container created")
-        try:
-            await self._whole(pod, Priority.CONTAINER, lambda: self._runtime.start_container(container_id))
-        except RuntimeFailure as error:
-            raise self._failure(pod, name, "RunContainerError", error) from error
-        self._events.event(about, "Normal", "Started", "Container started")
-        await self._logs.link(pod, name, container_id, attempt)
-        await self._post_start(pod, container, container_id, view)
+        create = partial(self.runtime.create_container, sandbox.id, config, sandbox_config)
+        container_id = await self._call_uninterrupted(pod, Priority.CONTAINER, create)
+        self._record_event(start, "Normal", "Created", "Container created")
         return container_id
 
-    async def _image_volumes(
-        self, pod: Pod, container: Mapping[str, Any], config: pb.PodSandboxConfig
-    ) -> dict[str, pb.ImageSpec]:
-        """The images that this container mounts as volumes, by volume name. Raises `StartFailure`."""
-        mounted = {mount["name"] for mount in container.get("volumeMounts") or []}
-        out = {}
-        for volume in pod["spec"].get("volumes") or []:
-            if volume["name"] in mounted and (source := volume.get("image")):
-                wanted = {"image": source["reference"], "imagePullPolicy": source.get("pullPolicy")}
-                image = await self._image(pod, container, wanted, config)
-                out[volume["name"]] = pb.ImageSpec(image=image.id, user_specified_image=source["reference"])
-        return out
-
-    async def _image(
-        self,
-        pod: Pod,
-        container: Mapping[str, Any],
-        wanted: Mapping[str, Any],
-        config: pb.PodSandboxConfig,
-    ) -> pb.Image:
-        """Pull the image of `wanted`, if necessary. Raises `StartFailure`.
-
-        `wanted` is the container itself or an image volume. Events are recorded for the container.
-        """
-        about = about_container(pod, container["name"])
-        secrets = await pull_secrets(pod, self._objects, partial(self._events.event, pod, "Warning"))
+    async def _start_process(self, start: ContainerStart, container_id: str) -> None:
+        """Step 4. Only now does the runtime notice a command that does not exist."""
+        call = partial(self.runtime.start_container, container_id)
         try:
-            text = f'Pulling image "{wanted["image"]}"'
-            image, message = await self._images.ensure(
-                pod["metadata"]["uid"],
-                wanted,
-                secrets,
-                config,
-                lambda: self._events.event(about, "Normal", "Pulling", text),
-            )
-        except ImageError as error:
-            reason, text = error.event
-            kind = "Normal" if reason == "BackOff" else "Warning"
-            self._events.event(about, kind, reason, text)
-            self._events.event(about, "Warning", "Failed", f"Error: {error.waiting.reason}")
-            raise StartFailure(error.waiting, error.retry) from error
-        self._events.event(about, "Normal", "Pulled", message)
-        return image
-
-    async def _configure(
-        self,
-        pod: Pod,
-        container: Mapping[str, Any],
-        attempt: int,
-        view: PodView,
-        given: PodVolumes,
-        image: pb.Image,
-        config: pb.PodSandboxConfig,
-    ) -> pb.ContainerConfig:
-        """The container's configuration, with the files that it names. Raises `ConfigError`."""
-        try:
-            env = environment(pod, container, await self._env_sources(pod, container, view, given))
-            paths = await self._volume_mounts(pod, container, given, env)
-            paths += await self._managed_files(pod, container, attempt, view, paths)
-            _map_users(paths, users_of(config))
-            return container_config(
-                pod,
-                container,
-                attempt=attempt,
-                env=env,
-                mounts=paths,
-                image=image,
-                node=self._node,
-                devices=devices(container, given),
-                target=_target(container, view),
-                round=view.round,
-                users=users_of(config),
-            )
-        except OSError as error:
-            raise ConfigError(str(error)) from error
-
-    async def _volume_mounts(
-        self, pod: Pod, container: Mapping[str, Any], given: PodVolumes, env: Mapping[str, str]
-    ) -> list[pb.Mount]:
-        bound = self.place(pod["metadata"]["uid"]).sub_paths
-
-        def bind(volume: Path, sub: str, name: str) -> Path:
-            return bind_sub_path(volume, sub, bound / name)
-
-        work = partial(mounts, container, given, env, bind)
-        if not any(
-            each.get("subPath") or each.get("subPathExpr") for each in container.get("volumeMounts", [])
-        ):
-            return work()
-        return await self._blocking.call(pod["metadata"]["uid"], f"subPaths of {container['name']}", work)
-
-    async def _env_sources(
-        self, pod: Pod, container: Mapping[str, Any], view: PodView, given: PodVolumes
-    ) -> Sources:
-        namespace = pod["metadata"].get("namespace", "default")
-        configmaps, secrets = references({"containers": [container]})
-        facts = self._sources(pod)
-        return Sources(
-            configmaps={name: await self._objects.configmap(namespace, name) for name in configmaps},
-            secrets={name: await self._objects.secret(namespace, name) for name in secrets},
-            services=facts.services,
-            pod_ips=pod_ips(pod["spec"], view, facts.host_ips),
-            host_ips=facts.host_ips,
-            allocatable=facts.allocatable,
-            files={
-                (volume, path): await self._blocking.call(
-                    pod["metadata"]["uid"],
-                    f"env file {volume}/{path}",
-                    partial(read_in_volume, given.paths[volume], path),
-                )
-                for volume, path in file_references(container)
-            },
+            await self._call_uninterrupted(start.pod, Priority.CONTAINER, call)
+        except RuntimeFailure as error:
+            raise self._record_failure(start, "RunContainerError", error) from error
+        self._record_event(start, "Normal", "Started", "Container started")
+        fields = log_fields(
+            start.pod, containerName=start.name, containerID=container_id, restartCount=start.attempt
         )
+        log.log(V2, "Started container", extra=fields)
+        # Log collectors find the containers of a node by these links.
+        await self.logs.link(start.pod, start.name, container_id, start.attempt)
 
-    async def _managed_files(
-        self, pod: Pod, container: Mapping[str, Any], attempt: int, view: PodView, taken: Sequence[pb.Mount]
-    ) -> list[pb.Mount]:
-        return await asyncio.to_thread(self._own_files, pod, container, attempt, view, taken)
-
-    def _own_files(
-        self, pod: Pod, container: Mapping[str, Any], attempt: int, view: PodView, taken: Sequence[pb.Mount]
-    ) -> list[pb.Mount]:
-        """Create /etc/hosts and the termination message file, and return their mounts. Blocking."""
-        paths = self.place(pod["metadata"]["uid"])
-        targets = {mount.container_path.rstrip("/") for mount in taken}
-        out = []
-        if "/etc/hosts" not in targets:
-            host_file = Path("/etc/hosts").read_text() if pod["spec"].get("hostNetwork") else ""
-            ips = pod_ips(pod["spec"], view, self._node.ips)
-            paths.pod_dir.mkdir(parents=True, exist_ok=True)
-            paths.hosts.write_text(hosts_file(pod, self._node, ips, host_file))
-            paths.hosts.chmod(0o644)
-            out.append(
-                pb.Mount(container_path="/etc/hosts", host_path=str(paths.hosts), selinux_relabel=True)
-            )
-        message = paths.message_file(container["name"], attempt)
-        message.parent.mkdir(parents=True, exist_ok=True)
-        message.touch()
-        message.chmod(0o666)
-        path = container.get("terminationMessagePath") or MESSAGE_PATH
-        out.append(pb.Mount(container_path=path, host_path=str(message), selinux_relabel=True))
-        return out
-
-    async def _post_start(
-        self, pod: Pod, container: Mapping[str, Any], container_id: str, view: PodView
-    ) -> None:
-        hook = (container.get("lifecycle") or {}).get("postStart")
+    async def _run_post_start_hook(self, start: ContainerStart, container_id: str) -> None:
+        """Step 5. The next container waits for the hook. If it fails, its container is killed."""
+        lifecycle = start.container.get("lifecycle") or {}
+        hook = lifecycle.get("postStart")
         if not hook:
             return
-        ip = next(iter(pod_ips(pod["spec"], view, self._node.ips)), "")
-        outcome = await self._run_action(
-            self._runtime, container, container_id, ip, as_hook(hook), LONGEST_HOOK
+        pod = start.pod
+        pod_ip = primary_pod_ip(pod["spec"], start.view, self.node.ips)
+        outcome = await self.run_action(
+            self.runtime, start.container, container_id, pod_ip, as_hook(hook), LONGEST_HOOK
         )
-        if not outcome.ok:
-            about = about_container(pod, container["name"])
-            # The event has no details, because they can contain secrets of the pod.
-            self._events.event(about, "Warning", "FailedPostStartHook", "PostStartHook failed")
-            current = observed.container_view("", await self._runtime.container_status(container_id))
-            await self._stopper.kill_container(pod, current, grace_period(pod), "FailedPostStartHook", ip)
-            raise StartFailure(Waiting("PostStartHookError", f"PostStartHook failed: {outcome.detail}"))
+        if outcome.ok:
+            return
+        # The event has no details, because they can contain secrets of the pod.
+        self._record_event(start, "Warning", "FailedPostStartHook", "PostStartHook failed")
+        # `start.view` is older than this container.
+        container = container_view("", await self.runtime.container_status(container_id))
+        await self.stopper.kill_container(pod, container, grace_period(pod), "FailedPostStartHook", pod_ip)
+        raise StartFailure(Waiting("PostStartHookError", f"PostStartHook failed: {outcome.detail}"))
+
+    async def _find_runtime_handler(self, pod: Pod) -> str:
+        """The runtime's name for the pod's RuntimeClass, such as `runsc`. Raises `ConfigError`."""
+        return await self.objects.runtime_handler(pod["spec"].get("runtimeClassName") or "")
+
+    # -- images ----------------------------------------------------------------------------------------------
+
+    async def _ensure_image(
+        self, start: ContainerStart, reference: str, policy: str | None, sandbox_config: pb.PodSandboxConfig
+    ) -> pb.Image:
+        """Find an image on the node, or pull it if the policy says so. Raises `StartFailure`."""
+        pod = start.pod
+        secrets = await pull_secrets(pod, self.objects, warn=partial(self.recorder.event, pod, "Warning"))
+
+        def announce_pull() -> None:
+            log.log(V2, "Pulling image", extra=log_fields(pod, image=reference))
+            self._record_event(start, "Normal", "Pulling", f'Pulling image "{reference}"')
+
+        wanted: Container = {"image": reference, "imagePullPolicy": policy or ""}
+        try:
+            image, message = await self.images.ensure(
+                pod["metadata"]["uid"], wanted, secrets, sandbox_config, announce_pull
+            )
+        except ImageError as error:
+            # Kubernetes records two events: the cause, and the container's new state.
+            reason, message = error.event
+            event_type = "Normal" if reason == "BackOff" else "Warning"
+            self._record_event(start, event_type, reason, message)
+            self._record_event(start, "Warning", "Failed", f"Error: {error.waiting.reason}")
+            raise StartFailure(error.waiting, error.retry) from error
+        self._record_event(start, "Normal", "Pulled", message)
+        return image
+
+    async def _ensure_volume_images(
+        self, start: ContainerStart, sandbox_config: pb.PodSandboxConfig
+    ) -> dict[str, pb.ImageSpec]:
+        """The images that the container mounts as volumes, by the volume's name. The runtime mounts them."""
+        mounted = {mount["name"] for mount in start.container.get("volumeMounts") or []}
+        images = {}
+        for volume in start.pod["spec"].get("volumes") or []:
+            source = volume.get("image")
+            if source and volume["name"] in mounted:
+                reference = source["reference"]
+                image = await self._ensure_image(start, reference, source.get("pullPolicy"), sandbox_config)
+                images[volume["name"]] = pb.ImageSpec(image=image.id, user_specified_image=reference)
+        return images
+
+    # -- calls that outlive their sync -----------------------------------------------------------------------
+
+    async def _call_uninterrupted(
+        self, pod: Pod, priority: Priority, call: Callable[[], Awaitable[Result]]
+    ) -> Result:
+        """Wait for a turn within the node's start limit. Then make a call that ends even if we are cancelled.
+
+        containerd reports a start that was cancelled as a failed container, or leaves it half finished.
+        """
+        uid = pod["metadata"]["uid"]
+        outcome: Result | Exception = RuntimeFailure(
+            "the kubelet is stopping"
+        )  # stays if the task is cancelled
+
+        async def make_call() -> None:
+            nonlocal outcome
+            try:
+                outcome = await call()
+            except Exception as error:
+                # The error is for the sync, if that still waits, and not for the owner of this task.
+                outcome = error
+            finally:
+                del self._pending_starts[uid]
+
+        async with self.start_limit.slot(priority):
+            self._pending_starts[uid] = self.tasks.spawn(f"start/{uid}", make_call())
+            await self.wait_for_pending_start(uid)
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
+
+    async def wait_for_pending_start(self, uid: str) -> None:
+        """Wait until no call that creates or starts something of this pod is under way."""
+        if uid in self._pending_starts:
+            # Unlike a plain `await`, this does not pass a cancellation on to the task.
+            await asyncio.wait([self._pending_starts[uid]])
+
+    # -- events ----------------------------------------------------------------------------------------------
+
+    def _record_event(self, start: ContainerStart, event_type: str, reason: str, message: str) -> None:
+        self.recorder.event(about_container(start.pod, start.name), event_type, reason, message)
+
+    def _record_failure(self, start: ContainerStart, reason: str, error: Exception) -> StartFailure:
+        """Record the event of a failed step, and return the exception to raise."""
+        message = describe_error(error)
+        self._record_event(start, "Warning", "Failed", f"Error: {message}")
+        return StartFailure(Waiting(reason, message))
 
 
-def cause(error: Exception) -> str:
-    """The text for an event. An error that nobody expected is also logged, with its traceback."""
-    if isinstance(error, (RuntimeFailure, ConfigError, OSError)):
+def describe_error(error: Exception) -> str:
+    """The text for an event. An error of an unexpected type is our own bug, so its traceback is logged."""
+    if isinstance(error, RuntimeFailure | ConfigError | OSError):
         return str(error)
-    log.error("unexpected error in the step of a pod", exc_info=error)
-    return why(error)
-
-
-def users_of(config: pb.PodSandboxConfig) -> pb.UserNamespace | None:
-    """The user namespace of a sandbox, None if it uses the host's."""
-    options = config.linux.security_context.namespace_options.userns_options
-    return options if options.mode == pb.POD and options.uids else None
-
-
-def _map_users(paths: Sequence[pb.Mount], users: pb.UserNamespace | None) -> None:
-    """Map the owners of mounted files, so that files have the same user ids in the pod as on the node."""
-    if users is None:
-        return
-    for pod_paths in paths:
-        pod_paths.uidMappings.extend(users.uids)
-        pod_paths.gidMappings.extend(users.gids)
-
-
-def _target(container: Mapping[str, Any], view: PodView) -> str:
-    """The id of the running container that an ephemeral container targets. Raises `ConfigError`."""
-    name = container.get("targetContainerName")
-    if not name:
-        return ""
-    found = view.latest(name)
-    if found is None or found.state != observed.RUNNING:
-        raise ConfigError(f'unable to find target container "{name}"')
-    return found.id
+    log.error("Unexpected error in the sync of a pod", exc_info=error)
+    return supervisor.reason(error)

@@ -7,6 +7,7 @@ import logging
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery.api import ObjectMeta, PodSpec
 from componentbase.clock import Clock
 from kubelet.base.supervisor import reason
 from kubelet.config.file import KubeletConfig
@@ -33,7 +34,9 @@ class _Living:
     released_uid: str = ""
 
     def __contains__(self, uid: object) -> bool:
-        return uid != self.released_uid and (uid in self.in_runtime or self.workers.pod(str(uid)) is not None)
+        return uid != self.released_uid and (
+            uid in self.in_runtime or self.workers.find_pod(str(uid)) is not None
+        )
 
 
 class Housekeeping:
@@ -56,14 +59,16 @@ class Housekeeping:
 
     async def once(self) -> None:
         """Run one pass. The workers must know all pods of the node by now."""
-        for uid in self._cache.uids() - self._workers.uids():
+        for uid in self._cache.uids() - self._workers.known_uids():
             view = self._cache.view(uid)
             if view.empty:
                 continue
             log.info("orphaned pod found", extra={"uid": uid, "pod": f"{view.namespace}/{view.name}"})
-            metadata = {"uid": uid, "name": view.name, "namespace": view.namespace}
-            spec = {"containers": [{"name": name} for name in {each.name for each in view.containers}]}
-            self._workers.remove({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+            metadata: ObjectMeta = {"uid": uid, "name": view.name, "namespace": view.namespace}
+            spec: PodSpec = {
+                "containers": [{"name": name} for name in {each.name for each in view.containers}]
+            }
+            self._workers.remove_pod({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
         if self._clock.monotonic() >= self._search_at:
             await self._remove_leftovers()
 
@@ -75,7 +80,9 @@ class Housekeeping:
     async def _remove_leftovers(self) -> None:
         """Remove directories and cgroups of pods that are gone. If there are any, search again next time."""
         self._search_at = self._clock.monotonic() + SEARCH
-        for uid in await asyncio.to_thread(self._volumes.uids) - self._workers.uids() - self._cache.uids():
+        for uid in (
+            await asyncio.to_thread(self._volumes.uids) - self._workers.known_uids() - self._cache.uids()
+        ):
             self._search_at = 0.0
             try:
                 await self._volumes.remove(uid)

@@ -14,7 +14,7 @@ from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.objects.source import Objects
 from kubelet.pods.environment import ConfigError
-from kubelet.pods.status import Waiting
+from kubelet.pods.facts import Waiting
 from kubelet.sync.keyring import credentials_for
 from ociimage.errors import BadImage
 from ociimage.reference import full_name, parse

@@ -10,8 +10,9 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
+from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -22,7 +23,6 @@ from kubelet.pods.static import CONFIG_MIRROR, ManifestError, is_static, mirror_
 log = logging.getLogger(__name__)
 
 CHECK = 1.0  # seconds between two reads of the directory
-Pod = Mapping[str, Any]
 Name = tuple[str, str]
 
 
@@ -112,7 +112,7 @@ class Manifests:
             return None
         for warning in warnings:
             log.warning("manifest: %s", warning, extra={"file": str(path)})
-        return pod
+        return cast(Pod, pod)
 
     def _take(self, found: dict[Name, Pod]) -> None:
         """Start and stop static pods. A changed manifest stops the old pod and starts a new one.

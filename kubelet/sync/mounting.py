@@ -1,68 +1,93 @@
-"""Gives the worker of a pod its volumes, and refreshes their content beside it.
+"""Gives the worker of a pod its volumes, and keeps their content up to date.
 
-A refresh that fails or hangs must not keep containers from being restarted, so it has a task of its own.
+Invariants:
+- No container starts before all volumes of its pod are mounted. Until then the pod is in ContainerCreating.
+- A refresh that fails or hangs never keeps a container from being restarted: it has a task of its own.
+
+Upstream: `WaitForAttachAndMount` in volumemanager/volume_manager.go.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from pathlib import Path
 
 from componentbase.clock import Clock
 from componentbase.tasks import Background
 from kubelet.objects.payload import AttachLimitExceeded, VolumeError
+from kubelet.pods.lifecycle import Failure, WorkerState
 from kubelet.pods.observed import PodView
-from kubelet.sync.work import Recorder, Work
+from kubelet.sync.work import Recorder, Refresh, Work, log_fields
 from kubelet.volumes.manager import VolumeManager
 
+log = logging.getLogger(__name__)
+
 ATTACH_LIMIT = "VolumeAttachmentLimitExceeded"
-REPEAT_EVENT = 120.0  # seconds between two events for volumes that fail in the same way
+REPEAT_EVENT = 120.0  # seconds between two reports of volumes that fail in the same way
 
 
 class Mounting:
-    """The volumes of all workers. Every failure becomes a FailedMount event."""
+    """Connects the workers with the volume manager, and reports its failures."""
 
     def __init__(self, volumes: VolumeManager, recorder: Recorder, clock: Clock, tasks: Background) -> None:
-        self._volumes, self._events, self._clock, self._tasks = volumes, recorder, clock, tasks
+        self._volumes = volumes
+        self._recorder = recorder
+        self._clock = clock
+        self._tasks = tasks
 
-    async def paths(self, work: Work, view: PodView) -> Mapping[str, Path] | None:
-        """The paths of the pod's volumes by name; None if one cannot be set up."""
-        mapped = self._volumes.devices(work.uid)
+    async def mount_volumes(self, work: Work, view: PodView) -> Mapping[str, Path] | None:
+        """Set up the volumes that the pod still lacks. Returns all paths by name, or None after a failure."""
+        earlier_devices = self._volumes.devices(work.uid)
         try:
             return await self._volumes.ensure(work.pod, in_use=view.alive)
         except VolumeError as error:
             if isinstance(error, AttachLimitExceeded) and view.empty:
-                work.failed = ATTACH_LIMIT, f"Pod was rejected: {error}"
-                self._events.event(work.pod, "Warning", ATTACH_LIMIT, str(error))
-                work.wake.set()
+                self._fail_for_attach_limit(work, error)
             else:
-                self._record_event(work, error)
+                self._report_failure(work, "Unable to attach or mount volumes for pod; skipping pod", error)
             return None
         finally:
-            for name in sorted(self._volumes.devices(work.uid) - mapped):
-                text = f'MapVolume.MapPodDevice succeeded for volume "{name}"'
-                self._events.event(work.pod, "Normal", "SuccessfulMountVolume", text)
+            # Kubernetes has an event of success only for raw block volumes.
+            for name in sorted(self._volumes.devices(work.uid) - earlier_devices):
+                message = f'MapVolume.MapPodDevice succeeded for volume "{name}"'
+                self._recorder.event(work.pod, "Normal", "SuccessfulMountVolume", message)
 
-    def refresh(self, work: Work) -> None:
-        """Have the volumes refreshed soon. Calls during a refresh lead to one more."""
-        work.stale = True
-        if not work.refreshing and work.pod["spec"].get("volumes"):
-            work.refreshing = True
-            self._tasks.spawn(f"volumes/{work.uid}", self._refresh(work))
+    def _fail_for_attach_limit(self, work: Work, error: AttachLimitExceeded) -> None:
+        """The node can take no more disks. The pod fails, so that its successor can go to another node."""
+        log.info("Pod admission denied", extra=log_fields(work.pod, reason=ATTACH_LIMIT, err=error))
+        self._recorder.event(work.pod, "Warning", ATTACH_LIMIT, str(error))
+        work.become_failed(Failure(ATTACH_LIMIT, f"Pod was rejected: {error}"))
 
-    async def _refresh(self, work: Work) -> None:
+    def request_refresh(self, work: Work) -> None:
+        """Have the volumes refreshed soon. Any number of requests during a refresh lead to one more."""
+        if not work.pod["spec"].get("volumes"):
+            return
+        needs_task = work.volumes.refresh is Refresh.IDLE
+        work.volumes.refresh = Refresh.DUE
+        if needs_task:
+            self._tasks.spawn(f"volumes/{work.uid}", self._refresh_while_due(work))
+
+    async def _refresh_while_due(self, work: Work) -> None:
         try:
-            while work.stale and not work.finished:
-                work.stale = False
+            while work.volumes.refresh is Refresh.DUE and work.state is not WorkerState.TERMINATED:
+                work.volumes.refresh = Refresh.RUNNING
                 try:
                     await self._volumes.refresh(work.pod)
                 except VolumeError as error:
-                    self._record_event(work, error)
+                    self._report_failure(work, "Unable to refresh volumes for pod", error)
         finally:
-            work.refreshing = False
+            work.volumes.refresh = Refresh.IDLE
 
-    def _record_event(self, work: Work, error: VolumeError) -> None:
+    def _report_failure(self, work: Work, phrase: str, error: VolumeError) -> None:
+        if work.state is WorkerState.TERMINATED:
+            # The volumes were removed during a refresh.
+            return
         now = self._clock.monotonic()
-        if not work.finished and (str(error) != work.volume_error or now >= work.repeat_event_at):
-            self._events.event(work.pod, "Warning", "FailedMount", str(error))
-            work.volume_error, work.repeat_event_at = str(error), now + REPEAT_EVENT
+        message = str(error)
+        if message == work.volumes.last_error and now < work.volumes.repeat_error_at:
+            return
+        work.volumes.last_error = message
+        work.volumes.repeat_error_at = now + REPEAT_EVENT
+        log.error(phrase, extra=log_fields(work.pod, err=message))
+        self._recorder.event(work.pod, "Warning", "FailedMount", message)

@@ -18,6 +18,7 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
+from apimachinery.podresources import is_sidecar
 from componentbase.clock import TimerClock
 from componentbase.stalls import StallMeter
 from componentbase.tasks import Background
@@ -25,8 +26,7 @@ from kubelet.base.supervisor import reason
 from kubelet.cri.interface import Runtime
 from kubelet.pods.expand import expand
 from kubelet.pods.observed import RUNNING, ContainerView, PodView
-from kubelet.pods.plan import Probed
-from kubelet.pods.restarts import restartable
+from kubelet.pods.plan import ProbeResults
 from kubelet.sync.prober import Outcome, RunAction, act
 
 log = logging.getLogger(__name__)
@@ -155,10 +155,10 @@ class Probes:
         self._counters: dict[Key, ProbeCounter] = {}
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
 
-    def probed(self) -> dict[str, Probed]:
+    def probed(self) -> dict[str, ProbeResults]:
         """The startup and liveness results of each probed container, for the plan."""
         ids = {container_id for container_id, _ in self._counters}
-        return {i: Probed(self._result(i, STARTUP), self._result(i, LIVENESS)) for i in ids}
+        return {i: ProbeResults(self._result(i, STARTUP), self._result(i, LIVENESS)) for i in ids}
 
     def ready(self) -> dict[str, bool]:
         return {i: bool(t.result) for (i, kind), t in self._counters.items() if kind == READINESS}
@@ -174,7 +174,7 @@ class Probes:
         """Start probes for running containers and stop those of all others."""
         spec, uid = pod["spec"], pod["metadata"]["uid"]
         wanted: set[Key] = set()
-        sidecars = [c for c in spec.get("initContainers", []) if restartable(c)]
+        sidecars = [c for c in spec.get("initContainers", []) if is_sidecar(c)]
         for container in [*sidecars, *spec.get("containers", [])]:
             current = view.latest(container["name"])
             if current is None or current.state != RUNNING:
@@ -188,7 +188,7 @@ class Probes:
         for key in [key for key, (owner, _) in self._tasks.items() if owner == uid and key not in wanted]:
             self._end(key)
 
-    def wind_down(self, uid: str) -> None:
+    def stop_liveness_and_startup(self, uid: str) -> None:
         """Stop the startup and liveness probes of a terminating pod. Its readiness probes continue."""
         for (_, kind), (owner, task) in self._tasks.items():
             if owner == uid and kind != READINESS:

@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+import logging
+from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Any
 
 import orjson
 
+from apimachinery.api import Pod
 from componentbase.clock import Clock
+from componentbase.log import V2
 from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.pods import observed, resize, resources
+from kubelet.pods.lifecycle import Admission, Refusal
 from kubelet.pods.observed import PodView
 from kubelet.pods.plan import KillContainer, PodActions, StartContainer
-from kubelet.pods.resize import Actuated, Resize, Resources, sizes, with_sizes
+from kubelet.pods.resize import Actuated, Resize, ResizeProgress, Resources, sizes, with_sizes
 from kubelet.pods.spec import find_container
-from kubelet.sync.work import Lifecycle, Pod, Recorder, Work
+from kubelet.sync.work import Recorder, Work, log_fields
+
+log = logging.getLogger(__name__)
 
 POD = "pod"  # stands for the whole pod where otherwise a container id is used
 STEP = "<resize>"  # its name among the holds of a pod
@@ -25,20 +31,27 @@ STEP = "<resize>"  # its name among the holds of a pod
 class Resizer:
     """Knows the resources that pods have, and changes them.
 
-    `folder` gives the directory of a pod by its uid. Without it, nothing is stored.
+    `directory` gives the directory of a pod by its uid. Without it, nothing is stored.
     """
 
     def __init__(
         self,
         runtime: Runtime,
-        lifecycle: Lifecycle,
+        check_resize: Callable[[Pod], Refusal | None],
+        set_cgroup_limits: Callable[[Pod, Pod | None], Awaitable[None]],
         recorder: Recorder,
         clock: Clock,
         rules: resources.Rules,
         directory: Callable[[str], Path] | None,
     ) -> None:
-        self._runtime, self._lifecycle, self._events = runtime, lifecycle, recorder
-        self._clock, self._rules, self._directory = clock, rules, directory
+        self._runtime = runtime
+        self._check_resize = check_resize
+        self._set_cgroup_limits = set_cgroup_limits
+        self._recorder = recorder
+        self._clock = clock
+        self._rules = rules
+        self._directory = directory
+        self._refused: dict[str, Work] = {}
         self._given: dict[str, dict[str, Resources]] = {}
 
     # -- allocation ------------------------------------------------------------------------------------------
@@ -49,28 +62,41 @@ class Resizer:
         known = reported | resize.given_sizes(view, self.given(work.wanted, view))
         work.pod = with_sizes(work.wanted, known)
 
-    def allocate(self, work: Work) -> bool:
-        """Take over the newest pod, with its new resources only if they fit. True if some were granted."""
-        wanted, allocated, before = work.wanted, sizes(work.pod["spec"]), work.resize_refused
-        work.resize_refused = None
-        if not work.admitted or resize.same_sizes(sizes(wanted["spec"]), allocated):
+    def allocate(self, work: Work) -> None:
+        """Make the newest version of the pod the one to run. It gets a new size only if that fits."""
+        wanted = work.wanted
+        if work.pod is wanted:
+            return
+        allocated = sizes(work.pod["spec"])
+        refusal = None
+        if work.admission is not Admission.ADMITTED or resize.same_sizes(sizes(wanted["spec"]), allocated):
             work.pod = wanted
-            return False
-        if work.terminating or work.finished or work.failed:
+        elif not work.should_run() or (refusal := self._check_resize(wanted)):
             work.pod = with_sizes(wanted, allocated)
-            return False
-        work.resize_refused = refusal = self._lifecycle.resize_refusal(wanted)
-        if refusal is None:
-            work.pod, work.resizing, work.resize_error = wanted, True, ""
+        else:
+            work.pod = wanted
+            work.resize = ResizeProgress(in_progress=True)
             self._record_event(wanted, "Normal", "Started")
-            return True
-        work.pod = with_sizes(wanted, allocated)
-        if before is None or before[0] != refusal[0]:
-            self._record_event(wanted, "Warning", *refusal)
-        return False
+            self.wake_refused_pods()  # the pod may have shrunk
+        self._set_refusal(work, refusal)
+
+    def _set_refusal(self, work: Work, refusal: Refusal | None) -> None:
+        earlier = work.resize.refusal
+        work.resize.refusal = refusal
+        if refusal is None:
+            self._refused.pop(work.uid, None)
+            return
+        self._refused[work.uid] = work
+        if earlier is None or earlier.reason != refusal.reason:
+            self._record_event(work.wanted, "Warning", refusal.reason, refusal.message)
+
+    def wake_refused_pods(self) -> None:
+        """Let the pods whose resize was refused ask again, the most important first."""
+        for work in sorted(self._refused.values(), key=lambda work: -(work.pod["spec"].get("priority") or 0)):
+            work.wake.set()
 
     def _record_event(self, pod: Pod, kind: str, stage: str, error: str = "") -> None:
-        spec = pod["spec"]
+        spec: Mapping[str, Any] = pod["spec"]
         reported: dict[str, Any] = {
             part: [{"name": each["name"], "resources": each.get("resources") or {}} for each in spec[part]]
             for part in ("initContainers", "containers")
@@ -80,7 +106,8 @@ class Resizer:
             "generation": pod["metadata"].get("generation", 0),
             **({"error": error} if error else {}),
         }
-        self._events.event(
+        log.log(V2, "Pod resize", extra=log_fields(pod, state=stage, err=error))
+        self._recorder.event(
             pod, kind, f"Resize{stage}", f"Pod resize {stage.lower()}: {orjson.dumps(reported).decode()}"
         )
 
@@ -93,22 +120,25 @@ class Resizer:
         """
         pod, given = work.pod, self.given(work.pod, view)
         wanted = resize.compute_resizes(pod["spec"], view, given)
-        work.resizing = work.resizing or bool(wanted)
-        if not work.resizing or work.is_held(STEP, made_from := str(sizes(pod["spec"])), self._clock.now()):
+        work.resize.in_progress = work.resize.in_progress or bool(wanted)
+        if not work.resize.in_progress:
+            return None
+        inputs = str(sizes(pod["spec"]))
+        if work.holds.is_held(STEP, self._clock.now(), inputs):
             return None
         try:
             await self._in_place(pod, view, given, wanted)
         except (RuntimeFailure, OSError) as error:
-            work.hold(STEP, made_from, self._clock.now())
-            if not work.resize_error:
+            work.holds.record_failure(STEP, self._clock.now(), inputs)
+            if not work.resize.error:
                 self._record_event(pod, "Warning", "Error", str(error))
-            work.resize_error = str(error)
+            work.resize.error = str(error)
             return None
-        work.held.pop(STEP, None)
-        work.resize_error = ""
+        work.holds.record_success(STEP)
+        work.resize.error = ""
         if restarts := [each for each in wanted if each.restart]:
             return _restart_plan(restarts, view)
-        work.resizing = False
+        work.resize.in_progress = False
         self._record_event(pod, "Normal", "Completed")
         return None
 
@@ -121,11 +151,9 @@ class Resizer:
             message := resize.below_usage(new, before, await self._usage(given))
         ):
             raise RuntimeFailure(message)
-        await self._lifecycle.prepare(pod, with_sizes(pod, before))
+        await self._set_cgroup_limits(pod, with_sizes(pod, before))
         for each in in_place:
-            limits = resources.linux_resources(
-                pod["spec"], find_container(pod["spec"], each.name), self._rules
-            )
+            limits = resources.linux_resources(pod, find_container(pod["spec"], each.name), self._rules)
             await self._runtime.update_container(each.id, limits)
             await self._store(pod, each.id, each.resources)
         if len(in_place) == len(wanted):
@@ -141,7 +169,7 @@ class Resizer:
 
     async def prepare(self, pod: Pod) -> None:
         """Set the limits of the pod's cgroup, and store its pod-level resources. Raises OSError."""
-        await self._lifecycle.prepare(pod)
+        await self._set_cgroup_limits(pod, None)
         if requested := pod["spec"].get("resources"):
             await self._store(pod, POD, requested)
 
@@ -165,6 +193,7 @@ class Resizer:
 
     def forget(self, uid: str) -> None:
         self._given.pop(uid, None)
+        self._refused.pop(uid, None)
 
     def _stored(self, uid: str, name: str, first: Resources) -> Resources:
         """The stored resources, or `first` (those at creation) if none were stored."""

@@ -1,207 +1,277 @@
-"""Writes pod statuses to the API: only the newest, only if it differs, one request at a time for each pod.
+"""Writes the statuses of pods to the API in the background, so that no worker waits for the API.
 
-`set` returns at once. A failed write is repeated with back-off until it succeeds, a newer status replaces
-it, or the pod is gone.
+A pod's status exists in up to three versions. The first that applies is the newest:
+
+    queued     a worker has computed it, and the API has not confirmed it
+    written    the API has confirmed it, but the watch has not delivered that version of the pod
+    watched    the status in the pod that the informer has
+
+Invariants:
+- A status is written only if it differs from the newest. Each write comes back through the watch and wakes
+  the worker, so otherwise the writes would never end.
+- A pod has at most one request at a time, so an old status never overwrites a newer one.
+- A failed write is repeated until it succeeds, a newer status replaces it, or the pod is gone.
+
+Upstream: status/status_manager.go.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable
+from http import HTTPStatus
+from typing import NamedTuple
 
+from apimachinery import objects as o
+from apimachinery.api import Pod, PodCondition, PodStatus
 from apimachinery.errors import StatusError
+from apimachinery.objects import AnyObject, Object
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from componentbase.log import V3
 from kubeclient.resources import PODS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
-from kubelet.pods.status import BY_KUBELET, OWN_CONDITIONS, RESIZE_CONDITIONS
+from kubelet.pods.conditions import (
+    BY_KUBELET,
+    DISRUPTION_TARGET,
+    OWN_CONDITIONS,
+    RESIZE_CONDITIONS,
+    conditions_by_type,
+    conditions_of_kubelet,
+    conditions_of_others,
+)
+from kubelet.sync.work import log_fields
 
 log = logging.getLogger(__name__)
 
-Status = dict[str, Any]
-WRITERS = 8
-CARRIED = ("reason", "message", "podIP", "podIPs", "initContainerStatuses", "observedGeneration")
+WRITERS = 8  # requests at a time, for all pods together
+# The kubelet's fields that a later status may lack.
+OPTIONAL_FIELDS = ("reason", "message", "podIP", "podIPs", "initContainerStatuses", "observedGeneration")
+# The pod is gone, another one has its name, or the status is invalid. The same request would fail again.
+FINAL_ERRORS = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY)
+NOT_STORED = -1  # older than every resourceVersion
 
 
-def status_patch(uid: str, status: Status) -> dict[str, Any]:
-    """The strategic merge patch that sets `status` and leaves the fields and conditions of others alone.
-
-    It includes the uid, so that it fails for a new pod with the same name.
-    """
-    body: Status = {**dict.fromkeys(CARRIED), **status}
-    for name in ("podIPs", "hostIPs"):
-        if body.get(name):
-            body[name] = [*body[name], {"$patch": "replace"}]
-    own = {each["type"]: each for each in status.get("conditions") or () if each["type"] in OWN_CONDITIONS}
-    shared = own.pop("DisruptionTarget", {})  # the API and the scheduler set it too
-    gone = [kind for kind in OWN_CONDITIONS if kind not in (*own, "DisruptionTarget")]
-    written = [*own.values(), *([shared] if shared.get("reason") == BY_KUBELET else [])]
-    body["conditions"] = [
-        *({"reason": None, "message": None, **each} for each in written),
-        *({"type": kind, "$patch": "delete"} for kind in gone),
-    ]
-    return {"metadata": {"uid": uid}, "status": body}
+class _Queued(NamedTuple):
+    pod: Pod
+    status: PodStatus
 
 
-def differs(old: Mapping[str, Any], new: Status) -> bool:
-    """True if writing `new` over `old` would change anything that readers can see."""
-    for name, value in new.items():
-        if name == "conditions":
-            held = {c["type"]: c for c in old.get("conditions") or []}
-            mine = [c for c in value if c["type"] in OWN_CONDITIONS]
-            if any(kind in held and not any(c["type"] == kind for c in mine) for kind in RESIZE_CONDITIONS):
-                return True
-            if any(_essence(held.get(c["type"])) != _essence(c) for c in mine):
-                return True
-        elif _clean(old.get(name)) != _clean(value):
-            return True
-    return any(old.get(name) for name in CARRIED if name not in new)
-
-
-def _essence(condition: Mapping[str, Any] | None) -> object:
-    return condition and {k: condition.get(k, "") for k in ("status", "reason", "message")}
-
-
-def _clean(value: object) -> object:
-    """The value without null, empty strings and empty containers, which the API treats as absent."""
-    if isinstance(value, dict):
-        return {k: c for k, v in value.items() if (c := _clean(v)) not in (None, "", {}, [])}
-    if isinstance(value, list):
-        return [_clean(item) for item in value]
-    return value
+class _Written(NamedTuple):
+    status: PodStatus
+    revision: int
 
 
 class StatusManager:
-    """A queue for `PATCH pods/status` that keeps only the newest status of each pod."""
+    """A queue for `PATCH pods/status` that keeps only the newest status of each pod.
+
+    `find_api_object` gives the object that shows a pod's status. That is the pod itself, except for a static
+    pod, which comes from a file. It has a *mirror pod* in the API, or None until that is created.
+    """
 
     def __init__(
         self,
         client: RestClient,
         clock: Clock,
-        address: Callable[[Mapping[str, Any]], Mapping[str, Any] | None] = lambda pod: pod,
+        find_api_object: Callable[[Pod], AnyObject | None] = lambda pod: pod,
     ) -> None:
         self._client = client
-        self._address = address
         self._clock = clock
-        self._wanted: dict[str, tuple[Mapping[str, Any], Status]] = {}
-        self._written: dict[str, tuple[Status, int]] = {}
-        self._ready: asyncio.Queue[str] = asyncio.Queue()  # has each pod at most once, see _queued
-        self._queued: set[str] = set()
-        self._idle: dict[str, asyncio.Event] = {}
-        self._resumed: set[str] = set()  # pods whose API object was recreated since their write began
+        self._find_api_object = find_api_object
+        # All of these hold uids, or are keyed by them.
+        self._queued: dict[str, _Queued] = {}
+        self._written: dict[str, _Written] = {}
+        self._waiting_for_writer: asyncio.Queue[str] = asyncio.Queue()
+        self._scheduled: set[str] = set()  # waiting for a writer, or with one
+        self._all_written: dict[str, asyncio.Event] = {}
+        self._recreated: set[str] = set()  # their mirror pod was replaced since their last request began
 
-    def set(self, pod: Mapping[str, Any], status: Status) -> None:
-        """Queue `status`, unless the API already has it."""
-        uid = pod["metadata"]["uid"]
-        if not differs(self._baseline(pod), status):
+    # -- for the workers -------------------------------------------------------------------------------------
+
+    def set_status(self, pod: Pod, status: PodStatus) -> None:
+        """Queue `status` if it is news. It replaces a queued status that has not been sent yet."""
+        if not status_differs(self._newest_version(pod), status):
             return
-        self._wanted[uid] = (pod, status)
-        self._idle.setdefault(uid, asyncio.Event()).clear()
-        self._enqueue(uid)
-
-    def _enqueue(self, uid: str) -> None:
-        if uid not in self._queued:
-            self._queued.add(uid)
-            self._ready.put_nowait(uid)
-
-    def _baseline(self, pod: Mapping[str, Any]) -> Mapping[str, Any]:
-        """The newest known status: the one in the queue, the one written last, or the one in the API."""
         uid = pod["metadata"]["uid"]
-        if uid in self._wanted:
-            return self._wanted[uid][1]
-        written, revision = self._written.get(uid, ({}, -1))
-        return written if revision > _revision(pod) else pod.get("status") or {}
+        self._queued[uid] = _Queued(pod, status)
+        self._all_written.setdefault(uid, asyncio.Event()).clear()
+        self._schedule_write(uid)
 
-    def latest(self, pod: Mapping[str, Any]) -> Mapping[str, Any]:
-        """The newest status that the kubelet has decided, with the object's conditions of other writers."""
-        decided, held = self._baseline(pod), pod.get("status") or {}
-        if decided is held or not decided:
-            return decided
-        own = [each for each in decided.get("conditions") or () if each["type"] in OWN_CONDITIONS]
-        others = [each for each in held.get("conditions") or () if each["type"] not in OWN_CONDITIONS]
-        return {**decided, "conditions": own + others}
+    def latest_status(self, pod: Pod) -> PodStatus:
+        """The status that the API will have when all writes are done."""
+        newest = self._newest_version(pod)
+        watched = o.status(pod)
+        if not newest or newest is watched:
+            return newest
+        # For the conditions of other writers, the watch knows better than our own copy.
+        return {**newest, "conditions": conditions_of_kubelet(newest) + conditions_of_others(watched)}
 
-    def phase(self, pod: Mapping[str, Any]) -> str:
-        """The newest phase that the kubelet has decided."""
-        return str(self._baseline(pod).get("phase", ""))
+    def latest_phase(self, pod: Pod) -> str:
+        return self._newest_version(pod).get("phase", "")
 
-    def resume(self, uid: str) -> None:
-        """Write the full status again, because the pod's API object was created or recreated.
+    async def wait_until_written(self, uid: str) -> None:
+        """Wait until the pod's queued status is written, or has nowhere to go."""
+        if uid in self._queued:
+            await self._all_written[uid].wait()
 
-        A write that is in progress went to the old object, so its success does not count.
-        """
-        self._resumed.add(uid)
+    def resend_to_new_mirror(self, uid: str) -> None:
+        """Forget what was written for a static pod, because its new mirror pod has no status."""
+        self._recreated.add(uid)
         self._written.pop(uid, None)
-        if uid in self._wanted:
-            self._enqueue(uid)
+        if uid in self._queued:
+            self._schedule_write(uid)
 
-    def forget(self, uid: str) -> None:
-        for table in (self._wanted, self._written, self._idle):
-            table.pop(uid, None)
-        self._resumed.discard(uid)
+    def forget_pod(self, uid: str) -> None:
+        self._queued.pop(uid, None)
+        self._written.pop(uid, None)
+        self._all_written.pop(uid, None)
+        self._recreated.discard(uid)
 
-    async def flushed(self, uid: str) -> None:
-        """Wait until nothing is left to write for this pod."""
-        if uid in self._wanted:
-            await self._idle[uid].wait()
+    def _newest_version(self, pod: Pod) -> PodStatus:
+        uid = pod["metadata"]["uid"]
+        if uid in self._queued:
+            return self._queued[uid].status
+        written = self._written.get(uid)
+        if written is not None and written.revision > o.revision_of(pod):
+            return written.status
+        # If someone else has changed the status, the next comparison finds that, and repairs it.
+        return o.status(pod)
+
+    def _schedule_write(self, uid: str) -> None:
+        if uid not in self._scheduled:
+            self._scheduled.add(uid)
+            self._waiting_for_writer.put_nowait(uid)
+
+    # -- the writers -----------------------------------------------------------------------------------------
 
     async def run(self) -> None:
+        """Write statuses until cancelled."""
         async with asyncio.TaskGroup() as group:
             for number in range(WRITERS):
-                group.create_task(self._writer(), name=f"pod-status-{number}")
+                group.create_task(self._run_writer(), name=f"pod-status-{number}")
 
-    async def _writer(self) -> None:
+    async def _run_writer(self) -> None:
         while True:
-            uid = await self._ready.get()
-            backoff = Backoff(0.2, 10.0)
-            while (wanted := self._wanted.get(uid)) is not None:
-                if self._address(wanted[0]) is None:
-                    break  # a static pod without its mirror: `resume` continues
-                try:
-                    settled = await self._write(uid, *wanted)
-                except Exception as error:
-                    log.exception("pod status write failed: %s", error)
-                    settled = False
-                if not settled:
-                    await self._clock.sleep(backoff.next())
-            self._queued.discard(uid)
-            if uid in self._idle:
-                self._idle[uid].set()
+            uid = await self._waiting_for_writer.get()
+            await self._write_until_current(uid)
+            self._scheduled.discard(uid)
+            if uid in self._all_written:
+                self._all_written[uid].set()
 
-    async def _write(self, uid: str, pod: Mapping[str, Any], status: Status) -> bool:
-        """Try to write once. True if nothing remains to be done for this status."""
-        pod = self._address(pod) or pod
-        metadata = pod["metadata"]
-        revision = -1
-        self._resumed.discard(uid)
+    async def _write_until_current(self, uid: str) -> None:
+        """Write one pod's status, and any newer one that is queued meanwhile."""
+        backoff = Backoff(0.2, 10.0)
+        while (queued := self._queued.get(uid)) is not None:
+            api_object = self._find_api_object(queued.pod)
+            if api_object is None:
+                # The status stays queued until `resend_to_new_mirror`.
+                return
+            self._recreated.discard(uid)
+            revision = await self._patch_status(api_object, queued)
+            # A success does not count if it went to a mirror pod that has been replaced since.
+            if revision is None or uid in self._recreated:
+                await self._clock.sleep(backoff.next())
+            else:
+                self._record_written(uid, queued, revision)
+
+    async def _patch_status(self, api_object: AnyObject, queued: _Queued) -> int | None:
+        """Send one request. Returns the pod's new resourceVersion, or None if it should be tried again."""
         try:
-            response = await self._client.patch(
+            stored: Pod = await self._client.patch(
                 PODS,
-                metadata["name"],
-                status_patch(metadata["uid"], status),
-                metadata["namespace"],
+                o.name(api_object),
+                make_status_patch(o.uid(api_object), queued.status),
+                o.namespace(api_object),
                 content_type=STRATEGIC,
                 subresource="status",
             )
-            revision = _revision(response)
-        except StatusError as error:
-            if error.code not in (404, 409, 422):
-                log.warning("pod status write failed", extra={"pod": metadata["name"], "error": str(error)})
-                return False
-            log.info("pod status not written", extra={"pod": metadata["name"], "why": str(error)})
-        except ConnectionFailed as error:
-            log.warning("pod status write failed", extra={"pod": metadata["name"], "error": str(error)})
-            return False
-        if uid in self._resumed:
-            return False
-        if uid in self._wanted:
-            self._written[uid] = (status, revision)
-            if self._wanted[uid][1] is status:
-                del self._wanted[uid]
+        except Exception as error:  # a writer serves all pods, so it must survive a bug with one
+            fields = log_fields(queued.pod, err=error)
+            if isinstance(error, StatusError) and error.code in FINAL_ERRORS:
+                log.info("Status update on pod aborted", extra=fields)
+                return NOT_STORED
+            is_bug = not isinstance(error, StatusError | ConnectionFailed)
+            log.warning("Failed to update status for pod", extra=fields, exc_info=is_bug)
+            return None
+        fields = log_fields(queued.pod, phase=queued.status.get("phase"))
+        log.log(V3, "Status for pod updated successfully", extra=fields)
+        return o.revision_of(stored)
+
+    def _record_written(self, uid: str, sent: _Queued, revision: int) -> None:
+        """During the request, the worker may have forgotten the pod, or queued a newer status."""
+        if uid not in self._queued:
+            return
+        self._written[uid] = _Written(sent.status, revision)
+        if self._queued[uid] is sent:
+            del self._queued[uid]
+
+
+def make_status_patch(uid: str, status: PodStatus) -> Object:
+    """The strategic merge patch that sets `status`, and leaves the fields and conditions of others alone."""
+    # In a patch, a missing field stays as it is. Only null removes it.
+    patch: Object = dict.fromkeys(OPTIONAL_FIELDS, None)
+    patch.update(status)
+    for field in ("podIPs", "hostIPs"):
+        if patch.get(field):
+            # By default these lists are merged, and the pod would keep its old address beside the new one.
+            patch[field] = [*patch[field], {"$patch": "replace"}]
+    patch["conditions"] = _make_conditions_patch(status)
+    # A uid cannot be changed, so the patch fails for a new pod that has the same name.
+    return {"metadata": {"uid": uid}, "status": patch}
+
+
+def _make_conditions_patch(status: PodStatus) -> list[Object]:
+    """Set the kubelet's conditions, and delete those that it no longer has. The API merges them by type.
+
+    The API server and the scheduler set DisruptionTarget too. Theirs is neither written back nor deleted.
+    """
+    entries: list[Object] = []
+    for condition in conditions_of_kubelet(status):
+        if condition["type"] == DISRUPTION_TARGET and condition.get("reason") != BY_KUBELET:
+            continue
+        entries.append({"reason": None, "message": None, "lastProbeTime": None, **condition})
+    present = conditions_by_type(status)
+    absent = [kind for kind in OWN_CONDITIONS if kind not in present and kind != DISRUPTION_TARGET]
+    return entries + [{"type": kind, "$patch": "delete"} for kind in absent]
+
+
+def status_differs(old: PodStatus, new: PodStatus) -> bool:
+    """True if writing `new` over `old` would tell readers anything new."""
+    for field, value in new.items():
+        if field != "conditions" and _without_empty(old.get(field)) != _without_empty(value):
+            return True
+    if any(old.get(field) and field not in new for field in OPTIONAL_FIELDS):
         return True
+    return _conditions_differ(old, new)
 
 
-def _revision(pod: Mapping[str, Any]) -> int:
-    return int(pod["metadata"].get("resourceVersion") or 0)
+def _conditions_differ(old: PodStatus, new: PodStatus) -> bool:
+    old_by_type = conditions_by_type(old)
+    new_by_type = conditions_by_type(new)
+    # The end of a resize shows only in the absence of its condition.
+    if any(kind in old_by_type and kind not in new_by_type for kind in RESIZE_CONDITIONS):
+        return True
+    for condition in conditions_of_kubelet(new):
+        before = old_by_type.get(condition["type"])
+        if before is None or _without_times(before) != _without_times(condition):
+            return True
+    return False
+
+
+def _without_times(condition: PodCondition) -> tuple[str, str, str]:
+    return condition.get("status", ""), condition.get("reason", ""), condition.get("message", "")
+
+
+def _without_empty(value: object) -> object:
+    """The value without null and empty fields. The API drops or adds those, which is no difference."""
+    if isinstance(value, list):
+        return [_without_empty(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    kept = {}
+    for field, item in value.items():
+        cleaned = _without_empty(item)
+        if cleaned not in (None, "", {}, []):
+            kept[field] = cleaned
+    return kept

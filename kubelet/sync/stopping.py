@@ -1,27 +1,44 @@
-"""Stops containers and pods, with their preStop hooks, and removes what has exited."""
+"""Stops containers and pods gracefully, and removes what has exited.
+
+One grace period covers all steps of a container:
+
+    |── preStop hook ──|── a sidecar waits for its turn ──|── SIGTERM ──────────| SIGKILL
+
+Stopping and removing are separate. A stopped container keeps its exit code and its log.
+
+Invariants:
+- Every container has at least `MINIMUM_GRACE` between the two signals, however long its hook took.
+- The sandbox stops last, so containers have their network to the end.
+
+Upstream: `killContainer` in kuberuntime/kuberuntime_container.go, and kuberuntime_termination_order.go.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import logging
+from collections import Counter
 from collections.abc import Awaitable, Iterable, Sequence
 
 import orjson
 
+from apimachinery.api import Pod, PodSpec
+from apimachinery.podresources import is_sidecar
 from componentbase.clock import Clock
+from componentbase.log import V2, V3
 from kubelet.cri.interface import Runtime
-from kubelet.pods import observed
-from kubelet.pods.observed import ContainerView, PodView
-from kubelet.pods.restarts import restartable
+from kubelet.pods.observed import CREATED, PRE_STOP, ContainerView, PodView
 from kubelet.pods.spec import about_container, known_containers
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.prober import RunAction, as_hook
-from kubelet.sync.work import Pod, Recorder
+from kubelet.sync.work import Recorder, log_fields
 
 log = logging.getLogger(__name__)
 
-MINIMUM_GRACE = 2.0  # seconds between SIGTERM and SIGKILL that every container gets
+MINIMUM_GRACE = 2.0  # seconds
+MINIMUM_POD_GRACE = 1.0  # seconds, so that hooks begin even after a deletion by force
+KEPT_CONTAINERS = 2  # of each name: the newest, and one for `lastState` and `kubectl logs --previous`
 
 
 class Stopper:
@@ -30,8 +47,32 @@ class Stopper:
     def __init__(
         self, runtime: Runtime, recorder: Recorder, clock: Clock, logs: LogFiles, run_action: RunAction
     ) -> None:
-        self._runtime, self._events, self._clock = runtime, recorder, clock
-        self._logs, self._run_action = logs, run_action
+        self._runtime = runtime
+        self._recorder = recorder
+        self._clock = clock
+        self._logs = logs
+        self._run_action = run_action
+
+    async def kill_pod(self, pod: Pod, view: PodView, grace: float, pod_ip: str) -> None:
+        """Stop all containers, then the sandboxes. All hooks begin at once; the signals come in turns."""
+        grace = max(grace, MINIMUM_POD_GRACE)
+        containers = [
+            container for container in view.containers if container.alive or container.state == CREATED
+        ]
+        turns = {container.id: _termination_turn(pod["spec"], container.name) for container in containers}
+        stopped = {container.id: asyncio.Event() for container in containers}
+
+        async def kill_in_turn(container: ContainerView) -> None:
+            earlier = [stopped[other] for other, turn in turns.items() if turn < turns[container.id]]
+            message = f"Stopping container {container.name}"
+            try:
+                await self.kill_container(pod, container, grace, message, pod_ip, after=earlier)
+            finally:
+                # Also after a failure: the sidecars would wait in vain.
+                stopped[container.id].set()
+
+        await wait_for_all(kill_in_turn(container) for container in containers)
+        await wait_for_all(self._runtime.stop_sandbox(sandbox.id) for sandbox in view.sandboxes)
 
     async def kill_container(
         self,
@@ -39,83 +80,77 @@ class Stopper:
         container: ContainerView,
         grace: float,
         message: str,
-        pod_ip: str = "",
+        pod_ip: str,
         after: Sequence[asyncio.Event] = (),
     ) -> None:
-        """Run the preStop hook, wait for the events in `after`, then stop the container.
-
-        All three share `grace` seconds, but the last has at least `MINIMUM_GRACE`.
-        """
-        self._events.event(about_container(pod, container.name), "Normal", "Killing", message)
+        """Run the preStop hook, wait for the events in `after`, and have the runtime send the signals."""
+        fields = log_fields(pod, containerName=container.name, gracePeriod=round(grace), cause=message)
+        log.log(V2, "Killing container with a grace period", extra=fields)
+        self._recorder.event(about_container(pod, container.name), "Normal", "Killing", message)
         deadline = self._clock.monotonic() + grace
-        if grace > 0 and container.alive and observed.PRE_STOP in container.annotations:
-            await self._pre_stop(pod, container, pod_ip, grace)
+        if grace > 0 and container.alive and PRE_STOP in container.annotations:
+            await self._run_pre_stop_hook(pod, container, pod_ip, grace)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(deadline - self._clock.monotonic()):
                 for stopped in after:
                     await stopped.wait()
-        left = round(deadline - self._clock.monotonic())  # the runtime counts whole seconds
-        await self._runtime.stop_container(container.id, max(MINIMUM_GRACE, left))
+        seconds_left = round(deadline - self._clock.monotonic())  # the runtime counts whole seconds
+        await self._runtime.stop_container(container.id, max(MINIMUM_GRACE, seconds_left))
 
-    async def _pre_stop(self, pod: Pod, container: ContainerView, pod_ip: str, seconds: float) -> None:
-        declared = known_containers(pod["spec"])
-        spec = next((each for each in declared if each["name"] == container.name), {"name": container.name})
-        hook = orjson.loads(container.annotations[observed.PRE_STOP])
-        outcome = await self._run_action(self._runtime, spec, container.id, pod_ip, as_hook(hook), seconds)
+    async def _run_pre_stop_hook(
+        self, pod: Pod, container: ContainerView, pod_ip: str, seconds: float
+    ) -> None:
+        """A hook that fails is reported, but cannot prevent the stop."""
+        # The hook is stored on the container, because an orphaned pod has no spec any more.
+        hook = as_hook(orjson.loads(container.annotations[PRE_STOP]))
+        # The spec only resolves the name of a port.
+        specs = {spec["name"]: spec for spec in known_containers(pod["spec"])}
+        spec = specs.get(container.name, {"name": container.name})
+        fields = log_fields(pod, containerName=container.name)
+        log.log(V3, "Running preStop hook", extra=fields)
+        outcome = await self._run_action(self._runtime, spec, container.id, pod_ip, hook, seconds)
         if not outcome.ok:
-            log.warning("preStop hook failed: %s", outcome.detail, extra={"container": container.name})
-            about = about_container(pod, container.name)
-            self._events.event(about, "Warning", "FailedPreStopHook", "PreStopHook failed")
-
-    async def kill_pod(self, pod: Pod, view: PodView, grace: float, pod_ip: str = "") -> None:
-        """Stop all containers, then the sandboxes.
-
-        All hooks begin at once. A sidecar gets its signal after the other containers and the later sidecars.
-        """
-        sidecars = [each["name"] for each in pod["spec"].get("initContainers") or () if restartable(each)]
-        alive = [each for each in view.containers if each.alive or each.state == observed.CREATED]
-        order = {
-            each.id: sidecars.index(each.name) if each.name in sidecars else len(sidecars) for each in alive
-        }
-        stopped = {each.id: asyncio.Event() for each in alive}
-
-        async def kill(container: ContainerView) -> None:
-            after = [stopped[other] for other in order if order[other] > order[container.id]]
-            try:
-                text = f"Stopping container {container.name}"
-                await self.kill_container(pod, container, max(1.0, grace), text, pod_ip, after)
-            finally:
-                stopped[container.id].set()
-
-        await wait_for_all(map(kill, alive))
-        await wait_for_all(self._runtime.stop_sandbox(sandbox.id) for sandbox in view.sandboxes)
+            log.error("PreStop hook failed", extra={**fields, "err": outcome.detail})
+            subject = about_container(pod, container.name)
+            self._recorder.event(subject, "Warning", "FailedPreStopHook", "PreStopHook failed")
 
     async def remove_pod(self, pod: Pod, view: PodView) -> None:
-        """Remove the containers and sandboxes from the runtime, and then the logs. Idempotent."""
+        """Remove the containers, sandboxes and logs of a stopped pod. What is gone already is no error."""
         await wait_for_all(self._runtime.remove_container(container.id) for container in view.containers)
         await wait_for_all(self._runtime.remove_sandbox(sandbox.id) for sandbox in view.sandboxes)
         await self._logs.remove_pod(pod)
 
-    async def prune(self, pod: Pod, view: PodView) -> None:
-        """Remove old containers and sandboxes. The newest two containers of each name stay."""
-        seen: dict[str, int] = {}
-        surplus: list[ContainerView] = []
-        for container in view.containers:
-            seen[container.name] = seen.get(container.name, 0) + 1
-            if seen[container.name] > 2 and not container.alive:
-                surplus.append(container)
-        for container in surplus:
+    async def remove_old_containers(self, pod: Pod, view: PodView) -> None:
+        """Remove what restarts have left behind, so that a crash loop does not fill the disk."""
+        count_by_name: Counter[str] = Counter()
+        sandboxes_in_use = set()
+        for container in view.containers:  # newest first
+            count_by_name[container.name] += 1
+            if container.alive or count_by_name[container.name] <= KEPT_CONTAINERS:
+                sandboxes_in_use.add(container.sandbox_id)
+                continue
             await self._runtime.remove_container(container.id)
             await self._logs.remove_container(pod, container)
-        gone = {container.id for container in surplus}
-        held = {container.sandbox_id for container in view.containers if container.id not in gone}
+        # The newest sandbox stays, because the next one gets its number from it. Removing a sandbox also
+        # removes its containers.
         for sandbox in view.sandboxes[1:]:
-            if not sandbox.ready and sandbox.id not in held:
+            if not sandbox.ready and sandbox.id not in sandboxes_in_use:
                 await self._runtime.remove_sandbox(sandbox.id)
 
 
-async def wait_for_all(work: Iterable[Awaitable[None]]) -> None:
-    """Run all, then raise the first failure. One stuck container must not keep the others running."""
-    for result in await asyncio.gather(*work, return_exceptions=True):
+def _termination_turn(spec: PodSpec, name: str) -> int:
+    """0 for the containers that get SIGTERM first. Sidecars follow, in the reverse order of their start.
+
+    A container may need every sidecar that started before it, such as a proxy, until it has exited.
+    """
+    sidecars = [container["name"] for container in spec.get("initContainers") or () if is_sidecar(container)]
+    if name not in sidecars:
+        return 0
+    return len(sidecars) - sidecars.index(name)
+
+
+async def wait_for_all(calls: Iterable[Awaitable[None]]) -> None:
+    """Run all at once, then raise the first failure. One stuck container must not keep the others running."""
+    for result in await asyncio.gather(*calls, return_exceptions=True):
         if isinstance(result, BaseException):
             raise result

@@ -1,118 +1,192 @@
-"""The state that the worker of a pod keeps in memory, and what it needs from the node."""
+"""What the worker of one pod remembers between two syncs, and the transitions of its state.
+
+`pods/lifecycle.py` explains the states. Only the methods of `Work` change them.
+
+Invariant: all of this may be lost. A restarted kubelet rebuilds what matters from the runtime and from the
+pod's status. It forgets only delays, and so tries again sooner.
+
+Upstream: `podSyncStatus` in pod_workers.go.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+import math
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Any, Protocol
 
-from componentbase.backoff import Backoff as Delay
-from kubelet.cri.interface import Handler
+from apimachinery.api import Pod
+from componentbase.backoff import Backoff
+from componentbase.log import kobj
 from kubelet.pods.config import grace_period
-from kubelet.pods.plan import Backoff
-from kubelet.pods.status import Waiting
+from kubelet.pods.facts import Waiting
+from kubelet.pods.lifecycle import Admission, Deletion, Failure, WorkerState
+from kubelet.pods.plan import CrashBackoff
+from kubelet.pods.resize import ResizeProgress
 
-Pod = Mapping[str, Any]
-FIRST_HOLD, LONGEST_HOLD = 1.0, 15.0  # seconds
+FIRST_HOLD = 1.0  # seconds
+LONGEST_HOLD = 15.0
 
 
 class Recorder(Protocol):
+    """Records the events that `kubectl describe` shows. It never waits for the API."""
+
     def event(self, obj: Any, type: str, reason: str, message: str) -> None: ...
 
 
-class Lifecycle(Protocol):
-    """Actions on a pod outside the runtime."""
-
-    async def finished(self, pod: Pod) -> None:
-        """Delete the API object. Called when nothing runs any more and the final status is written."""
-
-    async def released(self, pod: Pod) -> None:
-        """Forget everything about a pod that has left this node."""
-
-    async def before_admission(self, pod: Pod) -> None:
-        """Read again what may have changed since the node was last seen, if the pod depends on it."""
-
-    def admission(self, pod: Pod) -> tuple[tuple[str, str] | None, list[Pod]]:
-        """The reason and message if the node cannot admit the pod; otherwise the pods that must go for it."""
-
-    def resize_refusal(self, pod: Pod) -> tuple[str, str] | None:
-        """The reason (Infeasible, Deferred) and message if the pod's new resources do not fit."""
-
-    def handler(self, name: str) -> Handler:
-        """The features of one runtime handler."""
-
-    async def prepare(self, pod: Pod, before: Pod | None = None) -> None:
-        """Set the limits of the pod's cgroup. With `before`, set the larger of both. Raises OSError."""
+def log_fields(pod: Pod, **more: object) -> dict[str, object]:
+    """The fields of a log line about a pod. The uid tells apart pods that had the same name."""
+    return {"pod": kobj(pod), "podUID": pod["metadata"]["uid"], **more}
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """A delay after a failed step: no new attempt before `until` (epoch seconds).
+    """An action has failed `failures` times with these `inputs`, and waits until `until` (epoch seconds)."""
 
-    It expires early if what the step was `made_from` changes. Wake-ups in between neither hide the reason
-    of the failure nor repeat the attempt.
-    """
-
-    made_from: str
+    inputs: str
     until: float
     failures: int
 
 
-@dataclass
-class Work:
-    """A worker's own state. It can be lost at a restart without harm.
+class Holds:
+    """Delays the next attempt at actions that have failed, such as a start without its image.
 
-    `wanted` is the newest pod from the API. `pod` is the one to run: it has the allocated resources.
+    A failure changes the pod's status, and that change wakes the worker. Without a hold, it would try again
+    at once, in a tight loop. A hold ends early if the action's `inputs` change, because a user who corrects
+    the image should not have to wait. A container that starts and then exits has a `CrashBackoff` instead.
     """
 
+    def __init__(self) -> None:
+        self._by_action: dict[str, Hold] = {}
+
+    def record_failure(self, action: str, now: float, inputs: str = "", seconds: float | None = None) -> None:
+        """Hold an action for `seconds`. By default, the time doubles with each failure in a row."""
+        last = self._by_action.get(action)
+        earlier_failures = 0
+        if last is not None and last.inputs == inputs:
+            earlier_failures = last.failures
+        if seconds is None:
+            doublings = min(earlier_failures, 10)  # without a bound, the float would overflow
+            seconds = min(LONGEST_HOLD, FIRST_HOLD * 2**doublings)
+        self._by_action[action] = Hold(inputs, now + seconds, earlier_failures + 1)
+
+    def record_success(self, action: str) -> None:
+        self._by_action.pop(action, None)
+
+    def release_all(self) -> None:
+        self._by_action.clear()
+
+    def is_held(self, action: str, now: float, inputs: str = "") -> bool:
+        hold = self._by_action.get(action)
+        return hold is not None and hold.inputs == inputs and now < hold.until
+
+    def last_attempt_failed(self, action: str) -> bool:
+        return action in self._by_action
+
+    def end_times(self) -> list[float]:
+        return [hold.until for hold in self._by_action.values()]
+
+
+class Refresh(Enum):
+    """The state of the task that brings new ConfigMaps, Secrets and tokens into a pod's volumes."""
+
+    IDLE = auto()
+    DUE = auto()
+    """The task exists, and must begin another pass."""
+    RUNNING = auto()
+
+
+@dataclass
+class VolumeProgress:
+    """The part of `Work` that belongs to `mounting.py`."""
+
+    refresh: Refresh = Refresh.IDLE
+    last_error: str = ""
+    repeat_error_at: float = 0.0
+    """The same error is not reported again before this time (monotonic)."""
+
+
+@dataclass
+class Work:
+    """The memory of one pod's worker."""
+
     wanted: Pod
+    """The newest version from the API."""
     pod: Pod
+    """The version to run: `wanted`, but with the resources that the node has granted."""
+
+    state: WorkerState = WorkerState.SYNCING
+    admission: Admission = Admission.PENDING
+    deletion: Deletion = Deletion.NOT_REQUESTED
+    failure: Failure | None = None
+    max_grace: float = math.inf
+    """The most seconds that the node can give the pod to stop, whatever the pod asks for."""
+
+    # The loop in workers.py
     wake: asyncio.Event = field(default_factory=asyncio.Event)
-    gone: bool = False
-    admitted: bool = False
-    failed: tuple[str, str] | None = None
-    over_limit: bool = False
-    kill_grace: float | None = None
+    running_sync: asyncio.Task[float | None] | None = None
+    retry: Backoff = field(default_factory=lambda: Backoff(1.0, 20.0))
+    """The delay after a sync that has failed as a whole."""
+    repeat_deletion_at: float = 0.0
+    """The kubelet has asked the API to remove the object, and does not ask again before this (monotonic)."""
+
+    # Containers in trouble, by name
     waiting: dict[str, Waiting] = field(default_factory=dict)
-    held: dict[str, Hold] = field(default_factory=dict)
-    backoffs: dict[str, Backoff] = field(default_factory=dict)
-    unhealthy: dict[str, str] = field(default_factory=dict)  # name -> id of the last one that a probe killed
-    retry: Delay = field(default_factory=lambda: Delay(1.0, 20.0))
-    step: asyncio.Task[float | None] | None = None
-    stopping: bool = False  # the step waits until all containers have exited
-    finished: bool = False
-    let_go_again: float = 0.0  # monotonic; changes before it come from the kubelet's own writes
-    resize_refused: tuple[str, str] | None = None
-    resizing: bool = False  # from the allocation of a resize until all of it is applied
-    resize_error: str = ""
-    starting_since: float | None = None  # monotonic; None once the metrics have the pod's start
-    counted: set[str] = field(default_factory=set)  # ids of the exited containers that the metrics have
-    refreshing: bool = False  # a task refreshes the volumes
-    stale: bool = False  # the volumes must be refreshed (again)
-    volume_error: str = ""
-    repeat_event_at: float = 0.0  # monotonic; time of the next event for the same failure
+    holds: Holds = field(default_factory=Holds)
+    backoffs: dict[str, CrashBackoff] = field(default_factory=dict)
+    killed_by_probe: dict[str, str] = field(default_factory=dict)
+    """The id of the last container that was killed for a probe. It has failed even if it exits with 0."""
+
+    resize: ResizeProgress = field(default_factory=ResizeProgress)
+    volumes: VolumeProgress = field(default_factory=VolumeProgress)
+
+    # Every sync sees the same containers again, but metrics and logs must count each start and exit once.
+    starting_since: float | None = None
+    counted_exits: set[str] = field(default_factory=set)
 
     @property
     def uid(self) -> str:
-        return str(self.wanted["metadata"]["uid"])
-
-    @property
-    def terminating(self) -> bool:
-        return self.gone or bool(self.wanted["metadata"].get("deletionTimestamp"))
+        return self.wanted["metadata"]["uid"]
 
     @property
     def grace(self) -> float:
-        requested = float(grace_period(self.wanted))
-        return requested if self.kill_grace is None else min(requested, self.kill_grace)
+        """The seconds that the containers get to stop before they are killed."""
+        return min(float(grace_period(self.wanted)), self.max_grace)
 
-    def hold(self, step: str, made_from: str, now: float, seconds: float | None = None) -> None:
-        """Delay a step that has failed. Without `seconds`, the delay doubles with each failure in a row."""
-        before = self.held.get(step)
-        failures = before.failures if before is not None and before.made_from == made_from else 0
-        doubled = min(LONGEST_HOLD, FIRST_HOLD * 2 ** min(failures, 10))
-        self.held[step] = Hold(made_from, now + (doubled if seconds is None else seconds), failures + 1)
+    def should_run(self) -> bool:
+        return self.state is WorkerState.SYNCING
 
-    def is_held(self, step: str, made_from: str, now: float) -> bool:
-        hold = self.held.get(step)
-        return hold is not None and hold.made_from == made_from and now < hold.until
+    # -- transitions -----------------------------------------------------------------------------------------
+
+    def become_admitted(self) -> None:
+        self.admission = Admission.ADMITTED
+
+    def become_terminating(self) -> None:
+        """Start no container any more. A pod that has terminated stays so."""
+        if self.state is WorkerState.SYNCING:
+            self.state = WorkerState.TERMINATING
+
+    def become_terminated(self) -> None:
+        """The caller has seen in the runtime that nothing of the pod runs."""
+        self.state = WorkerState.TERMINATED
+
+    def become_failed(self, failure: Failure, max_grace: float = math.inf) -> None:
+        """End the pod by the kubelet's own decision. Before its admission, that is a rejection."""
+        self.failure = failure
+        self.max_grace = max_grace
+        if self.admission is Admission.PENDING:
+            self.admission = Admission.REJECTED
+        self.become_terminating()
+
+    def become_deleted(self, deletion: Deletion) -> None:
+        """End the pod because of its deletion. A late update does not bring back an object that is gone."""
+        if self.deletion is not Deletion.DONE:
+            self.deletion = deletion
+        self.become_terminating()
+
+    def interrupt_sync(self) -> None:
+        """Begin a new sync at once. The present one may be waiting for a pull, a hook or a grace period."""
+        if self.running_sync is not None:
+            self.running_sync.cancel()
+        self.wake.set()

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from apimachinery.nodeaffinity import selector_matches_node
 from kubelet.objects.payload import CONTENT_KINDS, VolumeError
-from kubelet.pods.affinity import any_term
 from kubelet.volumes.intree.plugins import PLUGINS
 
 Object = Mapping[str, Any]
@@ -89,7 +89,8 @@ _NOT_SOURCES = ("capacity", "claimRef", "nodeAffinity")
 
 def reachable(spec: Object, labels: Mapping[str, str]) -> bool:
     """True if the volume's node affinity matches this node. All expressions of one term must match."""
-    return any_term((spec.get("nodeAffinity") or {}).get("required"), labels)
+    required = (spec.get("nodeAffinity") or {}).get("required")
+    return not required or selector_matches_node(required, labels)
 
 
 def read_only(spec: Object) -> frozenset[str]:

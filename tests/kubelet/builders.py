@@ -12,8 +12,8 @@ from kubelet.pods.observed import (
     ContainerView,
     PodView,
     SandboxView,
-    assemble,
-    fingerprint,
+    assemble_view,
+    hash_container,
 )
 
 NOW = 1_767_225_600.0
@@ -52,7 +52,7 @@ def seen(
         sandbox_id=sandbox_id,
         attempt=attempt,
         state=state,
-        hash=fingerprint({"name": name, "image": image}),
+        hash=hash_container({"name": name, "image": image}),
         created_at=NOW + attempt,
         started_at=NOW + attempt,
         finished_at=ended if state == EXITED else 0.0,
@@ -61,4 +61,4 @@ def seen(
 
 
 def view(*parts: SandboxView | ContainerView) -> PodView:
-    return assemble("uid-1", "p", "ns", parts)
+    return assemble_view("uid-1", "p", "ns", parts)

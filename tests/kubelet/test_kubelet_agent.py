@@ -88,7 +88,7 @@ def test_a_terminated_pod_is_let_go_once_whatever_news_of_it_comes(play: Callabl
         made = await world.pod("p")
         await world.until_ready("p")
         assert world.kubelet is not None
-        world.kubelet.finished = finished  # type: ignore[method-assign]
+        world.kubelet.delete_api_object = finished  # type: ignore[method-assign]
         await world.api.delete_pod("p")
         path = "/api/v1/namespaces/default/pods/p"
         while not requested:  # noqa: ASYNC110
@@ -105,7 +105,7 @@ def test_a_terminated_pod_is_let_go_once_whatever_news_of_it_comes(play: Callabl
                 await asyncio.sleep(0)
         assert requested == ["p"]
         await world.api.write(path, world.api.objects[path], "DELETED")
-        while made["metadata"]["uid"] in world.kubelet.workers.uids():  # noqa: ASYNC110
+        while made["metadata"]["uid"] in world.kubelet.workers.known_uids():  # noqa: ASYNC110
             await asyncio.sleep(0.01)
         assert not await world.runtime.list_sandboxes()
 

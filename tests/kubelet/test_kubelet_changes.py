@@ -88,7 +88,7 @@ def test_a_changed_configmap_reaches_the_running_pod_at_once(play: Callable[...,
         assert world.kubelet is not None
         await world.api.delete_pod("p", 0)
         await world.api.until(lambda: world.api.pod("p") is None)
-        while "p" in str(world.kubelet.workers.uids()):  # noqa: ASYNC110
+        while "p" in str(world.kubelet.workers.known_uids()):  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 
     play(scenario)
@@ -134,8 +134,8 @@ def test_an_ephemeral_container_starts_once_beside_the_others() -> None:
     debugged = pod(ephemeralContainers=[container("debug")])
     actions = plan(debugged, sandbox(), seen())
     assert [start.name for start in actions.start] == ["debug"]
-    assert plan(debugged, sandbox(), seen(), seen("debug", RUNNING)).nothing
-    assert plan(debugged, sandbox(), seen(), seen("debug", EXITED, code=1)).nothing
+    assert plan(debugged, sandbox(), seen(), seen("debug", RUNNING)).is_empty
+    assert plan(debugged, sandbox(), seen(), seen("debug", EXITED, code=1)).is_empty
 
 
 def test_a_debugger_sees_the_processes_of_its_target(play: Callable[..., None]) -> None:

@@ -89,8 +89,8 @@ def test_a_pod_starts_once_the_machine_has_capacity_again(
         await world.api.until(lambda: refused > 5)
         bad = False
         assert world.kubelet is not None
-        for uid in world.kubelet.workers.uids():
-            world.kubelet.workers.retry(uid)
+        for uid in world.kubelet.workers.known_uids():
+            world.kubelet.workers.retry_failed_starts(uid)
         await world.until_ready("new")
         await world.api.until(lambda: world.api.pod("old") is None)
         await world.api.until(lambda: world.condition(NODE, "Ready") == "True")
@@ -123,10 +123,10 @@ def test_a_pod_that_cannot_be_read_hides_no_other(tmp_path: Path) -> None:
         assert cache.relisted_at is not None
         assert cache.uids() == {"uid-a", "uid-b", "uid-c"}  # what it has on the disk is not an orphan's
         with pytest.raises(RuntimeFailure, match="metadata is gone"):
-            cache.known("uid-b")
+            cache.raise_if_unreadable("uid-b")
         broken = ""
         await cache.relist()
-        cache.known("uid-b")
+        cache.raise_if_unreadable("uid-b")
         assert sorted(reported) == ["uid-a", "uid-b", "uid-c"]
 
     asyncio.run(scenario())

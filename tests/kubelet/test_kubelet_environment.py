@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import base64
+import json
 import os
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from apimachinery.qos import qos_class
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods import config, envfile, resources, security
 from kubelet.pods.config import NodeFacts
 from kubelet.pods.environment import ConfigError, Sources, environment
 from kubelet.pods.expand import expand
+from kubelet.pods.resize import sizes, with_sizes
+from kubelet.pods.static import static_pod
 from kubelet.volumes.mounts import read_in_volume
 from tests.kubelet.builders import container, pod
 
@@ -138,15 +142,17 @@ def test_service_variables_are_of_the_own_namespace_and_the_master() -> None:
     ],
 )
 def test_quality_of_service(given: dict[str, Any], qos: str) -> None:
-    assert resources.qos_class(pod(container(resources=given))["spec"]) == qos
+    """A static pod has no class from the API. A restarted kubelet must find the same one."""
+    made, _ = static_pod(json.dumps(pod(container(resources=given))).encode(), "p.json", "worker-0")
+    assert qos_class(made) == qos_class(with_sizes(made, sizes(made["spec"]))) == qos
 
 
 def test_cgroup_limits() -> None:
     made = container(resources={"requests": {"cpu": "250m", "memory": "256Mi"}, "limits": {"cpu": "500m"}})
-    stats = resources.linux_resources(pod(made)["spec"], made, resources.Rules(1 << 30))
+    stats = resources.linux_resources(pod(made), made, resources.Rules(1 << 30))
     assert (stats.cpu_shares, stats.cpu_quota, stats.cpu_period) == (256, 50_000, 100_000)
     assert stats.oom_score_adj == 750
-    best_effort = resources.linux_resources(pod()["spec"], container(), resources.Rules(1 << 30))
+    best_effort = resources.linux_resources(pod(), container(), resources.Rules(1 << 30))
     assert (best_effort.cpu_shares, best_effort.oom_score_adj) == (2, 1000)
 
 
@@ -161,7 +167,7 @@ def test_cgroup_limits() -> None:
 )
 def test_what_the_pod_says_as_a_whole_goes_first(of_pod: dict[str, Any], qos: str) -> None:
     made = pod(container(), resources=of_pod)
-    assert resources.qos_class(made["spec"]) == qos
+    assert qos_class(made) == qos
 
 
 def test_limits_of_a_pod_with_resources_of_its_own() -> None:
@@ -169,7 +175,9 @@ def test_limits_of_a_pod_with_resources_of_its_own() -> None:
     small = container("a", resources={"limits": {"cpu": "100m"}, "requests": {"memory": "256Mi"}})
     spec = pod(small, container("b"), resources=whole, overhead={"cpu": "10m"})["spec"]
     assert (resources.pod_request(spec, "cpu"), resources.pod_limit(spec, "cpu")) == (510, 1010)
-    first, second = (resources.linux_resources(spec, c, resources.Rules(1 << 30)) for c in spec["containers"])
+    first, second = (
+        resources.linux_resources({"spec": spec}, c, resources.Rules(1 << 30)) for c in spec["containers"]
+    )
     assert (first.cpu_quota, first.memory_limit_in_bytes) == (10_000, 1 << 30)
     assert (second.cpu_quota, second.memory_limit_in_bytes) == (100_000, 1 << 30)
     # Half of the memory is requested: a quarter by the first container, the rest is of both.
@@ -191,7 +199,7 @@ def test_limits_of_a_pod_with_resources_of_its_own() -> None:
 )
 def test_the_nodes_rules(rules: resources.Rules, expected: dict[str, Any]) -> None:
     made = container(resources={"limits": {"cpu": "500m", "memory": "1Mi"}})
-    stats = resources.linux_resources(pod(made)["spec"], made, rules)
+    stats = resources.linux_resources(pod(made), made, rules)
     assert {name: getattr(stats, name) for name in expected} == expected
 
 

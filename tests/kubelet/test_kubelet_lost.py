@@ -99,6 +99,8 @@ def test_a_name_means_the_pod_that_the_api_has(play: Play, monkeypatch: pytest.M
         new = await world.pod("p")
         await world.until_ready("p")
         assert world.kubelet is not None
-        assert world.kubelet.workers.named("default/p") == [each["metadata"]["uid"] for each in (new, old)]
+        assert world.kubelet.workers.uids_with_name("default/p") == [
+            each["metadata"]["uid"] for each in (new, old)
+        ]
 
     play(scenario)

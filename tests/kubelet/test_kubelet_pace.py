@@ -12,9 +12,10 @@ import pytest
 
 from componentbase.clock import FakeClock
 from componentbase.tasks import Background
-from kubelet.agent import Kubelet, Settings
+from kubelet.agent import Kubelet
 from kubelet.base.directories import holds_nothing
 from kubelet.config.file import KubeletConfig
+from kubelet.config.settings import Settings
 from kubelet.cri.fake import FakeRuntime
 from kubelet.linux import cgroups
 from kubelet.node.agent import NETWORK_POLL
@@ -145,11 +146,11 @@ def test_leftovers_are_searched_when_there_may_be_some(
         async def searches() -> int:
             before = sweep.call_count
             for _ in range(3):
-                await made._housekeeping()
+                await made._remove_orphans()
             return sweep.call_count - before
 
         assert await searches() == 2, "until nothing is found"
-        await made.released(pod(container()))
+        await made.forget_pod(pod(container()))
         assert await searches() == 1
         clock.advance(SEARCH)
         assert await searches() == 1

@@ -9,16 +9,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kubelet.pods.facts import Facts
 from kubelet.pods.observed import ContainerView, PodView, SandboxView
 from kubelet.pods.plan import (
-    Backoff,
+    CrashBackoff,
     KillContainer,
     PodActions,
-    Probed,
+    ProbeResults,
     StartContainer,
     compute_pod_actions,
 )
-from kubelet.pods.status import Facts, pod_status
+from kubelet.pods.status import compute_pod_status
 from tests.kubelet.builders import CREATED, EXITED, NOW, RUNNING, UNKNOWN, container, pod, sandbox, seen, view
 
 SIDECAR = container("side", restartPolicy="Always")
@@ -28,8 +29,8 @@ def plan(
     spec: dict[str, Any],
     *parts: SandboxView | ContainerView,
     now: float = NOW,
-    backoffs: dict[str, Backoff] | None = None,
-    probed: dict[str, Probed] | None = None,
+    backoffs: dict[str, CrashBackoff] | None = None,
+    probed: dict[str, ProbeResults] | None = None,
 ) -> PodActions:
     return compute_pod_actions(spec, view(*parts), now=now, backoffs=backoffs or {}, probed=probed or {})
 
@@ -46,7 +47,7 @@ def test_a_new_pod_with_init_containers_starts_the_first_alone() -> None:
 
 
 def test_a_running_pod_is_left_alone() -> None:
-    assert plan(pod(), sandbox(), seen()).nothing
+    assert plan(pod(), sandbox(), seen()).is_empty
 
 
 @pytest.mark.parametrize(
@@ -90,7 +91,7 @@ def test_a_containers_own_policy_and_rules_go_first(
     assert actions == (
         PodActions(start=(StartContainer("a", 1),)) if restarted else PodActions(kill_pod=True)
     )
-    assert pod_status(made, view(sandbox(), ended), Facts(NOW, ()))["phase"] == phase
+    assert compute_pod_status(made, view(sandbox(), ended), Facts(NOW, ()))["phase"] == phase
 
 
 @pytest.mark.parametrize(("policy", "codes"), [("Never", (0, 3)), ("OnFailure", (0, 0))])
@@ -102,17 +103,17 @@ def test_a_pod_that_is_over_loses_its_sandbox(policy: str, codes: tuple[int, int
 
 def test_a_crashed_container_rests_before_it_starts_again() -> None:
     crashed = seen(state=EXITED, code=1, ended=NOW)
-    early = plan(pod(), sandbox(), crashed, now=NOW + 9.9, backoffs={"c": Backoff(10.0)})
-    assert early.nothing
+    early = plan(pod(), sandbox(), crashed, now=NOW + 9.9, backoffs={"c": CrashBackoff(10.0)})
+    assert early.is_empty
     assert early.waiting == {"c": NOW + 10.0}
-    late = plan(pod(), sandbox(), crashed, now=NOW + 10.0, backoffs={"c": Backoff(10.0)})
+    late = plan(pod(), sandbox(), crashed, now=NOW + 10.0, backoffs={"c": CrashBackoff(10.0)})
     assert late.start == (StartContainer("c", 1),)
 
 
 def test_init_containers_run_one_after_another() -> None:
     made = pod(init=(container("i"), container("j")))
     done = seen("i", EXITED)
-    assert plan(made, sandbox(), seen("i")).nothing
+    assert plan(made, sandbox(), seen("i")).is_empty
     assert plan(made, sandbox(), done).start == (StartContainer("j", 0, init=True),)
     assert plan(made, sandbox(), done, seen("j", EXITED)).start == (StartContainer("c", 0),)
 
@@ -134,15 +135,16 @@ def test_a_sidecar_must_run_before_the_next_starts_and_is_kept_afterwards() -> N
 def test_a_sidecar_with_a_startup_probe_holds_the_others_until_it_passed() -> None:
     probed_sidecar = {**SIDECAR, "startupProbe": {"exec": {"command": ["true"]}}}
     made = pod(init=(probed_sidecar,))
-    assert plan(made, sandbox(), seen("side")).nothing
-    passed = plan(made, sandbox(), seen("side"), probed={"side-0": Probed(startup=True)})
+    assert plan(made, sandbox(), seen("side")).is_empty
+    passed = plan(made, sandbox(), seen("side"), probed={"side-0": ProbeResults(startup=True)})
     assert passed.start == (StartContainer("c", 0),)
 
 
 @pytest.mark.parametrize(
-    ("result", "reason"), [(Probed(live=False), "LivenessProbe"), (Probed(startup=False), "StartupProbe")]
+    ("result", "reason"),
+    [(ProbeResults(live=False), "LivenessProbe"), (ProbeResults(startup=False), "StartupProbe")],
 )
-def test_a_failed_probe_kills_and_restarts(result: Probed, reason: str) -> None:
+def test_a_failed_probe_kills_and_restarts(result: ProbeResults, reason: str) -> None:
     actions = plan(pod(), sandbox(), seen(), probed={"c-0": result})
     assert [(kill.id, kill.reason) for kill in actions.kill] == [("c-0", reason)]
     assert actions.start == (StartContainer("c", 1),)
@@ -171,7 +173,7 @@ def test_after_a_power_cut_the_pod_is_made_anew_with_the_next_attempt() -> None:
 
 def test_after_a_power_cut_a_pod_that_never_restarts_is_over() -> None:
     made = pod(restartPolicy="Never")
-    assert plan(made, sandbox(0, ready=False), seen(state=EXITED, code=255)).nothing
+    assert plan(made, sandbox(0, ready=False), seen(state=EXITED, code=255)).is_empty
 
 
 def test_init_containers_run_again_in_a_new_sandbox() -> None:
@@ -217,7 +219,7 @@ def test_a_container_that_is_done_does_not_run_again_in_a_new_sandbox() -> None:
 @pytest.mark.parametrize(("ran", "waits"), [(599.0, True), (600.0, False)])
 def test_a_container_that_ran_for_long_does_not_wait_for_its_old_back_off(ran: float, waits: bool) -> None:
     crashed = seen("c", EXITED, code=1, ended=NOW + ran)
-    made = plan(pod(), sandbox(), crashed, now=NOW + ran, backoffs={"c": Backoff(300.0)})
+    made = plan(pod(), sandbox(), crashed, now=NOW + ran, backoffs={"c": CrashBackoff(300.0)})
     assert (bool(made.waiting), bool(made.start)) == (waits, not waits)
 
 
@@ -227,7 +229,7 @@ def steps(actions: PodActions) -> str:
     words += [f"-{each.name}" for each in actions.kill] + [
         f"{each.name}{each.attempt}" for each in actions.start
     ]
-    assert actions.nothing == (not words)
+    assert actions.is_empty == (not words)
     return " ".join(words + [f"{name}?" for name in actions.waiting])
 
 
@@ -265,8 +267,8 @@ TWO = container(), container("d")
         (pod(ephemeralContainers=[container("e"), container("f")]), [UP, seen(), seen("e", EXITED)], "f0"),
     ],
 )
-def test_where_two_rules_meet(made: dict[str, Any], parts: list[Any], expected: str) -> None:
-    assert steps(plan(made, *parts, backoffs={"c": Backoff(10.0)})) == expected
+def test_where_two_rules_meet(made: Any, parts: list[Any], expected: str) -> None:
+    assert steps(plan(made, *parts, backoffs={"c": CrashBackoff(10.0)})) == expected
 
 
 @pytest.mark.parametrize(
@@ -279,10 +281,15 @@ def test_where_two_rules_meet(made: dict[str, Any], parts: list[Any], expected: 
     ],
 )
 def test_the_restart_after_a_failed_probe(
-    made: dict[str, Any], previous: ContainerView, expected: str, message: str
+    made: Any, previous: ContainerView, expected: str, message: str
 ) -> None:
     actions = plan(
-        made, UP, previous, seen(attempt=1), backoffs={"c": Backoff(10.0)}, probed={"c-1": Probed(live=False)}
+        made,
+        UP,
+        previous,
+        seen(attempt=1),
+        backoffs={"c": CrashBackoff(10.0)},
+        probed={"c-1": ProbeResults(live=False)},
     )
     assert (steps(actions), actions.kill[0].message) == (expected, message)
 

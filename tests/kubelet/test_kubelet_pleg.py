@@ -46,7 +46,7 @@ class Node:
         for second in range(1, seconds + 1):
             await self.clock.settle()
             self.clock.advance(1)
-            await self.relister.once()
+            await self.relister.relist_if_due()
             if self.relisted_at == self.clock.monotonic():
                 found.append(second)
         return found
@@ -56,7 +56,7 @@ def play(scenario: Callable[[Node], Awaitable[None]]) -> None:
     async def run() -> None:
         node = Node()
         async with asyncio.TaskGroup() as group:
-            listening = group.create_task(node.relister.listen())
+            listening = group.create_task(node.relister.follow_events())
             await scenario(node)
             listening.cancel()
 
@@ -122,7 +122,7 @@ def test_a_runtime_without_events_is_listed_every_second(kind: str) -> None:
         node.failure = Unimplemented("unknown service")
         if kind == "in the same process":
             node.relister = Relister(FakeRuntime(node.clock.now), node, node.clock)
-        await node.relister.listen()
+        await node.relister.follow_events()
         assert await node.lists(20) == list(range(1, 21))
 
     asyncio.run(scenario())

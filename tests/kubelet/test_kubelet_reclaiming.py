@@ -65,10 +65,10 @@ class Node:
         stats.writable_layer.used_bytes.value, stats.memory.working_set_bytes.value = written, memory
         self.runtime.container_stats.return_value.append(stats)
 
-    def pods(self) -> list[Any]:
+    def active_pods(self) -> list[Any]:
         return [each for each in self.active if each["metadata"]["uid"] not in self.evicted]
 
-    def evict(self, pod: Any, message: str, grace: float, *, over_limit: bool = False) -> None:
+    def evict_pod(self, pod: Any, message: str, grace: float, *, over_limit: bool = False) -> None:
         self.evicted.append(pod["metadata"]["uid"])
 
     def once(self, left: Free, then: Free | None = None) -> list[str]:
@@ -143,7 +143,7 @@ def test_only_empty_dirs_on_disk_are_measured(tmp_path: Path) -> None:
 def house(views: dict[str, PodView], *, groups: bool = True, found: bool = False) -> SimpleNamespace:
     """A node whose only worker is that of the pod `known`."""
     config = Mock(cgroups_per_qos=groups, log_workers=1, log_max_size="1", log_max_files=2)
-    workers = Mock(uids=lambda: {"known"}, pod={"known": pod()}.get)
+    workers = Mock(known_uids=lambda: {"known"}, find_pod={"known": pod()}.get)
     runtime, clock = AsyncMock(), Mock(**{"monotonic.return_value": 0.0})
     cgroups = Mock(sweep=AsyncMock(return_value=found))
     keeping = Housekeeping(config, runtime, cache_of(views), workers, AsyncMock(uids=set), cgroups, clock)
@@ -155,7 +155,7 @@ def house(views: dict[str, PodView], *, groups: bool = True, found: bool = False
 def test_only_orphans_lose_their_containers_and_cgroups() -> None:
     node = house({"orphan": view(seen()), "released": view()})
     asyncio.run(node.keeping.once())
-    assert [call.args[0]["metadata"]["uid"] for call in node.workers.remove.call_args_list] == ["orphan"]
+    assert [call.args[0]["metadata"]["uid"] for call in node.workers.remove_pod.call_args_list] == ["orphan"]
     asyncio.run(node.keeping.released("released"))
     assert [
         uid for uid in ("known", "orphan", "released", "gone") if uid in node.sweep.call_args.args[1]

@@ -250,14 +250,14 @@ def test_an_error_in_the_plan_becomes_an_event(play: Play) -> None:
 
 
 def test_the_delay_doubles_while_the_same_step_fails() -> None:
-    state, ends = work.Work({}, {}), []
-    for made_from in "aaaaaab":
-        state.hold("c", made_from, 0.0)
-        ends.append(state.held["c"].until)
+    holds, ends = work.Holds(), []
+    for inputs in "aaaaaab":
+        holds.record_failure("c", 0.0, inputs)
+        ends += holds.end_times()
     assert ends == [1, 2, 4, 8, 15, 15, 1]
-    assert (
-        state.is_held("c", "b", 0.5) and not state.is_held("c", "a", 0.5) and not state.is_held("c", "b", 1.0)
-    )
+    assert holds.is_held("c", 0.5, "b")
+    assert not holds.is_held("c", 0.5, "a")
+    assert not holds.is_held("c", 1.0, "b")
 
 
 def test_each_container_has_a_link_to_its_log_as_long_as_the_log_exists(play: Play) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from componentbase import tlsutil
-from kubelet.agent import Settings
 from kubelet.config.file import KubeletConfig
+from kubelet.config.settings import Settings
 from kubelet.server.app import serving_context, serving_pair
 from tests.componentbase.test_tls_like_go import accepted
 

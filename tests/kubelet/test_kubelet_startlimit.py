@@ -102,7 +102,7 @@ def test_how_many() -> None:
 def test_a_crowd_of_pods_starts_a_few_at_once(
     play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kubelet.agent.starts_at_once", lambda cpus: 3)
+    monkeypatch.setattr("kubelet.wiring.starts_at_once", lambda cpus: 3)
     under_way, most = [0], [0]
 
     async def scenario(world: World) -> None:
@@ -140,14 +140,14 @@ def test_leftovers_that_cannot_be_removed_do_not_hold_a_pod_up(play: Callable[..
         world.runtime.remove_container = refuse  # type: ignore[method-assign]
         kubelet = world.kubelet
         assert kubelet is not None
-        (uid,) = kubelet.workers.uids()
+        (uid,) = kubelet.workers.known_uids()
         work = kubelet.workers._work[uid]
         for _ in range(3):
             (alive,) = world.living()
             world.runtime.exit_container(alive, 1)
             await world.api.until(lambda: bool(work.backoffs) or bool(world.living()))
             work.backoffs.clear()
-            kubelet.workers.wake(uid)
+            kubelet.workers.wake_pod(uid)
             await world.api.until(lambda: bool(world.living()))
         while not refused:  # noqa: ASYNC110
             await asyncio.sleep(0.01)

@@ -9,17 +9,19 @@ import pytest
 from apimachinery import objects as o
 from apimachinery.patch import strategic
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.pods.facts import Facts, Waiting
+from kubelet.pods.lifecycle import Admission, Failure, WorkerState
 from kubelet.pods.observed import ContainerView, SandboxView, container_view
-from kubelet.pods.status import Facts, Status, Waiting, pod_status
-from kubelet.sync.statuses import differs, status_patch
+from kubelet.pods.status import compute_pod_status
+from kubelet.sync.statuses import make_status_patch, status_differs
 from tests.kubelet.builders import EXITED, NOW, container, pod, sandbox, seen, view
 
 
-def status(made: dict[str, Any], *parts: SandboxView | ContainerView, **facts: Any) -> Status:
-    return pod_status(made, view(*parts), Facts(now=NOW, host_ips=("10.240.0.20",), **facts))
+def status(made: Any, *parts: SandboxView | ContainerView, **facts: Any) -> Any:
+    return compute_pod_status(made, view(*parts), Facts(now=NOW, host_ips=("10.240.0.20",), **facts))
 
 
-def condition(made: Status, kind: str) -> str:
+def condition(made: Any, kind: str) -> str:
     return next(str(c["status"]) for c in made["conditions"] if c["type"] == kind)
 
 
@@ -91,7 +93,7 @@ def test_a_failed_init_container_fails_the_pod_that_never_restarts() -> None:
     assert status(pod(init=(container("i"),)), sandbox(), seen("i", EXITED, code=1))["phase"] == "Pending"
 
 
-def states(made: Status) -> dict[str, str]:
+def states(made: Any) -> dict[str, str]:
     """The state of each container, with the reason if it does not run."""
     held = [*made["initContainerStatuses"], *made["containerStatuses"]]
     return {
@@ -122,7 +124,7 @@ INITIALIZING = "waiting PodInitializing"
         (
             (container("a"), container("b")),
             [seen("a", EXITED, code=1)],
-            {"finished": True},
+            {"state": WorkerState.TERMINATED},
             ("terminated Error", INITIALIZING, INITIALIZING),
             "False",
         ),
@@ -130,12 +132,12 @@ INITIALIZING = "waiting PodInitializing"
         (
             (container("a"), container("b")),
             [seen("b", EXITED)],
-            {"finished": True},
+            {"state": WorkerState.TERMINATED},
             (UNKNOWN, "terminated Completed", UNKNOWN),
             "True",
         ),
         ((container("a", **STARTED),), [seen("a")], {}, ("running ", INITIALIZING), "True"),
-        ((container("a"),), [], {"finished": True}, (UNKNOWN, INITIALIZING), "False"),
+        ((container("a"),), [], {"state": WorkerState.TERMINATED}, (UNKNOWN, INITIALIZING), "False"),
     ],
 )
 def test_init_containers_and_who_waits_for_them(
@@ -153,14 +155,14 @@ def test_init_containers_and_who_waits_for_them(
 def test_a_terminated_pod_keeps_its_address_and_reports_why_it_is_not_ready() -> None:
     made = pod(restartPolicy="Never")
     made["status"] = {"podIP": "10.200.0.5", "podIPs": [{"ip": "10.200.0.5"}]}
-    reported = status(made, sandbox(ready=False), seen(state=EXITED), finished=True)
+    reported = status(made, sandbox(ready=False), seen(state=EXITED), state=WorkerState.TERMINATED)
     assert (reported["phase"], reported["podIP"]) == ("Succeeded", "10.200.0.5")
     reasons = {c["type"]: c.get("reason") for c in reported["conditions"]}
     assert reasons["Ready"] == reasons["ContainersReady"] == "PodCompleted"
 
 
 def test_a_refused_pod_fails_with_its_reason_and_no_containers() -> None:
-    reported = status(pod(), rejected=True, failed=("OutOfcpu", "no room"))
+    reported = status(pod(), admission=Admission.REJECTED, failure=Failure("OutOfcpu", "no room"))
     assert (reported["phase"], reported["reason"], reported.get("containerStatuses", [])) == (
         "Failed",
         "OutOfcpu",
@@ -169,7 +171,7 @@ def test_a_refused_pod_fails_with_its_reason_and_no_containers() -> None:
 
 
 def test_a_container_lost_without_a_trace_counts_as_killed() -> None:
-    reported = status(pod(restartPolicy="Never"), finished=True)
+    reported = status(pod(restartPolicy="Never"), state=WorkerState.TERMINATED)
     held = reported["containerStatuses"][0]["state"]["terminated"]
     assert (held["exitCode"], held["reason"]) == (137, "ContainerStatusUnknown")
     assert reported["phase"] == "Failed"
@@ -178,9 +180,9 @@ def test_a_container_lost_without_a_trace_counts_as_killed() -> None:
 def test_transition_times_move_only_with_the_status() -> None:
     made = pod()
     made["status"] = status(made, sandbox(), seen())
-    later = pod_status(made, view(sandbox(), seen()), Facts(now=NOW + 60, host_ips=()))
+    later = compute_pod_status(made, view(sandbox(), seen()), Facts(now=NOW + 60, host_ips=()))
     assert {c["lastTransitionTime"] for c in later["conditions"]} == {o.format_time(NOW)}
-    fallen = pod_status(made, view(sandbox(), seen(state=EXITED)), Facts(now=NOW + 60, host_ips=()))
+    fallen = compute_pod_status(made, view(sandbox(), seen(state=EXITED)), Facts(now=NOW + 60, host_ips=()))
     ready = next(c for c in fallen["conditions"] if c["type"] == "Ready")
     assert ready["lastTransitionTime"] == o.format_time(NOW + 60)
 
@@ -191,10 +193,10 @@ def test_host_network_pods_have_the_address_of_the_node() -> None:
 
 def test_only_real_changes_are_written() -> None:
     made = status(pod(), sandbox(), seen())
-    assert not differs(made, {**made, "conditions": [dict(c) for c in made["conditions"]]})
-    assert differs(made, {**made, "phase": "Failed"})
+    assert not status_differs(made, {**made, "conditions": [dict(c) for c in made["conditions"]]})
+    assert status_differs(made, {**made, "phase": "Failed"})
     foreign = {**made, "conditions": [*made["conditions"], {"type": "other", "status": "True"}]}
-    assert not differs(foreign, made)
+    assert not status_differs(foreign, made)
 
 
 def test_the_patch_removes_what_is_no_more_and_leaves_the_conditions_of_others() -> None:
@@ -206,7 +208,7 @@ def test_the_patch_removes_what_is_no_more_and_leaves_the_conditions_of_others()
     held = {"status": {"reason": "Old", "podIPs": [{"ip": "a"}], "conditions": own + others}}
     stale = [condition("gate", "False"), condition("DisruptionTarget", "True", reason="Eviction")]
     new = {"podIPs": [{"ip": "b"}], "conditions": [condition("Ready", "True"), *stale]}
-    assert strategic.apply(held, status_patch("uid-1", new), "io.k8s.api.core.v1.Pod") == {
+    assert strategic.apply(held, make_status_patch("uid-1", new), "io.k8s.api.core.v1.Pod") == {
         "metadata": {"uid": "uid-1"},
         "status": {"podIPs": [{"ip": "b"}], "conditions": [condition("Ready", "True"), *others]},
     }

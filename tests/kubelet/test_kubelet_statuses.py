@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, cast
 
+from apimachinery.api import Pod, PodCondition
 from componentbase.clock import RealClock
 from kubeclient.rest import RestClient
 from kubelet.sync.statuses import StatusManager
@@ -29,15 +30,15 @@ def test_a_write_to_the_old_mirror_does_not_settle_the_new_ones_status() -> None
     async def test() -> None:
         client, mirror = Client(), {"metadata": {"name": "p", "namespace": "default", "uid": "old"}}
         manager = StatusManager(cast(RestClient, client), RealClock(), lambda _: mirror)
-        pod = {"metadata": {"name": "p", "namespace": "default", "uid": "static"}}
+        pod: Pod = {"metadata": {"name": "p", "namespace": "default", "uid": "static"}}
         async with asyncio.timeout(10), asyncio.TaskGroup() as group:
             running = group.create_task(manager.run())
-            manager.set(pod, {"phase": "Running"})
+            manager.set_status(pod, {"phase": "Running"})
             await client.asked.wait()
             mirror["metadata"]["uid"] = "new"
-            manager.resume("static")
+            manager.resend_to_new_mirror("static")
             client.go_on.set()
-            await manager.flushed("static")
+            await manager.wait_until_written("static")
             running.cancel()
         assert client.uids == ["old", "new"]
 
@@ -46,7 +47,8 @@ def test_a_write_to_the_old_mirror_does_not_settle_the_new_ones_status() -> None
 
 def test_a_queued_status_does_not_hide_a_new_condition_of_another_writer() -> None:
     manager = StatusManager(cast(RestClient, Client()), RealClock())
-    pod = {"metadata": {"name": "p", "namespace": "default", "uid": "u"}}
-    ready, gate = {"type": "Ready", "status": "False"}, {"type": "gate", "status": "True"}
-    manager.set(pod, {"conditions": [ready, {**gate, "status": "False"}]})
-    assert manager.latest({**pod, "status": {"conditions": [gate]}}) == {"conditions": [ready, gate]}
+    pod: Pod = {"metadata": {"name": "p", "namespace": "default", "uid": "u"}}
+    ready: PodCondition = {"type": "Ready", "status": "False"}
+    gate: PodCondition = {"type": "gate", "status": "True"}
+    manager.set_status(pod, {"conditions": [ready, {**gate, "status": "False"}]})
+    assert manager.latest_status({**pod, "status": {"conditions": [gate]}}) == {"conditions": [ready, gate]}

@@ -5,20 +5,24 @@ from __future__ import annotations
 import contextlib
 from collections import defaultdict
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from apimachinery.nodeaffinity import pod_matches_node
 from apimachinery.objects import Object
 from kubelet.cri.fake import ABLE
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.linux import cgroups
 from kubelet.node import eviction
 from kubelet.objects import payload, watched
-from kubelet.pods import affinity, config, hostports, isolation, resize, resources, spec, sysctls
+from kubelet.pods import config, hostports, isolation, resize, resources, spec, sysctls
 from kubelet.pods.environment import ConfigError, Sources, environment
+from kubelet.pods.facts import Facts
+from kubelet.pods.lifecycle import WorkerState
 from kubelet.pods.plan import compute_pod_actions
-from kubelet.pods.restarts import marked
-from kubelet.pods.status import Facts, pod_status
+from kubelet.pods.restarts import mark_for_restart
+from kubelet.pods.status import compute_pod_status
 from kubelet.volumes import claims
 from kubelet.volumes.mounts import PodVolumes, mounts
 from tests.kubelet.builders import EXITED, NOW, RUNNING, sandbox, seen, view
@@ -34,7 +38,7 @@ def admit(pod: Object) -> None:
     isolation.refusal(pod["spec"], ABLE, isolation.SecurityModules())
     sysctls.forbidden_sysctl(pod["spec"], ())
     resources.insufficient(pod, [pod], ALLOCATABLE)
-    affinity.selects(pod["spec"], "n", {"a": "1"})
+    pod_matches_node(pod["spec"], {"a": "1"}, "n")
     hostports.conflict(pod, [pod])
     eviction.storage_excess(pod, {}, {})
     watched.referred(pod)
@@ -65,13 +69,13 @@ def configure(pod: Object) -> None:
             environment(pod, each, SOURCES)
 
 
-def plan(pod: Object) -> None:
+def plan(pod: Any) -> None:
     names = [each["name"] for each in spec.known_containers(pod["spec"])]
     states = [view(sandbox(), *(seen(name, state, code=1) for name in names)) for state in (RUNNING, EXITED)]
     for state in (view(), view(sandbox()), *states):
-        compute_pod_actions(pod, marked(pod["spec"], state), now=NOW, backoffs={}, probed={})
-        for finished in (False, True):
-            assert pod_status(pod, state, Facts(NOW, NODE.ips, finished=finished))["phase"]
+        compute_pod_actions(pod, mark_for_restart(pod["spec"], state), now=NOW, backoffs={}, probed={})
+        for worker_state in WorkerState:
+            assert compute_pod_status(pod, state, Facts(NOW, NODE.ips, state=worker_state))["phase"]
     sizes = resize.sizes(pod["spec"])
     assert resize.same_sizes(resize.sizes(resize.with_sizes(pod, sizes)["spec"]), sizes)
 

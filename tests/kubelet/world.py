@@ -14,8 +14,9 @@ from componentbase.http.server import serve
 from componentbase.tasks import Background
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
-from kubelet.agent import Kubelet, Settings
+from kubelet.agent import Kubelet
 from kubelet.config.file import KubeletConfig
+from kubelet.config.settings import Settings
 from kubelet.cri.fake import FakeRuntime
 from kubelet.linux import cgroups
 from tests.kubelet.api import MemoryApi
@@ -76,7 +77,7 @@ class World:
         if self.kubelet is None or not self.kubelet.pod_informer.synced:
             return False
         works = self.kubelet.workers._work.values()
-        return bool(works) and all(work.step is None and not work.wake.is_set() for work in works)
+        return bool(works) and all(work.running_sync is None and not work.wake.is_set() for work in works)
 
     async def play(self, scenario: Callable[[World], Awaitable[None]]) -> None:
         """Run a scenario. The kubelet neither makes nor removes cgroups of the machine."""

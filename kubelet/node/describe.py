@@ -1,0 +1,59 @@
+"""Combines the kubelet's settings with what it has found out about its machine."""
+
+from __future__ import annotations
+
+from componentbase import version
+from kubelet.config.settings import Settings
+from kubelet.linux import cgroups
+from kubelet.node.machine import Machine, resolver
+from kubelet.node.status import NodeSpec
+from kubelet.pods.config import NodeFacts
+from kubelet.pods.resources import Rules
+
+
+def describe_for_api(settings: Settings, machine: Machine) -> NodeSpec:
+    """What the Node object says about this node."""
+    config = settings.config
+    max_pods = config.max_pods
+    if config.pods_per_core:
+        max_pods = min(max_pods, config.pods_per_core * machine.cpus)
+    return NodeSpec(
+        settings.node_name,
+        settings.node_ips,
+        config.port,
+        max_pods,
+        version.GIT_VERSION,
+        (config.system_reserved, config.kube_reserved),
+        config.taints,
+        settings.external_cloud,
+        settings.provider_id,
+        settings.not_isolated,
+        config.max_images,
+        config.controller_attaches,
+        config.eviction_hard,
+        settings.labels,
+    )
+
+
+def describe_for_pods(settings: Settings, machine: Machine) -> NodeFacts:
+    """What goes into the configuration of every sandbox and container on this node."""
+    config = settings.config
+    rules = Rules(
+        memory_capacity=machine.memory,
+        cpu_quota=config.cpu_quota,
+        cpu_period=round(config.cpu_period * 1_000_000),
+        oom_group=cgroups.version() == 2 and not config.single_process_oom_kill,
+        swap=cgroups.swap_version(),
+        pids=config.pod_pids if config.pod_pids > 0 else cgroups.UNLIMITED,
+    )
+    return NodeFacts(
+        name=settings.node_name,
+        ips=settings.node_ips,
+        cluster_dns=config.cluster_dns,
+        cluster_domain=config.cluster_domain,
+        host_dns=resolver(config.resolv_conf),
+        cgroup_root=config.cgroup_root,
+        log_root=settings.log_root,
+        rules=rules,
+        seccomp_default=config.seccomp_default,
+    )

@@ -1,0 +1,119 @@
+"""Collects what the kubelet knows about a pod, computes its status, and queues that for the API.
+
+This is the shell around `pods/status.py`. Nothing here waits, so each status describes one moment, and pods
+keep running and restarting while the API is down.
+
+Upstream: the calls of `generateAPIPodStatus` and `SetPodStatus` in kubelet.go.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from apimachinery.api import Pod, PodStatus
+from componentbase.clock import Clock
+from componentbase.log import V2
+from kubelet.base import metrics
+from kubelet.cri.interface import Handler
+from kubelet.pods.facts import Facts
+from kubelet.pods.lifecycle import NODE_SHUTDOWN, TERMINAL_PHASES, Deletion
+from kubelet.pods.lost import with_lost
+from kubelet.pods.observed import EXITED, PodView
+from kubelet.pods.restarts import mark_for_restart
+from kubelet.pods.spec import container_type
+from kubelet.pods.status import compute_pod_status, delay_terminal_phase
+from kubelet.sync.probeworkers import Probes
+from kubelet.sync.resizing import Resizer
+from kubelet.sync.statuses import StatusManager
+from kubelet.sync.work import Work, log_fields
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(kw_only=True)
+class StatusReporter:
+    """Reports the status of any pod of the node."""
+
+    statuses: StatusManager
+    probes: Probes
+    resizer: Resizer
+    clock: Clock
+    host_ips: tuple[str, ...]
+    runtime_name: str
+    default_handler: Callable[[], Handler]
+    """Gives the features that the runtime has for pods without a RuntimeClass."""
+
+    def report_status(self, work: Work, view: PodView) -> PodStatus:
+        """Queue the pod's status. The result has the true phase, which the API may learn only later."""
+        # A new version of the pod may have come during the sync. The status should be about that one.
+        self.resizer.allocate(work)
+        previous = self.statuses.latest_status(work.pod)
+        if previous.get("phase") in TERMINAL_PHASES and view.empty:
+            # The containers are gone, so a new status could only know less.
+            return previous
+
+        pod: Pod = {**work.pod, "status": previous}
+        status = compute_pod_status(pod, self.complete_view(work, view), self._collect_facts(work, view))
+        if work.deletion is not Deletion.DONE:
+            self.statuses.set_status(work.pod, _status_for_api(status, previous, view))
+        self._record_startup(work, status)
+        self._record_exits(work, view)
+        return status
+
+    def complete_view(self, work: Work, view: PodView) -> PodView:
+        """Add to the runtime's view what only the kubelet knows. Plan and status must see the same.
+
+        These are the containers that restart whatever their exit code, and those that someone has removed.
+        """
+        if work.should_run():
+            view = mark_for_restart(work.pod["spec"], view, work.killed_by_probe.values())
+        return with_lost(view, self.statuses.latest_status(work.pod))
+
+    def _collect_facts(self, work: Work, view: PodView) -> Facts:
+        return Facts(
+            now=self.clock.now(),
+            host_ips=self.host_ips,
+            state=work.state,
+            admission=work.admission,
+            failure=work.failure,
+            waiting=work.waiting,
+            ready=self.probes.ready(),
+            started=self.probes.started(),
+            actuated=self.resizer.given(work.pod, view),
+            resize=work.resize,
+            runtime_name=self.runtime_name,
+            recursive_read_only=self.default_handler().recursive_read_only,
+        )
+
+    def _record_startup(self, work: Work, status: PodStatus) -> None:
+        """Measure the time from the admission until the pod is no longer Pending."""
+        if work.starting_since is None or status["phase"] == "Pending":
+            return
+        seconds = self.clock.monotonic() - work.starting_since
+        work.starting_since = None
+        metrics.START_SECONDS.observe(seconds)
+        if status["phase"] == "Running":
+            log.info("Observed pod startup duration", extra=log_fields(work.pod, duration=f"{seconds:.3f}s"))
+
+    def _record_exits(self, work: Work, view: PodView) -> None:
+        """Count and log the containers that have exited since the last report."""
+        exited = [container for container in view.containers if container.state == EXITED]
+        for container in exited:
+            if container.id in work.counted_exits:
+                continue
+            kind = container_type(work.pod["spec"], container.name)
+            metrics.EXITS.labels(kind, container.exit_code, container.reason).inc()
+            fields = log_fields(
+                work.pod, containerName=container.name, exitCode=container.exit_code, reason=container.reason
+            )
+            log.log(V2, "Generic (PLEG): container finished", extra=fields)
+        work.counted_exits = {container.id for container in exited}
+
+
+def _status_for_api(status: PodStatus, previous: PodStatus, view: PodView) -> PodStatus:
+    if status.get("reason") == NODE_SHUTDOWN:
+        # The machine may be off before the containers have exited, so this can be the last chance.
+        return status
+    return delay_terminal_phase(status, previous, view)

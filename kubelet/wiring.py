@@ -1,0 +1,441 @@
+"""Creates the parts of one kubelet and connects them. `agent.py` runs them.
+
+No part imports the kubelet. Each gets only the parts and functions that it uses, so a test can run it alone.
+Some need each other: the workers read the runtime's cache, and the cache wakes the workers. The part that is
+created first then gets a function, which looks up the other only when it is called.
+
+Invariant: creating the parts starts no task, and calls neither the API nor the runtime.
+
+Upstream: `NewMainKubelet` in kubelet.go.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from pathlib import Path
+from typing import Protocol, cast
+
+from apimachinery import objects as o
+from apimachinery.api import Node, Pod, Service
+from apimachinery.objects import AnyObject
+from apimachinery.qos import qos_class
+from componentbase.clock import TimerClock
+from componentbase.tasks import Background
+from kubeclient.events import EventRecorder
+from kubeclient.informer import Informer
+from kubeclient.resources import PODS, SERVICES
+from kubeclient.rest import RestClient
+from kubeclient.store import Store
+from kubelet.base import metrics
+from kubelet.config.settings import Settings
+from kubelet.cri.interface import Features, Handler, Runtime
+from kubelet.linux import cgroups
+from kubelet.linux.driver import CgroupDriver
+from kubelet.linux.userns import UserRanges
+from kubelet.node.agent import NodeAgent
+from kubelet.node.describe import describe_for_api, describe_for_pods
+from kubelet.node.evictionmanager import EvictionManager
+from kubelet.node.imagegc import Policy
+from kubelet.node.inhibitor import ShutdownManager
+from kubelet.node.machine import Machine, inspect, security_modules
+from kubelet.node.shutdown import NOT_READY
+from kubelet.node.status import allocatable
+from kubelet.objects.source import TTL, Objects
+from kubelet.objects.watched import Watched
+from kubelet.pods.environment import Sources
+from kubelet.pods.resources import cgroup_parent
+from kubelet.pods.spec import about_container
+from kubelet.pods.static import is_static
+from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.logfiles import LogFiles
+from kubelet.runtime.rates import Rates
+from kubelet.sync.actions import ActionRunner
+from kubelet.sync.admitting import Admitter
+from kubelet.sync.configuring import ConfigBuilder, termination_message_file
+from kubelet.sync.executor import Executor
+from kubelet.sync.housekeeping import Housekeeping
+from kubelet.sync.images import ImagePuller
+from kubelet.sync.manifests import Manifests
+from kubelet.sync.mounting import Mounting
+from kubelet.sync.podsync import PodSyncer
+from kubelet.sync.prober import RunAction, act
+from kubelet.sync.probeworkers import Probes
+from kubelet.sync.reporting import StatusReporter
+from kubelet.sync.resizing import Resizer
+from kubelet.sync.startlimit import PrioritySemaphore, starts_at_once
+from kubelet.sync.statuses import StatusManager
+from kubelet.sync.stopping import Stopper
+from kubelet.sync.workers import PodWorkers
+from kubelet.volumes import selinux
+from kubelet.volumes.csi.service import CsiService
+from kubelet.volumes.manager import VolumeManager
+
+
+class PodSource(Protocol):
+    """The part of a pod informer that the kubelet uses. Simulated nodes share one real informer."""
+
+    @property
+    def synced(self) -> bool: ...
+
+    @property
+    def store(self) -> Store[Pod]: ...
+
+    def add_handler(
+        self,
+        on_add: Callable[[Pod], None],
+        on_update: Callable[[Pod, Pod], None],
+        on_delete: Callable[[Pod], None],
+    ) -> None: ...
+
+    async def run(self) -> None: ...
+
+
+class Parts(ABC):
+    """The parts of a kubelet. A simulated node replaces those that would touch the machine."""
+
+    executor_type: type[Executor] = Executor
+    config_builder_type: type[ConfigBuilder] = ConfigBuilder
+    probes_type: type[Probes] = Probes
+    run_action: RunAction = staticmethod(act)
+
+    def __init__(
+        self,
+        settings: Settings,
+        client: RestClient,
+        runtime: Runtime,
+        clock: TimerClock,
+        tasks: Background,
+        event_client: RestClient | None = None,
+    ) -> None:
+        """Events can have a client with its own rate limit, so that a flood of them delays no status."""
+        self.settings = settings
+        self.client = client
+        self.runtime = runtime
+        self.clock = clock
+        self._tasks = tasks
+        self.recorder = EventRecorder(event_client or client, "kubelet", settings.node_name)
+        self.pod_informer, self.service_informer = self._make_informers()
+        self._create_node_parts()
+        self._create_pod_parts()
+
+    def _create_node_parts(self) -> None:
+        self.machine: Machine = self._inspect_machine()
+        self.spec = describe_for_api(self.settings, self.machine)
+        self.node_facts = describe_for_pods(self.settings, self.machine)
+        self.allocatable = allocatable(self.spec, self.machine)
+        self.cgroup_driver = CgroupDriver(lambda: self._runtime_features().systemd_cgroups)
+        self.cache = RuntimeCache(self.runtime, self.clock, self._wake_pod, self._termination_message_file)
+        self.rates = Rates(self.clock.now())
+        self.node = self._make_node_agent()
+
+    def _create_pod_parts(self) -> None:
+        config = self.settings.config
+        self.objects = self._make_objects()
+        self.csi = self._make_csi()
+        self.volumes = self._make_volumes()
+        self.images = ImagePuller(
+            self.runtime, self.clock, config.parallel_pulls, config.pull_qps, config.pull_burst
+        )
+        self.probes = self.probes_type(
+            self.runtime,
+            self.clock,
+            self._tasks,
+            self._wake_pod,
+            self._record_container_warning,
+            self.run_action,
+        )
+        self.manifests = self._make_manifests()
+        self.statuses = self._make_statuses()
+        self.workers = PodWorkers(self._make_syncer(), self.statuses, self.recorder, self.clock, self._tasks)
+        # These three end pods, so they need the workers.
+        self.eviction_manager = self._make_eviction_manager()
+        self.shutdown = self._make_shutdown_manager()
+        self.housekeeping = Housekeeping(
+            config, self.runtime, self.cache, self.workers, self.volumes, self.cgroup_driver, self.clock
+        )
+
+    # -- what the agent does for the parts -------------------------------------------------------------------
+
+    @abstractmethod
+    def handle_pod_update(self, pod: Pod) -> None: ...
+
+    @abstractmethod
+    async def delete_api_object(self, pod: Pod) -> None: ...
+
+    @abstractmethod
+    async def forget_pod(self, pod: Pod) -> None: ...
+
+    # -- the node --------------------------------------------------------------------------------------------
+
+    def _inspect_machine(self) -> Machine:
+        return inspect(self.settings.root)
+
+    def _make_node_agent(self) -> NodeAgent:
+        config = self.settings.config
+        return NodeAgent(
+            self.client,
+            self.runtime,
+            self.cache,
+            self.clock,
+            self.spec,
+            self.machine,
+            pressures=lambda: self.eviction_manager.conditions,
+            problems=lambda: [NOT_READY] if self.shutdown.shutting_down else [],
+            record_event=self.record_node_event,
+            volumes_in_use=lambda: self.csi.attachments.in_use() if self.csi else [],
+            update_every=config.node_status_update,
+            report_every=config.node_status_report,
+            lease_seconds=config.node_lease_seconds,
+            registers=config.register_node,
+        )
+
+    def _make_eviction_manager(self) -> EvictionManager:
+        config = self.settings.config
+        images = Policy(
+            config.image_gc_high, config.image_gc_low, config.image_minimum_age, config.image_maximum_age
+        )
+        return EvictionManager(
+            self.runtime,
+            self.cache,
+            self.clock,
+            self.machine,
+            self.settings.root,
+            self.workers,
+            hard=config.eviction_hard,
+            hold=config.eviction_hold,
+            images=images,
+            record_event=lambda reason, message: self.record_node_event("Warning", reason, message),
+        )
+
+    def _make_shutdown_manager(self) -> ShutdownManager:
+        return ShutdownManager(
+            self.settings.config.shutdown_periods,
+            self.workers,
+            lambda uid: self.cache.view(uid).alive,
+            self.node.report,
+            self.clock,
+        )
+
+    def record_node_event(self, event_type: str, reason: str, message: str) -> None:
+        # The Node may not exist yet. `kubectl describe node` also finds events with its name as their uid.
+        name = self.settings.node_name
+        node: Node = {"kind": "Node", "metadata": {"name": name, "uid": name}}
+        self.recorder.event(node, event_type, reason, message)
+
+    def _runtime_features(self) -> Features:
+        return self.node.features or Features()
+
+    def _handler_features(self, name: str) -> Handler:
+        """What the runtime can do for one RuntimeClass. An old runtime reports no handlers at all."""
+        return self._runtime_features().handlers.get(name, Handler())
+
+    # -- where pods and their data come from -----------------------------------------------------------------
+
+    def _make_informers(self) -> tuple[PodSource, Informer[Service]]:
+        # The API server filters, so a node never sees the pods of other nodes.
+        pods: Informer[Pod] = Informer(
+            self.client, PODS, field_selector=f"spec.nodeName={self.settings.node_name}"
+        )
+        return pods, Informer(self.client, SERVICES)
+
+    def _make_manifests(self) -> Manifests:
+        return Manifests(
+            self.settings.config.static_pod_path,
+            self.settings.node_name,
+            self.client,
+            node_object=lambda: self.node.object,
+            on_pod=self.handle_pod_update,
+            on_gone=lambda pod: self.workers.remove_pod(pod),
+            on_mirror=self._report_to_new_mirror,
+            terminating=self._has_predecessor,
+        )
+
+    def _report_to_new_mirror(self, uid: str) -> None:
+        self.statuses.resend_to_new_mirror(uid)
+        self.workers.wake_pod(uid)
+
+    def _has_predecessor(self, pod: Pod) -> bool:
+        """True while an earlier version of a static pod is terminating. Both may need the same port."""
+        # The uid is a hash of the file, so a file that is moved away and back gives the same one.
+        if self.workers.find_pod(o.uid(pod)) is not None:
+            return True
+        return any(is_static(other) and o.key(other) == o.key(pod) for other in self.workers.known_pods())
+
+    def _make_objects(self) -> Objects:
+        """The source of ConfigMaps and Secrets: a watch of each, a cache that expires, or plain requests."""
+        strategy = self.settings.config.change_detection
+        watched = None
+        if strategy == "Watch":
+            watched = Watched(self.client, self._tasks, lambda uid: self.workers.retry_failed_starts(uid))
+        ttl = 0.0 if strategy == "Get" else TTL
+        return Objects(self.client, self.clock, watched, ttl)
+
+    def downward_sources(self, pod: AnyObject) -> Sources:
+        """What a pod can learn about itself and its cluster through variables and downwardAPI volumes."""
+        status = self.statuses.latest_status(cast(Pod, pod))
+        return Sources(
+            services=self.service_informer.store.list(),
+            pod_ips=tuple(entry["ip"] for entry in status.get("podIPs") or []),
+            host_ips=self.settings.node_ips,
+            allocatable=self.allocatable,
+        )
+
+    def _make_csi(self) -> CsiService | None:
+        return CsiService(
+            self.settings.root,
+            self.settings.node_name,
+            self.client,
+            self.objects,
+            self.clock,
+            lambda: self.node.object,
+            self.node.report,
+            self._tasks,
+            controller_attaches=self.settings.config.controller_attaches,
+        )
+
+    def _make_volumes(self) -> VolumeManager:
+        return VolumeManager(
+            self.settings.root,
+            self.objects,
+            self.downward_sources,
+            lambda: o.labels(self.node.object),
+            self.csi.volumes if self.csi else None,
+            selinux.file_context(),
+            self.settings.node_name,
+        )
+
+    # -- the sync of a pod -----------------------------------------------------------------------------------
+
+    def _make_syncer(self) -> PodSyncer:
+        logs = self._make_log_files()
+        stopper = Stopper(self.runtime, self.recorder, self.clock, logs, self.run_action)
+        executor = self._make_executor(stopper, logs)
+        admitter = self._make_admitter()
+        resizer = self._make_resizer(admitter, self.volumes.pod_dir)
+        reporter = self._make_reporter(resizer)
+        return PodSyncer(
+            cache=self.cache,
+            admitter=admitter,
+            mounting=Mounting(self.volumes, self.recorder, self.clock, self._tasks),
+            volumes=self.volumes,
+            actions=self._make_action_runner(executor, stopper, resizer, reporter),
+            executor=executor,
+            stopper=stopper,
+            resizer=resizer,
+            probes=self.probes,
+            reporter=reporter,
+            statuses=self.statuses,
+            cleanup=self,
+            recorder=self.recorder,
+            clock=self.clock,
+            host_ips=self.settings.node_ips,
+            resync_period=self.settings.config.sync_frequency,
+        )
+
+    def _make_admitter(self) -> Admitter:
+        return Admitter(
+            node=self.node,
+            allocatable=self.allocatable,
+            allowed_sysctls=self.settings.config.allowed_sysctls,
+            security_modules=security_modules(),
+            active_pods=lambda: self.workers.active_pods(),
+            evict_pod=lambda *arguments: self.workers.evict_pod(*arguments),
+            pressure_conditions=lambda: self.eviction_manager.conditions,
+            is_shutting_down=lambda: self.shutdown.shutting_down,
+            recorder=self.recorder,
+            clock=self.clock,
+        )
+
+    def _make_action_runner(
+        self, executor: Executor, stopper: Stopper, resizer: Resizer, reporter: StatusReporter
+    ) -> ActionRunner:
+        return ActionRunner(
+            cache=self.cache,
+            executor=executor,
+            stopper=stopper,
+            resizer=resizer,
+            probes=self.probes,
+            reporter=reporter,
+            recorder=self.recorder,
+            clock=self.clock,
+            host_ips=self.settings.node_ips,
+            max_crash_backoff=self.settings.config.crash_max,
+        )
+
+    def _make_executor(self, stopper: Stopper, logs: LogFiles) -> Executor:
+        configs = self.config_builder_type(
+            node=self.node_facts,
+            objects=self.objects,
+            cgroup_driver=self.cgroup_driver,
+            user_ranges=UserRanges(self.volumes.root, self.spec.max_pods, self.settings.config.users_per_pod),
+            pod_dir=self.volumes.pod_dir,
+            downward_sources=self.downward_sources,
+            handler_features=self._handler_features,
+        )
+        return self.executor_type(
+            runtime=self.runtime,
+            images=self.images,
+            configs=configs,
+            objects=self.objects,
+            stopper=stopper,
+            logs=logs,
+            run_action=self.run_action,
+            start_limit=PrioritySemaphore(starts_at_once(self.machine.cpus)),
+            node=self.node_facts,
+            recorder=self.recorder,
+            tasks=self._tasks,
+        )
+
+    def _make_resizer(self, admitter: Admitter, pod_dir: Callable[[str], Path] | None) -> Resizer:
+        return Resizer(
+            self.runtime,
+            admitter.check_resize,
+            self._set_cgroup_limits,
+            self.recorder,
+            self.clock,
+            self.node_facts.rules,
+            pod_dir,
+        )
+
+    def _make_reporter(self, resizer: Resizer) -> StatusReporter:
+        return StatusReporter(
+            statuses=self.statuses,
+            probes=self.probes,
+            resizer=resizer,
+            clock=self.clock,
+            host_ips=self.settings.node_ips,
+            runtime_name=self.settings.runtime_name,
+            default_handler=lambda: self._handler_features(""),
+        )
+
+    def _make_statuses(self) -> StatusManager:
+        return StatusManager(self.client, self.clock, self.manifests.address)
+
+    def _make_log_files(self) -> LogFiles:
+        return LogFiles(self.settings.log_root, self.settings.log_links)
+
+    def _wake_pod(self, uid: str) -> None:
+        self.workers.wake_pod(uid)
+
+    def _termination_message_file(self, uid: str, container: str, attempt: int) -> Path:
+        return termination_message_file(self.volumes.pod_dir(uid), container, attempt)
+
+    def _record_container_warning(self, pod: AnyObject, container: str, reason: str, message: str) -> None:
+        self.recorder.event(about_container(pod, container), "Warning", reason, message)
+
+    async def _set_cgroup_limits(self, pod: Pod, before_resize: Pod | None) -> None:
+        """Create or update the cgroups of all pods, of the QoS classes and of this pod. Raises OSError."""
+        if not self.settings.config.cgroups_per_qos:
+            return
+        root = self.node_facts.cgroup_root.rstrip("/")
+        # A class's share of the CPU is the sum over its pods, so each pod changes it.
+        tiers = cgroups.of_tiers(self.workers.active_pods(), self.allocatable)
+        groups = {f"{root}/kubepods/{tier}".rstrip("/"): limits for tier, limits in tiers.items()}
+        limits = cgroups.of_pod(pod["spec"], self.node_facts.rules)
+        if before_resize is not None:
+            # Some containers still have the old size, and others get the new one. Both must fit.
+            limits = cgroups.widest(limits, cgroups.of_pod(before_resize["spec"], self.node_facts.rules))
+        groups[cgroup_parent(root, o.uid(pod), qos_class(pod))] = limits
+        with metrics.CGROUP_SECONDS.labels("create" if before_resize is None else "update").time():
+            await self.cgroup_driver.apply(groups)
