@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import meta
-from componentbase import commonflags, logconfig, sdnotify, wellknown
+from componentbase import commonflags, logconfig, sdnotify, tracing, wellknown
 from componentbase import log as logs
 from componentbase.clock import RealClock
 from componentbase.flags import Flags
@@ -27,7 +27,7 @@ from kubelet.base.supervisor import supervise
 from kubelet.config import flags
 from kubelet.config.certificates import CertificateStore
 from kubelet.config.credentials import Credentials
-from kubelet.config.file import ConfigurationError
+from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.config.settings import Settings
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import Runtime
@@ -244,6 +244,11 @@ async def serve(settings: Settings, kubeconfig: str) -> None:
         await runtime.close()
 
 
+def _set_up_tracing(config: KubeletConfig, instance: str) -> None:
+    if config.tracing_config is not None:
+        tracing.setup("kubelet", config.tracing_config, instance)
+
+
 def main(argv: Sequence[str]) -> int:
     """Run the kubelet. The exit status is 0 after SIGTERM, 1 after a failure, 2 for a bad command line."""
     values = declare_flags().parse(argv)
@@ -251,6 +256,7 @@ def main(argv: Sequence[str]) -> int:
     try:
         if values.hollow:
             hollow_nodes = hollow_nodes_from(values)
+            _set_up_tracing(hollow_nodes.config, hollow_nodes.prefix)
             return run(lambda: serve_hollow(hollow_nodes, values.kubeconfig))
         settings = settings_from(values)
         preflight.check(settings.config)
@@ -261,6 +267,7 @@ def main(argv: Sequence[str]) -> int:
     logs.setup("kubelet", max(values.v, settings.config.verbosity), format=log_format)
     for note in settings.config.notes:
         log.info("configuration: %s", note)
+    _set_up_tracing(settings.config, settings.node_name)
     preflight.settle(settings.config)
     store = CertificateStore(Path(values.cert_dir))
     credentials = Credentials(

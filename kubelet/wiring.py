@@ -11,6 +11,7 @@ Upstream: `NewMainKubelet` in kubelet.go.
 
 from __future__ import annotations
 
+import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from pathlib import Path
@@ -21,6 +22,7 @@ from apimachinery.api import Node, Pod, Service
 from apimachinery.objects import AnyObject
 from apimachinery.qos import qos_class
 from componentbase.clock import TimerClock
+from componentbase.log import V2
 from componentbase.tasks import Background
 from kubeclient.events import EventRecorder
 from kubeclient.informer import Informer
@@ -70,6 +72,8 @@ from kubelet.sync.workers import PodWorkers
 from kubelet.volumes import selinux
 from kubelet.volumes.csi.service import CsiService
 from kubelet.volumes.manager import VolumeManager
+
+log = logging.getLogger(__name__)
 
 
 class PodSource(Protocol):
@@ -220,6 +224,7 @@ class Parts(ABC):
     def record_node_event(self, event_type: str, reason: str, message: str) -> None:
         # The Node may not exist yet. `kubectl describe node` also finds events with its name as their uid.
         name = self.settings.node_name
+        log.log(V2, "Recording event message for node", extra={"node": name, "event": reason})
         node: Node = {"kind": "Node", "metadata": {"name": name, "uid": name}}
         self.recorder.event(node, event_type, reason, message)
 

@@ -14,6 +14,11 @@ def document(config: KubeletConfig) -> dict[str, Any]:
     fixed = {name: next(filter(None, only.values), only.values[0]) for name, only in FIXED.items()}
     used = {name: _plain(getattr(config, field.attribute)) for name, field in USED.items()}
     simple = {name: value for name, value in (fixed | used).items() if value not in (None, "", [], {})}
+    if tracing := config.tracing_config:
+        simple["tracing"] = {
+            "endpoint": tracing.endpoint,
+            "samplingRatePerMillion": tracing.sampling_rate_per_million,
+        }
     return {
         "apiVersion": GROUP_VERSION,
         "kind": "KubeletConfiguration",

@@ -205,7 +205,6 @@ FIXED: Mapping[str, Only] = {
     "kernelMemcgNotification": Only((False,)),
     "reservedMemory": EMPTY,
     "memoryReservationPolicy": Only(("", "None")),
-    "tracing": EMPTY,
     "localStorageCapacityIsolation": Only((True,)),
 }
 """Fields of which only these values are supported."""

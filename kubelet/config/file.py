@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import yamldoc
-from componentbase import gates, logconfig, wellknown
+from componentbase import gates, logconfig, tracing, wellknown
 from kubelet.base import defaults
 from kubelet.config.fields import FIXED, MOOT, MOOT_VALUES, USED, flag, number, seconds, text
 from kubelet.config.graceperiods import GracePeriod, grace_periods
@@ -113,6 +113,7 @@ class KubeletConfig:
     fail_cgroup_v1: bool = False
     verbosity: int = 0
     log_format: str = "text"
+    tracing_config: tracing.Config | None = None
     notes: tuple[str, ...] = ()
     """One message for each field of the file that has no effect here."""
 
@@ -298,6 +299,13 @@ def _logging(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
         raise ConfigurationError(str(error)) from None
 
 
+def _tracing(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
+    try:
+        values["tracing_config"] = tracing.Config.parse(tree)
+    except ValueError as error:
+        raise ConfigurationError(str(error)) from None
+
+
 def _memory_swap(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     for name, value in tree.items():
         if name != "swapBehavior":
@@ -336,6 +344,7 @@ STRUCTURES = {
     "authentication": _authentication,
     "authorization": _authorization,
     "logging": _logging,
+    "tracing": _tracing,
     "memorySwap": _memory_swap,
     "crashLoopBackOff": _crash_back_off,
     "userNamespaces": _user_namespaces,

@@ -10,7 +10,7 @@ from typing import Any
 from grpc import StatusCode
 from grpc.aio import AioRpcError, UsageError
 
-from componentbase import grpcio
+from componentbase import grpcio, tracing
 from kubelet.cri.interface import NotFound, RuntimeFailure, TimedOut, Unavailable, Unimplemented
 
 FAILURES = {
@@ -47,7 +47,9 @@ class StubChannel:
         """The function for one method. It raises `RuntimeFailure`."""
         method: Any = self._channel.unary_unary(path, **coding)
 
-        async def call(request: object, **options: object) -> object:
+        async def call(request: object, **options: Any) -> object:
+            if traceparent := tracing.current():  # a runtime with tracing adds its own spans
+                options["metadata"] = (*options.get("metadata", ()), ("traceparent", traceparent))
             with _as_failures():
                 return await method(request, **options)
 

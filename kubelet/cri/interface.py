@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
+from componentbase import tracing
 from kubelet.base import metrics
 from kubelet.cri.pb import api_pb2 as pb
 
@@ -42,7 +43,7 @@ class TimedOut(Unavailable):
 def instrumented(kind: type[Kind]) -> type[Kind]:
     """A class decorator that converts OSError and RuntimeError of all public methods into `RuntimeFailure`.
 
-    Such errors occur if disk space, threads or processes run out. It also counts and times the calls.
+    Such errors occur if disk space, threads or processes run out. It also counts, times and traces the calls.
     """
     for name, method in list(vars(kind).items()):
         if not name.startswith("_") and inspect.iscoroutinefunction(method):
@@ -52,12 +53,14 @@ def instrumented(kind: type[Kind]) -> type[Kind]:
 
 def _instrumented(method: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
     operation = method.__name__.replace("sandboxes", "sandbox").replace("sandbox", "podsandbox")  # as in CRI
+    span_name = operation.title().replace("_", "").replace("Podsandbox", "PodSandbox")
 
     @functools.wraps(method)
     async def call(*args: Any, **named: Any) -> Any:
         metrics.RUNTIME_CALLS.labels(operation).inc()
         try:
-            with metrics.RUNTIME_SECONDS.labels(operation).time():
+            with metrics.RUNTIME_SECONDS.labels(operation).time(), tracing.span(span_name) as span:
+                span.runs(method)
                 return await method(*args, **named)
         except Exception as error:
             metrics.RUNTIME_ERRORS.labels(operation).inc()

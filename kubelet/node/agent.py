@@ -67,12 +67,15 @@ class NodeAgent:
         self._record_event, self._volumes_in_use = record_event, volumes_in_use
         self._update_every, self._report_every = update_every, report_every
         self._lease_seconds = lease_seconds
+        # A request on a silent connection must end in time for another try before the node counts as lost.
+        self._heartbeat_timeout = min(update_every, lease_seconds)
         self._node: Object = {}
         self._lease: Object | None = None
         self._reported: Object | None = None
         self._reported_at = 0.0
         self._cordoned = False
         self._lacks_network = False
+        self._last_problems: list[str] = []
         self.ready = False
         self.features: Features | None = None  # None until the runtime has responded
 
@@ -98,7 +101,8 @@ class NodeAgent:
                 self._node = await self._create_or_adopt(wanted)
                 return
             except Exception as error:
-                log.warning("registration failed: %s", reason(error), extra={"node": self._spec.name})
+                fields = {"node": self._spec.name, "err": reason(error)}
+                log.error("Unable to register node with API server", extra=fields)
                 await self._clock.sleep(backoff.next())
 
     async def _create_or_adopt(self, wanted: Object) -> Object:
@@ -106,11 +110,12 @@ class NodeAgent:
             return await self._client.get(NODES, self._spec.name)
         try:
             created = await self._client.create(NODES, wanted)
-            log.info("node registered", extra={"node": self._spec.name})
+            log.info("Successfully registered node", extra={"node": self._spec.name})
             return created
         except StatusError as error:
             if error.code != 409:
                 raise
+        log.info("Node was previously registered", extra={"node": self._spec.name})
         metadata = wanted["metadata"]
         patch = {
             "metadata": {
@@ -139,7 +144,7 @@ class NodeAgent:
                     waiting.reset()
                 delay = self._update_every if self.ready else waiting.next()
             except Exception as error:
-                log.warning("node status not reported: %s", reason(error))
+                log.error("Error updating node status, will retry", extra={"err": reason(error)})
                 delay = backoff.next()
             if self._lacks_network and self._clock.monotonic() < starting_until:
                 await self._wait_for_network(delay)
@@ -164,11 +169,14 @@ class NodeAgent:
             version = await self._runtime.version()
             images = await self._runtime.list_images()
         except RuntimeFailure as error:
-            log.warning("container runtime: %s", error)
+            log.error("Container runtime sanity check failed", extra={"err": error})
         able = self.features or Features()
         problems = runtime_problems(runtime, self._cache.healthy) + self._problems()
         old = (self._node.get("status") or {}).get("conditions") or []
         made = conditions(self._pressures(), problems, old, self._clock.now())
+        if problems and problems != self._last_problems:
+            log.info("Node became not ready", extra={"node": self._spec.name, "err": "; ".join(problems)})
+        self._last_problems = problems
         self.ready = not problems
         status = node_status(self._spec, self._machine, version=version, images=images, able=able, made=made)
         status["allocatable"] |= extended_allocatable(self._node.get("status") or {})
@@ -190,7 +198,8 @@ class NodeAgent:
         """
         try:
             # From the server's cache. If the response is old, this costs only one unnecessary patch.
-            self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
+            async with asyncio.timeout(self._heartbeat_timeout):
+                self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
             status = await self._status()
             held = self._node.get("status") or {}
             before = held.get("conditions") or []
@@ -198,9 +207,10 @@ class NodeAgent:
             now = self._clock.monotonic()
             if self._stands(status) and now - self._reported_at < self._report_every:
                 return
-            self._node = await self._client.patch(
-                NODES, self._spec.name, {"status": status}, content_type=STRATEGIC, subresource="status"
-            )
+            async with asyncio.timeout(self._heartbeat_timeout):
+                self._node = await self._client.patch(
+                    NODES, self._spec.name, {"status": status}, content_type=STRATEGIC, subresource="status"
+                )
         except StatusError as error:
             if error.code == 404:
                 log.warning("the node object is gone, registering again", extra={"node": self._spec.name})
@@ -233,15 +243,17 @@ class NodeAgent:
         return all(held.get(each["type"]) == each["status"] for each in status["conditions"])
 
     async def _renew(self) -> None:
-        """Renew the Lease. After a conflict, the next call reads it again."""
+        """Renew the Lease. After a conflict or a timeout, the next call reads it again."""
         moment = o.format_micro_time(self._clock.now())
         name = self._spec.name
         if self._lease is None:
-            self._lease = await self._find_lease(moment)
+            async with asyncio.timeout(self._heartbeat_timeout):
+                self._lease = await self._find_lease(moment)
         spec = {"holderIdentity": name, "leaseDurationSeconds": self._lease_seconds, "renewTime": moment}
         try:
-            self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
-        except StatusError:
+            async with asyncio.timeout(self._heartbeat_timeout):
+                self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
+        except (StatusError, TimeoutError):
             self._lease = None
             raise
 

@@ -133,7 +133,9 @@ class EvictionManager:
         reclaim = any(reclaims_images(threshold, left.dedicated) for threshold in found)
         freed = 0
         for image in self._images.removable(sys.maxsize if reclaim else wanted, self._policy, now):
-            log.info("removing unused image", extra={"image": image, "bytes": self._images.sizes[image]})
+            log.info(
+                "Removing image to free bytes", extra={"imageID": image, "size": self._images.sizes[image]}
+            )
             try:
                 await self._runtime.remove_image(image)
                 freed += self._images.sizes[image]
@@ -189,8 +191,12 @@ class EvictionManager:
         measure = self._disk_usage if threshold.condition == DISK else _memory_usage
         usage = {pod["metadata"]["uid"]: await measure(pod, stats, threshold, left) for pod in pods}
         log.warning(
-            "node under pressure",
-            extra={"signal": threshold.signal, "available": threshold.available, "pods": len(pods)},
+            "Eviction manager: must evict pod(s) to reclaim",
+            extra={
+                "resourceName": threshold.resource,
+                "signal": threshold.signal,
+                "available": threshold.available,
+            },
         )
         self._record_event("EvictionThresholdMet", f"Attempting to reclaim {threshold.resource}")
         for pod in rank(pods, usage, threshold.resource)[:1]:

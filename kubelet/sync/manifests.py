@@ -14,6 +14,7 @@ from typing import Any, cast
 
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
+from componentbase.log import kobj
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base.directories import holds_nothing
@@ -108,7 +109,7 @@ class Manifests:
             pod, warnings = static_pod(content, path.name, self._node)
         except Exception as error:  # one broken file must not hide the others
             problem = str(error) if isinstance(error, ManifestError) else reason(error)
-            log.error("manifest cannot be used: %s", problem, extra={"file": str(path)})
+            log.error("Could not process manifest file", extra={"path": str(path), "err": problem})
             return None
         for warning in warnings:
             log.warning("manifest: %s", warning, extra={"file": str(path)})
@@ -148,7 +149,7 @@ class Manifests:
         try:
             await self._client.delete(PODS, metadata["name"], metadata["namespace"], options=options)
         except (StatusError, ConnectionFailed) as error:
-            log.warning("mirror not deleted: %s", error, extra={"pod": metadata["name"]})
+            log.warning("Failed deleting a mirror pod", extra={"pod": kobj(mirror), "err": error})
 
     async def _create(self, pod: Pod) -> None:
         """Create a mirror. One that the API refuses is tried less and less often."""
@@ -160,11 +161,11 @@ class Manifests:
         try:
             await self._client.create(PODS, mirror_of(pod, self._node_object()), metadata["namespace"])
         except ConnectionFailed as error:
-            log.warning("mirror not created: %s", error, extra={"pod": metadata["name"]})
+            log.warning("Failed creating a mirror pod", extra={"pod": kobj(pod), "err": error})
         except StatusError as error:
             if error.code != 409:
                 self._refused[metadata["uid"]] = passes + 1
-                log.warning("mirror not created: %s", error, extra={"pod": metadata["name"]})
+                log.warning("Failed creating a mirror pod", extra={"pod": kobj(pod), "err": error})
 
 
 def _name(pod: Pod) -> Name:

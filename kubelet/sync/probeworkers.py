@@ -20,6 +20,7 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 
 from apimachinery.podresources import is_sidecar
 from componentbase.clock import TimerClock
+from componentbase.log import V1, V3, kobj
 from componentbase.stalls import StallMeter
 from componentbase.tasks import Background
 from kubelet.base.supervisor import reason
@@ -281,17 +282,19 @@ class Probes:
         kind: str,
     ) -> None:
         name = NAMES[kind]
+        fields = {"probeType": name, "pod": kobj(pod), "containerName": container["name"]}
         if outcome.ok is None:
-            log.info(
-                "probe could not be carried out",
-                extra={"container": container["name"], "why": outcome.detail},
-            )
+            log.log(V1, "Probe errored", extra={**fields, "err": outcome.detail})
             text = f"{name} probe errored and resulted in unknown state: {outcome.detail}"
             self._warn(pod, container["name"], "Unhealthy", text)
             return
         if not outcome.ok:
+            log.log(V1, "Probe failed", extra={**fields, "output": outcome.detail})
             self._warn(pod, container["name"], "Unhealthy", f"{name} probe failed: {outcome.detail}")
         elif outcome.warning:
             self._warn(pod, container["name"], "ProbeWarning", f"{name} probe warning: {outcome.warning}")
+        else:
+            log.log(V3, "Probe succeeded", extra=fields)
         if counter.record(outcome.ok):
+            log.log(V1, "SyncLoop (probe)", extra={**fields, "status": RESULTS[outcome.ok]})
             self._on_change(pod["metadata"]["uid"])

@@ -27,9 +27,10 @@ from apimachinery import objects as o
 from apimachinery.api import Pod, PodCondition, PodStatus
 from apimachinery.errors import StatusError
 from apimachinery.objects import AnyObject, Object
+from componentbase import tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
-from componentbase.log import V3
+from componentbase.log import V3, kobj
 from kubeclient.resources import PODS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
 from kubelet.pods.conditions import (
@@ -56,6 +57,8 @@ NOT_STORED = -1  # older than every resourceVersion
 class _Queued(NamedTuple):
     pod: Pod
     status: PodStatus
+    traceparent: str
+    """The span of the sync that computed the status. The write continues its trace."""
 
 
 class _Written(NamedTuple):
@@ -94,7 +97,7 @@ class StatusManager:
         if not status_differs(self._newest_version(pod), status):
             return
         uid = pod["metadata"]["uid"]
-        self._queued[uid] = _Queued(pod, status)
+        self._queued[uid] = _Queued(pod, status, tracing.current())
         self._all_written.setdefault(uid, asyncio.Event()).clear()
         self._schedule_write(uid)
 
@@ -168,7 +171,8 @@ class StatusManager:
                 # The status stays queued until `resend_to_new_mirror`.
                 return
             self._recreated.discard(uid)
-            revision = await self._patch_status(api_object, queued)
+            with tracing.resume("updatePodStatus", queued.traceparent, pod=kobj(queued.pod)):
+                revision = await self._patch_status(api_object, queued)
             # A success does not count if it went to a mirror pod that has been replaced since.
             if revision is None or uid in self._recreated:
                 await self._clock.sleep(backoff.next())

@@ -22,6 +22,7 @@ import logging
 from apimachinery import objects as o
 from apimachinery.api import Pod
 from apimachinery.objects import AnyObject
+from componentbase import tracing
 from componentbase.clock import Clock
 from componentbase.log import V2, kobj
 from componentbase.tasks import Background
@@ -37,6 +38,11 @@ from kubelet.sync.work import Recorder, Work, log_fields
 log = logging.getLogger(__name__)
 
 ORPHAN_GRACE = 1.0  # seconds for a pod that left the API unseen; its successor may run elsewhere by now
+SPAN_NAMES = {
+    WorkerState.SYNCING: "syncPod",
+    WorkerState.TERMINATING: "syncTerminatingPod",
+    WorkerState.TERMINATED: "syncTerminatedPod",
+}
 
 
 class PodWorkers:
@@ -158,7 +164,11 @@ class PodWorkers:
     async def _sync_and_report_errors(self, work: Work) -> float | None:
         """Run one sync. Returns the most seconds until the next one, or None if this was the last."""
         try:
-            with metrics.STEP_SECONDS.labels(_operation_type(work)).time():
+            with (
+                metrics.STEP_SECONDS.labels(_operation_type(work)).time(),
+                tracing.resume(SPAN_NAMES[work.state], tracing.of(work.wanted), pod=kobj(work.pod)) as span,
+            ):
+                span.runs(self._syncer.sync_by_state)
                 return await self._syncer.sync_by_state(work)
         except Exception as error:
             # No pod may be stuck in silence. The log has the cause even while the API is down.

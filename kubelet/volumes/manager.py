@@ -17,6 +17,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
+from componentbase import tracing
+from componentbase.log import V2, kobj
 from kubelet.base import metrics
 from kubelet.base.blocking import BlockingCalls
 from kubelet.linux import atomicwriter
@@ -159,8 +161,10 @@ class VolumeManager:
         async def set_up(volume: Mapping[str, Any]) -> None:
             name, began, status, plugin = volume["name"], time.perf_counter(), "fail-unknown", "n/a"
             try:
-                held.paths[name], plugin = await self._set_up(pod, volume, held, in_use)
+                with tracing.span("MountVolume", volume=name):
+                    held.paths[name], plugin = await self._set_up(pod, volume, held, in_use)
                 held.plugins[name], status = plugin, "success"
+                log.log(V2, "MountVolume.SetUp succeeded", extra={"pod": kobj(pod), "volume": name})
             finally:
                 timer = metrics.VOLUME_SECONDS.labels("false", "volume_mount", status, plugin)
                 timer.observe(time.perf_counter() - began)
