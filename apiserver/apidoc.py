@@ -132,16 +132,23 @@ def _gates() -> Iterator[str]:
     def listed(names: Iterable[str]) -> str:
         return ", ".join(f"`{name}`" for name in sorted(names))
 
-    yield from ("## Feature gates", "", "These are the gates that Kubernetes 1.36 has on by default.")
-    yield from ("None can be switched. A flag or file may name one with its value here.", "", "On:", "")
+    yield from ("## Feature gates", "", "Every daemon accepts each gate of 1.36 with its default.")
+    yield from ("One that is off by default cannot be turned on.", "")
+    yield from (f"The API server can turn these off: {listed(gates.SWITCHABLE)}", "", "Always on:", "")
     for part, names in gates.WORKING.items():
         yield f"- {part}: {listed(names)}"
-    yield f"- Without effect, since they concern Windows or the inside of Kubernetes: {listed(gates.INNER)}"
+    yield from ("", f"Without effect, and accepted with both values: {listed(gates.INNER)}")
     yield from ("", f"These accept `false` too, but stay on, and the log says so: {listed(gates.ONCE_OFF)}")
-    yield from ("", "Off. Turning one on is refused by name:", "")
+    yield from ("", "On by default in Kubernetes, but missing here. If one is set, the log says so:", "")
     for names, effect in gates.ABSENT.items():
         yield f"- {listed(names)}: {effect}"
-    yield ""
+    fixed = set(gates.turned_on_after(gates.OLDEST)) - set(gates.SWITCHABLE)
+    yield from ("", "## Emulating 1.34 or 1.35", "")
+    yield "With `--emulated-version=1.34`, the API server serves that version's resources."
+    yield "The gates that it can turn off get that version's defaults, and `/version` has `emulationMinor`."
+    yield "Schemas, built-in roles, messages and all other daemons stay those of 1.36."
+    yield "`MutatingAdmissionPolicy=true` then serves `v1` too."
+    yield from (f"These gates stay on, although 1.34 has them off: {listed(fixed)}", "")
 
 
 def _missing() -> Iterator[str]:

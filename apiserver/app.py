@@ -10,13 +10,13 @@ import ssl
 import sys
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from apimachinery import errors
+from apimachinery import errors, yamldoc
 from apimachinery.scheme import Scheme
-from apiserver import options
+from apiserver import features, options, tls
+from apiserver.access import Access
 from apiserver.addresses import external_address
 from apiserver.admission import plugins
 from apiserver.admission.policystatuses import PolicyStatuses
@@ -24,25 +24,19 @@ from apiserver.aggregation.controller import Aggregator
 from apiserver.aggregation.remote import ProxyIdentity
 from apiserver.allocation.addresses import ready_ranges
 from apiserver.allocation.services import ServiceAllocator
-from apiserver.auth import configuration, flagconfig, statictokens, tokens
-from apiserver.auth.authenticate import Authenticates, Authenticator, FrontProxy, TokenCheck
-from apiserver.auth.authorize import AlwaysAllow, AlwaysDeny, Authorizer, Union
+from apiserver.auth import configuration, statictokens, tokens
+from apiserver.auth.authenticate import Authenticates
 from apiserver.auth.externalsigner import ExternalSigner, over_socket
-from apiserver.auth.legacytokens import LastUses, LegacyTokens
-from apiserver.auth.node import NodeAuthorizer
-from apiserver.auth.oidc import JwtIssuer
-from apiserver.auth.rbac import RBAC
 from apiserver.bootstrap.hooks import Bootstrap
 from apiserver.extensions.controller import CustomResources
 from apiserver.flowcontrol.controller import FlowConfiguration
 from apiserver.flowcontrol.flow import FlowControl
-from apiserver.kinds import SCHEME
+from apiserver.kinds import SCHEME, served_kinds
 from apiserver.options import REQUEST_SECONDS
-from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry, Settings
 from apiserver.registry.webhookconnections import WebhookConnections
+from apiserver.reloading import Reloader
 from apiserver.request.message import App
-from apiserver.request.user import User
 from apiserver.rest import auditpolicy, discovery, kubelet, leaseholder, reviews, routes
 from apiserver.rest.auditsetup import Auditing
 from apiserver.rest.bindings import Bindings
@@ -57,12 +51,12 @@ from apiserver.rest.resources import Resources, VerbHandlers
 from apiserver.rest.subresources import Subresources
 from apiserver.rest.tokenrequest import TokenRequests
 from apiserver.rest.verbs import Verbs
-from apiserver.storage import codec, transform
+from apiserver.storage import transform
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import PREFIX, StorageError, Store
-from componentbase import ciphers, linux, log, sdnotify, tasks, tlsutil, tracingflags
+from componentbase import linux, log, sdnotify, tasks, tlsutil, tracingflags
 from componentbase.health import Health
 from componentbase.http.server import serve
 from componentbase.zpages import Pages
@@ -91,26 +85,51 @@ class Server:
         self.values = values
         self.signer = signer
         self.store = store
-        off = options.turned_off(values.runtime_config)
-        served = (kind for kind in SCHEME if kind.api_version not in off)
+        served = served_kinds(options.turned_off(values.runtime_config))
         self.scheme = Scheme(served)  # a copy, because custom resources are added and removed
         self.cacher = Cacher(store, self.scheme)
         self.watches = Watches()
         self.hooks = WebhookConnections()
-        self.rbac = RBAC(self.cacher, self.scheme)
-        self.authorizer = Union(self._authorizers())
         self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
         self.registry = self._registry()
+        self.access = Access(values, self.registry, self.scheme, self.hooks, signer)
         self.registry.admission = plugins.build(
             values.enable_admission_plugins, values.disable_admission_plugins, self._admission_context()
         )
-        self.verifier = self._verifier()
-        self.authentication = self._authentication()
-        self.tokens = self._known_tokens()
         self.bootstrap = Bootstrap(self.registry, self.scheme, store, values)
         self.health = self._health()
         self.auditing = Auditing(values)
-        self.app = self._app(authenticator or self._authenticator())
+        self.app = self._app(authenticator or self.access)
+        self.reloader = self._reloader()
+
+    def _reloader(self) -> Reloader:
+        values = self.values
+        reloader = Reloader()
+        authorities = (values.client_ca_file, values.requestheader_client_ca_file)
+        reloader.follow("CA bundle", self._reload_authorities, *authorities)
+        reloader.follow(
+            "authentication config", self.access.reload_authentication, values.authentication_config
+        )
+        reloader.follow("authorization config", self.access.reload_authorization, values.authorization_config)
+        if values.encryption_provider_config_automatic_reload:
+            reloader.follow("encryption config", self._reload_encryption, values.encryption_provider_config)
+        return reloader
+
+    async def _reload_authorities(self) -> None:
+        await self.access.reload_authorities()
+        await self.bootstrap.publish_authentication_info()  # for extension API servers
+
+    async def _reload_encryption(self) -> None:
+        assert isinstance(self.store, EtcdStore)
+        file = self.values.encryption_provider_config
+        document = yamldoc.load(await asyncio.to_thread(Path(file).read_bytes))
+        if not isinstance(document, dict) or not document.get("resources"):
+            # A file that is only half written must not turn the encryption off.
+            raise ValueError(f"{file}: resources: Required value: at least one resource is required")
+        transformers = transform.from_configuration(document)
+        self.store.use_encryption(key_transformer(transformers))
+        if self.cacher.count_unreadable():  # the new file may have their key
+            self.cacher.list_again()
 
     def _registry(self) -> Registry:
         services = ServiceAllocator(
@@ -126,116 +145,14 @@ class Server:
             self.cacher,
             self.registry,
             self.scheme,
-            self.authorizer,
-            self.rbac,
+            self.access.authorizer,
+            self.access.rbac,
             self.hooks,
             self.values.allow_privileged,
             _admission_settings(self.values),
+            self.values.default_not_ready_toleration_seconds,
+            self.values.default_unreachable_toleration_seconds,
         )
-
-    def _authorizers(self) -> list[Authorizer]:
-        if not self.values.authorization_config:
-            return [self._authorizer(mode) for mode in self.values.authorization_mode]
-        found = configuration.load(self.values.authorization_config, "AuthorizationConfiguration")
-        return [
-            configuration.webhook_of(each, self.hooks)
-            if each["type"] == "Webhook"
-            else self._authorizer(each["type"])
-            for each in found["authorizers"]
-        ]
-
-    def _authorizer(self, mode: str) -> Authorizer:
-        if mode == "RBAC":
-            return self.rbac
-        if mode == "Node":
-            return NodeAuthorizer(self.cacher, self.scheme)
-        if mode == "Webhook":
-            return flagconfig.authorizer(self.values, self.hooks)
-        return AlwaysAllow() if mode == "AlwaysAllow" else AlwaysDeny()
-
-    def _authentication(self) -> dict[str, Any]:
-        """The AuthenticationConfiguration. Raises ConfigurationError."""
-        values = self.values
-        if not values.authentication_config:
-            return {}
-        found = configuration.load(values.authentication_config, "AuthenticationConfiguration")
-        if "anonymous" in found and values.changed("anonymous-auth"):
-            why = "--anonymous-auth cannot be given when the file has the field anonymous"
-            raise configuration.ConfigurationError(f"{values.authentication_config}: {why}")
-        own = {each["issuer"]["url"] for each in found.get("jwt") or ()} & {*values.service_account_issuer}
-        if own:
-            why = f"{', '.join(own)} is the issuer of service account tokens"
-            raise configuration.ConfigurationError(f"{values.authentication_config}: {why}")
-        return found
-
-    def _verifier(self) -> tokens.Verifier | None:
-        values = self.values
-        files = values.service_account_key_file or [
-            name for name in [values.service_account_signing_key_file] if name
-        ]
-        if not (files or self.signer) or not values.service_account_issuer:
-            return None
-        self.token_keys: tokens.Keyring = self.signer or tokens.FixedKeys(
-            [key for name in files for key in tokens.load_public_keys(name)]
-        )
-        audiences = values.api_audiences or values.service_account_issuer
-        secrets = self.scheme.resource("", "v1", "secrets")
-        assert secrets is not None
-        self.last_uses = LastUses(self.registry, secrets)
-        legacy = LegacyTokens(self.token_keys, self._find, self.last_uses.note)
-        return tokens.Verifier(
-            values.service_account_issuer,
-            self.token_keys,
-            audiences,
-            self._find_uid,
-            legacy=legacy.user,
-            catch_up=lambda: self.registry.reader.reach(""),
-        )
-
-    def _find(self, resource: str, namespace: str, name: str) -> dict[str, Any] | None:
-        kind = self.scheme.resource("", "v1", resource)
-        entry = self.cacher.of(kind).get(relative_key(kind, namespace, name)) if kind else None
-        return entry.decoded() if entry else None
-
-    def _find_uid(self, resource: str, namespace: str, name: str) -> str:
-        kind = self.scheme.resource("", "v1", resource)
-        entry = self.cacher.of(kind).get(relative_key(kind, namespace, name)) if kind else None
-        return tokens.uid_of(_bound(entry.rest) if entry else None, self.settings.now())
-
-    def _authenticator(self) -> Authenticator:
-        values, proxy = self.values, None
-        if values.requestheader_client_ca_file:
-            proxy = FrontProxy(
-                Path(values.requestheader_client_ca_file).read_bytes(),
-                values.requestheader_allowed_names,
-                [name.lower() for name in values.requestheader_username_headers],
-                [name.lower() for name in values.requestheader_group_headers],
-                [name.lower() for name in values.requestheader_extra_headers_prefix],
-                [name.lower() for name in values.requestheader_uid_headers],
-            )
-        authority = Path(values.client_ca_file).read_bytes() if values.client_ca_file else None
-        anonymous = self.authentication.get("anonymous") or {"enabled": values.anonymous_auth}
-        paths = frozenset(each["path"] for each in anonymous.get("conditions") or ())
-        return Authenticator(authority, proxy, self._user_of, bool(anonymous.get("enabled")), paths)
-
-    def _user_of(self, token: str) -> User | None:
-        """The user of a bearer token, None if it is not valid."""
-        return (self.verifier.user(token) if self.verifier else None) or self._other_user(token)
-
-    def _other_user(self, token: str) -> User | None:
-        """The user of a token that does not belong to a service account."""
-        return next((user for known in self.tokens if (user := known(token)) is not None), None)
-
-    def _known_tokens(self) -> list[TokenCheck]:
-        values = self.values
-        found: list[TokenCheck] = []
-        if values.token_auth_file:
-            found.append(statictokens.load(values.token_auth_file).get)
-        if values.enable_bootstrap_token_auth:
-            found.append(statictokens.BootstrapTokens(self._find, self.settings.now).user)
-        found += [JwtIssuer(each).user for each in self.authentication.get("jwt") or ()]
-        elsewhere = (flagconfig.issuer(values), flagconfig.token_webhook(values, self.hooks))
-        return [*found, *(each.user for each in elsewhere if each is not None)]
 
     def _components(self) -> ComponentStatuses:
         async def store() -> str:
@@ -249,7 +166,8 @@ class Server:
         return ComponentStatuses({**beside, "etcd-0": store})
 
     def _health(self) -> Health:
-        health = ServerHealth(self.store, self.cacher, self.watches)
+        emulated = features.emulated_minor(self.values.emulated_version)
+        health = ServerHealth(self.store, self.cacher, self.watches, emulated)
         for name in self.bootstrap.names:
             health.add(f"poststarthook/{name}", self.bootstrap.check(name), live=False)
         health.add("shutdown", health.check_not_stopping, live=False)
@@ -257,7 +175,9 @@ class Server:
 
     def _resources(self, verbs: Verbs) -> Resources:
         """The handler of /api and /apis, with all subresources and computed resources."""
-        review_handlers = reviews.Reviews(self.authorizer, self.rbac, self.verifier, self._other_user)
+        review_handlers = reviews.Reviews(
+            self.access.authorizer, self.access.rbac, self.access.verifier, self.access.other_user
+        )
         parts = Subresources(self.registry, verbs, self.scheme)
         bindings = Bindings(self.registry, verbs, self.scheme)
         virtual: dict[tuple[str, str, str], VerbHandlers] = {
@@ -292,7 +212,7 @@ class Server:
         resources = self._resources(Verbs(self.registry, self.watches))
         steps = build_chain(
             authenticator=authenticator,
-            authorizer=self.authorizer,
+            authorizer=self.access.authorizer,
             flow=self.flow,
             trace_objects=self.settings.trace_objects,
             audit=self.auditing.audit,
@@ -306,7 +226,7 @@ class Server:
             pages=Pages("kube-apiserver", values.texts()),
             found=found,
             openapi=openapi,
-            keys=self._key_documents if self.verifier else None,
+            keys=self._key_documents if self.access.verifier else None,
         )
 
     def _token_requests(self, verbs: Verbs) -> TokenRequests:
@@ -328,14 +248,8 @@ class Server:
         )
 
     def _node_proxy(self) -> kubelet.NodeProxy:
-        values, context = self.values, None
-        if values.kubelet_client_certificate:
-            context = tlsutil.client_context(
-                values.kubelet_certificate_authority or None,
-                values.kubelet_client_certificate,
-                values.kubelet_client_key,
-                insecure=not values.kubelet_certificate_authority,
-            )
+        values = self.values
+        context = tls.kubelet_context(values)
         types = values.kubelet_preferred_address_types
         given = values.changed("kubelet-preferred-address-types")
         return kubelet.NodeProxy(self.registry, self.scheme, context, types, skip_unknown_names=not given)
@@ -343,7 +257,7 @@ class Server:
     def _key_documents(self) -> tuple[Any, Any, int]:
         issuer = self.values.service_account_issuer[0]
         own_url = f"https://{external_address(self.values)}/openid/v1/jwks"
-        keys = tokens.key_set(self.token_keys.all())
+        keys = tokens.key_set(self.access.token_keys.all())
         return (
             {
                 "issuer": issuer,
@@ -372,11 +286,12 @@ class Server:
                 group.create_task(self.aggregator.run(), name="aggregator"),
                 group.create_task(self.flow_configuration.run(), name="flow-configuration"),
                 group.create_task(self.auditing.run(), name="audit"),
+                group.create_task(self.reloader.run(), name="reloader"),
                 group.create_task(self.hooks.run(), name="webhook-connections"),
                 group.create_task(self.policy_statuses.run(), name="policy-statuses"),
             ]
-            if self.verifier is not None:
-                jobs.append(group.create_task(self.last_uses.run(), name="token-last-uses"))
+            if self.access.verifier is not None:
+                jobs.append(group.create_task(self.access.last_uses.run(), name="token-last-uses"))
             if self.signer is not None:
                 jobs.append(group.create_task(self.signer.run(), name="external-signer"))
             if isinstance(self.store, EtcdStore) and self.values.etcd_compaction_interval:
@@ -388,13 +303,6 @@ class Server:
             finally:
                 for job in jobs:
                     job.cancel()
-
-
-@lru_cache(512)
-def _bound(rest: bytes) -> dict[str, Any]:
-    """The metadata that decide if the tokens of an encoded object are valid. Most requests repeat a token."""
-    fields = codec.decode(b"{" + rest)["metadata"]
-    return {"metadata": {name: fields[name] for name in ("uid", "deletionTimestamp") if name in fields}}
 
 
 def key_transformer(transformers: transform.Transformers) -> Any:
@@ -412,31 +320,6 @@ def key_transformer(transformers: transform.Transformers) -> Any:
         return found or transform.PLAIN
 
     return of
-
-
-def _serving_pair(values: Any) -> tuple[str, str]:
-    """The files of the serving certificate and its key.
-    Without flags they are in --cert-dir, and created if missing.
-    """
-    if values.tls_cert_file:
-        return values.tls_cert_file, values.tls_private_key_file
-    from pki.selfsigned import ensure_pair
-
-    addresses = tuple(sorted({"127.0.0.1", values.advertise_address or "127.0.0.1"}))
-    return ensure_pair(Path(values.cert_dir) / "apiserver", "kube-apiserver", addresses)
-
-
-def _tls(values: Any) -> ssl.SSLContext:
-    """The TLS context of the listener. It accepts client certificates of all configured CAs."""
-    files = (values.client_ca_file, values.requestheader_client_ca_file)
-    authorities = b"".join(Path(name).read_bytes() for name in files if name)
-    context = tlsutil.server_context(
-        *_serving_pair(values),
-        authorities or None,
-        report_unverified=bool(authorities),  # the response is then a 401 instead of a failed handshake
-        http2=not values.disable_http2_serving,
-    )
-    return ciphers.restrict(context, values.tls_min_version, values.tls_cipher_suites)
 
 
 @contextlib.asynccontextmanager
@@ -459,7 +342,7 @@ async def run(values: Any) -> None:
         else transform.Transformers({})
     )
     credentials = [name or None for name in (values.etcd_cafile, values.etcd_certfile, values.etcd_keyfile)]
-    context = _tls(values)
+    context = tls.serving_context(values)
     gc.set_threshold(10_000, 20, 20)  # a request makes hundreds of objects that it soon drops without help
     async with (
         _signer(values) as signer,
@@ -555,11 +438,11 @@ def main(argv: Sequence[str]) -> int:
         return 2
     log.setup("apiserver", values.v, format=values.logging_format)
     tracingflags.apply("apiserver", values)
-    options.complete(values)
-    for note in options.warnings(values):
+    for note in options.complete(values):
         logger.warning("%s", note)
     started = time.monotonic()
-    code = tasks.run(lambda: run(values))
+    with features.configured(values.feature_gates, values.emulated_version):
+        code = tasks.run(lambda: run(values))
     logger.info("stopped after %.0f s", time.monotonic() - started)
     return code
 

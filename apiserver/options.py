@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from apiserver import addresses
+from apiserver import addresses, features
 from componentbase import ciphers, commonflags, gates, tracingflags, wellknown
 from componentbase.flags import Flags
 from componentbase.version import VERSION_LINE
@@ -20,6 +20,7 @@ SIGNING_ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS2
 
 # Defaults that flags share with the parts that use them. Times are seconds.
 EVENT_TTL = 3600
+TOLERATION_SECONDS = 300
 REQUEST_SECONDS = 60.0
 READS_IN_FLIGHT, WRITES_IN_FLIGHT = 400, 200
 AUTHORIZED_TTL, UNAUTHORIZED_TTL = 300.0, 30.0
@@ -61,12 +62,10 @@ def declare_flags(plugin_names: str = "") -> Flags:
     out.string(
         "authorization-config", "", "AuthorizationConfiguration file, in place of --authorization-mode."
     )
-    out.strings("enable-admission-plugins", [], f"Further admission plugins.{plugin_names}")
-    out.strings("disable-admission-plugins", [], "Default admission plugins to disable.")
-    out.string("admission-control-config-file", "", "AdmissionConfiguration file.")
+    _admission(out, plugin_names)
     out.string("service-cluster-ip-range", "10.0.0.0/24", "Range for cluster IPs.")
     out.string("service-node-port-range", wellknown.NODE_PORTS, "Range for node ports.")
-    out.boolean("allow-privileged", False, "Allow privileged containers.")
+    out.integer("kubernetes-service-node-port", 0, "Node port of the Service kubernetes; 0: none.")
     out.string(
         "endpoint-reconciler-type",
         "lease",
@@ -86,6 +85,17 @@ def declare_flags(plugin_names: str = "") -> Flags:
     return out
 
 
+def _admission(out: Flags, plugin_names: str) -> None:
+    out.strings("enable-admission-plugins", [], f"Further admission plugins.{plugin_names}")
+    out.strings("disable-admission-plugins", [], "Default admission plugins to disable.")
+    out.string("admission-control-config-file", "", "AdmissionConfiguration file.")
+    out.boolean("allow-privileged", False, "Allow privileged containers.")
+    for state in ("not-ready", "unreachable"):
+        out.integer(
+            f"default-{state}-toleration-seconds", TOLERATION_SECONDS, "How long pods stay on such a node."
+        )
+
+
 def _not_implemented(out: Flags) -> None:
     out.ignore(commonflags.NO_PROFILER, "debug-socket-path=")
     out.ignore(
@@ -100,12 +110,12 @@ def _not_implemented(out: Flags) -> None:
     out.refuse(
         """admission-control= aggregator-reject-forwarding-redirect=true authorization-policy-file=
         coordinated-leadership-lease-duration=15s coordinated-leadership-renew-deadline=10s
-        coordinated-leadership-retry-period=2s cors-allowed-origins= default-not-ready-toleration-seconds=300
-        default-unreachable-toleration-seconds=300 egress-selector-config-file=
+        coordinated-leadership-retry-period=2s cors-allowed-origins=
+        egress-selector-config-file=
         emulation-forward-compatible=false enable-garbage-collector=true enable-logs-handler=false
-        enable-priority-and-fairness=true encryption-provider-config-automatic-reload=false
+        enable-priority-and-fairness=true
         etcd-healthcheck-timeout=2s etcd-readycheck-timeout=2s etcd-servers-overrides= goaway-chance=0.0
-        kubelet-port=10250 kubelet-timeout=5s kubernetes-service-node-port=0 livez-grace-period=0s
+        kubelet-port=10250 kubelet-timeout=5s livez-grace-period=0s
         max-connection-bytes-per-sec=0 min-request-timeout=1800 peer-advertise-ip= peer-advertise-port=
         peer-ca-file= runtime-config-emulation-forward-compatible=false shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s storage-backend=|etcd3
@@ -186,6 +196,7 @@ def _value(values: Any, flag: str) -> Any:
 def _apis(out: Flags) -> None:
     out.strings("runtime-config", [], "APIs to turn on or off, as group/version=true or api/all=true.")
     out.strings("feature-gates", [], "Features to turn on or off, as Name=true.")
+    out.strings("emulated-version", [], "The version whose APIs and default gates are served: 1.34 to 1.36.")
     out.duration(
         "request-timeout", REQUEST_SECONDS, "Time limit for requests, except watches and other streams."
     )
@@ -234,6 +245,7 @@ def _store(out: Flags) -> None:
         "etcd-prefix", "/registry", "Prefix of all keys. Only /registry is supported.", choices=("/registry",)
     )
     out.string("encryption-provider-config", "", "EncryptionConfiguration file.")
+    out.boolean("encryption-provider-config-automatic-reload", False, "Apply changes of that file.")
     out.duration("etcd-compaction-interval", "5m", "Time between compactions of etcd's history; 0: never.")
 
 
@@ -363,14 +375,22 @@ def check(values: Any) -> list[str]:
         if bool(getattr(values, cert.replace("-", "_"))) != bool(getattr(values, key.replace("-", "_"))):
             wrong.append(f"--{cert} and --{key} go together")
     wrong += _audit_flaws(values)
-    return [*wrong, *_gate_flaws(values.feature_gates), *_api_flaws(values.runtime_config)]
+    return [*wrong, *_gate_flaws(values), *_api_flaws(values.runtime_config)]
 
 
-def complete(values: Any) -> None:
-    """Fill in the defaults that depend on the machine or on other flags. The flags must be valid."""
+def complete(values: Any) -> list[str]:
+    """Fill in the defaults that depend on the machine or on other flags. Returns lines for the log."""
     values.advertise_address = addresses.choose_advertise_address(
         values.advertise_address, values.bind_address
     )
+    notes = warnings(values)
+    allows_all = "AlwaysAllow" in values.authorization_mode and not values.authorization_config
+    if allows_all and values.anonymous_auth:  # or a server without flags would be open to everyone
+        values.anonymous_auth = False
+        notes.append(
+            "AnonymousAuth is not allowed with the AlwaysAllow authorizer. Resetting AnonymousAuth to false"
+        )
+    return notes
 
 
 def warnings(values: Any) -> list[str]:
@@ -390,7 +410,9 @@ def warnings(values: Any) -> list[str]:
 
 
 def _store_flaws(values: Any) -> Iterator[str]:
-    """Addresses of etcd that cannot be used."""
+    """Faults in the flags for etcd and encryption."""
+    if values.encryption_provider_config_automatic_reload and not values.encryption_provider_config:
+        yield "--encryption-provider-config-automatic-reload must be set with --encryption-provider-config"
     for server in values.etcd_servers:
         url = urlsplit(server if "://" in server else f"//{server}")
         try:
@@ -403,13 +425,17 @@ def _store_flaws(values: Any) -> Iterator[str]:
             yield f"--etcd-servers: {server} needs --etcd-cafile"
 
 
-def _gate_flaws(given: Sequence[str]) -> Iterator[str]:
-    """Faults in feature gates. Features cannot be changed here, so a gate may
-    only state the present value.
-    """
-    for name, state in gates.parse(given).items():
-        if name not in gates.VALUES or not gates.accepts(name, state):
+def _gate_flaws(values: Any) -> Iterator[str]:
+    given = gates.parse(values.feature_gates)
+    for name, state in given.items():
+        if not gates.accepts(name, state, in_apiserver=True):
             yield f"--feature-gates: {gates.refusal(name, state)}"
+    if values.requestheader_uid_headers and given.get("RemoteRequestHeaderUID") is False:
+        yield '--requestheader-uid-headers requires the "RemoteRequestHeaderUID" feature to be enabled'
+    try:
+        features.emulated_minor(values.emulated_version)
+    except ValueError as error:
+        yield f"--emulated-version: {error}"
 
 
 def _api_flaws(given: Sequence[str]) -> Iterator[str]:
@@ -457,7 +483,12 @@ def _range_flaws(values: Any) -> list[str]:
     except ValueError as error:
         wrong.append(f"--service-cluster-ip-range[0] is not a valid cidr: {error}")
     try:
-        node_ports(values.service_node_port_range)
+        ports = node_ports(values.service_node_port_range)
+        if values.kubernetes_service_node_port and values.kubernetes_service_node_port not in ports:
+            wrong.append(
+                "--kubernetes-service-node-port: kubernetes service node port range "
+                f"{values.service_node_port_range} doesn't contain {values.kubernetes_service_node_port}"
+            )
     except ValueError as error:
         wrong.append(f"--service-node-port-range: {error}")
     return wrong

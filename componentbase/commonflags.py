@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 from componentbase import gates, log
 from componentbase.flags import Flags
 
@@ -26,7 +28,7 @@ def add_serving(flags: Flags) -> None:
     flags.ignore(NO_PROFILER, "profiling=true|false contention-profiling=false|false")
     flags.ignore("no metric is hidden", "show-hidden-metrics-for-version=")
     flags.refuse(
-        """allow-metric-labels= allow-metric-labels-manifest= disabled-metrics= emulated-version=
+        """allow-metric-labels= allow-metric-labels-manifest= disabled-metrics= min-compatibility-version=
         permit-address-sharing=false permit-port-sharing=false tls-sni-cert-key="""
     )
 
@@ -35,6 +37,7 @@ def add_delegating(flags: Flags, *, tolerates_lookup_failure: bool) -> None:
     """The flags of the controller manager and the scheduler that do not work here."""
     add_serving(flags)
     add_feature_gates(flags)
+    flags.ignore("only the API server has APIs and gates that follow it", "emulated-version=")
     flags.ignore(SENDS_JSON, "kube-api-content-type=application/vnd.kubernetes.protobuf|application/json")
     flags.ignore(
         "the secure port serves only HTTP/1.1",
@@ -59,5 +62,7 @@ def add_feature_gates(flags: Flags) -> None:
 
 def _check_gates(items: list[str]) -> None:
     for name, state in gates.parse(items).items():
-        if state is not gates.VALUES.get(name):
+        if not gates.accepts(name, state):
             raise ValueError(gates.refusal(name, state))
+        for note in gates.notes({name: state}):
+            print(note, file=sys.stderr)

@@ -1,69 +1,85 @@
-"""The feature gates that are on by default in Kubernetes 1.36, and what this cluster has of each.
+"""All feature gates of Kubernetes 1.36, and what this cluster has of each. docs/api.md lists them.
 
-None can be switched. The API server and the kubelet accept each with its one value. docs/api.md lists them.
+Every daemon accepts a gate with its default, which is the same as leaving it out. Another value is accepted
+only if it holds here; the exceptions get a line in the log. Only the API server can switch gates.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+# The minor versions for --emulated-version.
+OLDEST = 34
+NEWEST = 36
+
+_SWITCHABLE = """
+    AllowParsingUserUIDFromCertAuth APIResponseCompression AuthorizePodWebsocketUpgradeCreatePermission
+    ClearingNominatedNodeNameAfterBinding ComponentFlagz ComponentStatusz ConstrainedImpersonation
+    MutablePodResourcesForSuspendedJobs MutableSchedulingDirectivesForSuspendedJobs MutatingAdmissionPolicy
+    OpenAPIEnums PodTopologyLabelsAdmission PortForwardWebsockets RelaxedServiceNameValidation
+    RemoteRequestHeaderUID ServiceAccountNodeAudienceRestriction StorageVersionHash StrictIPCIDRValidation
+    StructuredAuthenticationConfigurationJWKSMetrics TokenRequestServiceAccountUIDValidation
+    TranslateStreamCloseWebsocketRequests WatchList
+"""
+SWITCHABLE = tuple(_SWITCHABLE.split())
+"""These are on, and the API server can turn them off (apiserver/features.py)."""
+IN_EVERY_DAEMON = ("ComponentFlagz", "ComponentStatusz")  # and only the API server can turn its own off
+
 _WORKING = {
     "API server": """
-        AggregatedDiscoveryRemoveBetaType AllowParsingUserUIDFromCertAuth AnonymousAuthConfigurableEndpoints
-        AnyVolumeDataSource APIResponseCompression AuthorizeNodeWithSelectors
-        AuthorizePodWebsocketUpgradeCreatePermission AuthorizeWithSelectors
-        ClearingNominatedNodeNameAfterBinding ComponentFlagz ComponentStatusz ConsistentListFromCache
-        ConstrainedImpersonation CRDObservedGenerationTracking CRDValidationRatcheting
-        CustomResourceFieldSelectors ExternalServiceAccountTokenSigner MultiCIDRServiceAllocator
-        MutablePodResourcesForSuspendedJobs MutableSchedulingDirectivesForSuspendedJobs
-        MutatingAdmissionPolicy OpenAPIEnums PodTopologyLabelsAdmission PortForwardWebsockets
-        RelaxedDNSSearchValidation RelaxedEnvironmentVariableValidation RelaxedServiceNameValidation
-        RemoteRequestHeaderUID RetryGenerateName ServiceAccountNodeAudienceRestriction ServiceAccountTokenJTI
-        ServiceAccountTokenNodeBinding ServiceAccountTokenNodeBindingValidation ServiceAccountTokenPodNodeInfo
-        StorageVersionHash StrictIPCIDRValidation StructuredAuthenticationConfiguration
-        StructuredAuthenticationConfigurationJWKSMetrics StructuredAuthorizationConfiguration
-        TokenRequestServiceAccountUIDValidation TranslateStreamCloseWebsocketRequests WatchList
+        AggregatedDiscoveryRemoveBetaType AnonymousAuthConfigurableEndpoints AnyVolumeDataSource
+        APIServerTracing AuthorizeNodeWithSelectors AuthorizeWithSelectors ConsistentListFromCache
+        CRDObservedGenerationTracking CRDValidationRatcheting CustomResourceFieldSelectors
+        ExternalServiceAccountTokenSigner LoggingBetaOptions MultiCIDRServiceAllocator
+        RelaxedDNSSearchValidation RelaxedEnvironmentVariableValidation RetryGenerateName
+        ServiceAccountTokenJTI ServiceAccountTokenNodeBinding ServiceAccountTokenNodeBindingValidation
+        ServiceAccountTokenPodNodeInfo ServiceCIDRStatusFieldWiping StructuredAuthenticationConfiguration
+        StructuredAuthorizationConfiguration
     """,
     "Controllers, scheduler and proxy": """
-        ClientsAllowCARotation DeploymentReplicaSetTerminatingReplicas HonorPVReclaimPolicy
-        HPAConfigurableTolerance JobBackoffLimitPerIndex JobManagedBy JobPodReplacementPolicy JobSuccessPolicy
-        LogarithmicScaleDown MatchLabelKeysInPodAffinity MatchLabelKeysInPodTopologySpread
-        MatchLabelKeysInPodTopologySpreadSelectorMerge NFTablesProxyMode NodeDeclaredFeatures
-        NodeInclusionPolicyInPodTopologySpread NominatedNodeNameForExpectation OrderedNamespaceDeletion
-        PodDeletionCost PodSchedulingReadiness PreferSameTrafficDistribution RecoverVolumeExpansionFailure
-        VolumeAttributesClass
+        AllowServiceExternalIPs ClientsAllowCARotation DeploymentReplicaSetTerminatingReplicas
+        HonorPVReclaimPolicy HPAConfigurableTolerance JobBackoffLimitPerIndex JobManagedBy
+        JobPodReplacementPolicy JobSuccessPolicy LogarithmicScaleDown MatchLabelKeysInPodAffinity
+        MatchLabelKeysInPodTopologySpread MatchLabelKeysInPodTopologySpreadSelectorMerge NFTablesProxyMode
+        NodeDeclaredFeatures NodeInclusionPolicyInPodTopologySpread NominatedNodeNameForExpectation
+        OrderedNamespaceDeletion PodDeletionCost PodSchedulingReadiness PreferSameTrafficDistribution
+        RecoverVolumeExpansionFailure VolumeAttributesClass
     """,
     "Kubelet": """
-        ContainerRestartRules CSIServiceAccountTokenSecrets DisableNodeKubeProxyVersion EnvFiles
-        ExecProbeTimeout ExtendWebSocketsToKubelet GracefulNodeShutdown GracefulNodeShutdownBasedOnPodPriority
-        HostnameOverride ImageMaximumGCAge ImageVolume InPlacePodLevelResourcesVerticalScaling
-        InPlacePodVerticalScaling InPlacePodVerticalScalingInitContainers KubeletCrashLoopBackOffMax
+        ContainerRestartRules CSIServiceAccountTokenSecrets CustomCPUCFSQuotaPeriod
+        DisableNodeKubeProxyVersion EnvFiles ExecProbeTimeout ExtendWebSocketsToKubelet GracefulNodeShutdown
+        GracefulNodeShutdownBasedOnPodPriority HostnameOverride ImageMaximumGCAge ImageVolume
+        InPlacePodLevelResourcesVerticalScaling InPlacePodVerticalScaling
+        InPlacePodVerticalScalingInitContainers KubeletCgroupDriverFromCRI KubeletCrashLoopBackOffMax
         KubeletFineGrainedAuthz KubeletPodResourcesGet KubeletPodResourcesListUseActivePods KubeletPSI
-        KubeletSeparateDiskGC MutableCSINodeAllocatableCount NodeLogQuery NodeSwap PodLevelResources
-        PodLifecycleSleepAction PodLifecycleSleepActionAllowZero PodObservedGenerationTracking
-        PodReadyToStartContainersCondition PreventStaticPodAPIReferences ProcMountType RecursiveReadOnlyMounts
-        ReloadKubeletClientCAFile ReloadKubeletServerCertificateFile RestartAllContainersOnContainerExits
-        RotateKubeletServerCertificate SELinuxChangePolicy SELinuxMountReadWriteOncePod SidecarContainers
-        SupplementalGroupsPolicy SystemdWatchdog UserNamespacesSupport
+        KubeletSeparateDiskGC KubeletTracing MutableCSINodeAllocatableCount NodeLogQuery NodeSwap
+        PodLevelResources PodLifecycleSleepAction PodLifecycleSleepActionAllowZero
+        PodObservedGenerationTracking PodReadyToStartContainersCondition PreventStaticPodAPIReferences
+        ProcMountType RecursiveReadOnlyMounts ReloadKubeletClientCAFile ReloadKubeletServerCertificateFile
+        RestartAllContainersOnContainerExits RotateKubeletServerCertificate SELinuxChangePolicy
+        SELinuxMountReadWriteOncePod SidecarContainers SupplementalGroupsPolicy SystemdWatchdog
+        UserNamespacesSupport
     """,
 }
 WORKING = {part: tuple(names.split()) for part, names in _WORKING.items()}
-"""The features that work, by the part that has them."""
+"""The features that are always on, by the part that has them."""
 
 _INNER = """
-    AtomicFIFO BtreeWatchCache ClientsAllowTLSCacheGC ContextualLogging DeclarativeValidation
-    DeclarativeValidationBeta DetectCacheInconsistency DisableAllocatorDualWrite InformerResourceVersion
-    InOrderInformers InOrderInformersBatchProcess ListFromCacheSnapshot OpportunisticBatching
-    PLEGOnDemandRelist ResilientWatchCacheInitialization SchedulerAsyncPreemption SchedulerPopFromBackoffQ
-    SchedulerQueueingHints SeparateTaintEvictionController SizeBasedListCostEstimate
-    StaleControllerConsistencyDaemonSet StaleControllerConsistencyJob StaleControllerConsistencyReplicaSet
-    StaleControllerConsistencyStatefulSet StatefulSetSemanticRevisionComparison
-    StreamingCollectionEncodingToJSON StreamingCollectionEncodingToProtobuf UnauthenticatedHTTP2DOSMitigation
-    UnlockWhileProcessingFIFO WatchCacheInitializationPostStartHook WatchListClient
-    WindowsGracefulNodeShutdown WinDSR WinOverlay
+    APIServingWithRoutine AtomicFIFO BtreeWatchCache ClientsAllowTLSCacheGC ConcurrentWatchObjectDecode
+    ContextualLogging DeclarativeValidation DeclarativeValidationBeta DeclarativeValidationTakeover
+    DetectCacheInconsistency DisableAllocatorDualWrite InformerResourceVersion InOrderInformers
+    InOrderInformersBatchProcess KubeletInUserNamespace ListFromCacheSnapshot OpportunisticBatching
+    PLEGOnDemandRelist ResilientWatchCacheInitialization SchedulerAsyncAPICalls SchedulerAsyncPreemption
+    SchedulerPopFromBackoffQ SchedulerQueueingHints SeparateCacheWatchRPC SeparateTaintEvictionController
+    SizeBasedListCostEstimate StaleControllerConsistencyDaemonSet StaleControllerConsistencyJob
+    StaleControllerConsistencyReplicaSet StaleControllerConsistencyStatefulSet
+    StatefulSetSemanticRevisionComparison StorageNamespaceIndex StreamingCollectionEncodingToJSON
+    StreamingCollectionEncodingToProtobuf UnauthenticatedHTTP2DOSMitigation UnlockWhileProcessingFIFO
+    WatchCacheInitializationPostStartHook WatchListClient WindowsCPUAndMemoryAffinity
+    WindowsGracefulNodeShutdown WindowsHostNetwork WinDSR WinOverlay
 """
 INNER = tuple(_INNER.split())
-"""Gates that choose between two ways of Kubernetes' own code, or concern Windows."""
+"""Gates that choose between two ways of Kubernetes' own code, or concern Windows. Both values hold."""
 
 _DEVICES = """
     DynamicResourceAllocation DRAAdminAccess DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints
@@ -74,16 +90,13 @@ _DEVICES = """
 _ABSENT = {
     "APIServerIdentity UnknownVersionInteroperabilityProxy": "an API server has no Lease, and "
     "`--peer-ca-file` is refused",
-    "APIServerTracing KubeletTracing": "`--tracing-config-file` and `tracing` are refused",
     "ContainerCheckpoint": "`/checkpoint` returns 501",
     "CPUManager CPUManagerPolicyBetaOptions CPUManagerPolicyOptions DisableCPUQuotaWithExclusiveCPUs": (
         "`cpuManagerPolicy` other than `none` is refused"
     ),
     _DEVICES: "a pod with `resourceClaims` is not scheduled, and a kubelet rejects it",
-    "KubeletCgroupDriverFromCRI": "a node whose runtime has the systemd driver is not ready, and reports why",
     "KubeletEnsureSecretPulledImages": "`imagePullCredentialsVerificationPolicy` can only be `NeverVerify`",
     "KubeletServiceAccountTokenForCredentialProviders": "the flags for credential providers are refused",
-    "LoggingBetaOptions": "`logging.format` other than `text` is refused",
     "MemoryManager": "`memoryManagerPolicy` other than `None` is refused",
     "StructuredAuthenticationConfigurationEgressSelector": "`egressSelectorType` is refused",
     "TopologyManager TopologyManagerPolicyBetaOptions TopologyManagerPolicyOptions": (
@@ -91,18 +104,59 @@ _ABSENT = {
     ),
 }
 ABSENT = {tuple(names.split()): effect for names, effect in _ABSENT.items()}
-"""The features that are missing, with what a user sees."""
+"""The features that are on by default but missing here, with what a user sees."""
 
-OFF = ("AllAlpha", "MemoryQoS", "QOSReserved")
+_OFF = """
+    AllAlpha AllowDNSOnlyNodeCSR AllowInsecureKubeletCertificateSigningRequests
+    AllowOverwriteTerminationGracePeriodSeconds AllowUnsafeMalformedObjectDeletion CBORServingAndStorage
+    ChangeContainerStatusOnKubeletRestart ClientsAllowCBOR ClientsPreferCBOR
+    CloudControllerManagerWatchBasedRoutesReconciliation CloudControllerManagerWebhook ClusterTrustBundle
+    ClusterTrustBundleProjection ContainerStopSignals ControllerManagerReleaseLeaderElectionLockOnExit
+    CoordinatedLeaderElection CPUManagerPolicyAlphaOptions CRIListStreaming CrossNamespaceVolumeDataSource
+    CSIVolumeHealth DRADeviceTaintRules DRAListTypeAttributes DRANodeAllocatableResources
+    DRAResourcePoolStatus DRAWorkloadResourceClaims EventedPLEG GangScheduling GenericWorkload
+    GitRepoVolumeDriver HPAScaleToZero ImageVolumeWithDigest InPlacePodVerticalScalingExclusiveCPUs
+    InPlacePodVerticalScalingExclusiveMemory KMSv1 KubeletRegistrationGetOnExistsOnly
+    LocalStorageCapacityIsolationFSQuotaMonitoring LoggingAlphaOptions ManifestBasedAdmissionControlConfig
+    MaxUnavailableStatefulSet MemoryQoS MutablePVNodeAffinity NativeHistograms
+    PersistentVolumeClaimUnusedSinceTime PodAndContainerStatsFromCRI PodCertificateRequest
+    PodLevelResourceManagers PodLogsQuerySplitStreams PodsAPI QOSReserved ReduceDefaultCrashLoopBackOffDecay
+    RuntimeClassInImageCriApi SELinuxMount ShardedListAndWatch StorageCapacityScoring StorageVersionAPI
+    StorageVersionMigrator TaintTolerationComparisonOperators TopologyAwareWorkloadScheduling
+    TopologyManagerPolicyAlphaOptions UserNamespacesHostNetworkSupport VolumeLimitScaling
+    WorkloadAwarePreemption WorkloadWithJob
+"""
+OFF = tuple(_OFF.split())
+"""The features that are off by default, and missing here."""
+
+_ON_SINCE = {
+    35: """
+        AuthorizePodWebsocketUpgradeCreatePermission ClearingNominatedNodeNameAfterBinding
+        ContainerRestartRules CSIServiceAccountTokenSecrets DeploymentReplicaSetTerminatingReplicas EnvFiles
+        HostnameOverride HPAConfigurableTolerance ImageVolume KubeletCrashLoopBackOffMax
+        MutableCSINodeAllocatableCount NominatedNodeNameForExpectation PodTopologyLabelsAdmission
+        StructuredAuthenticationConfigurationJWKSMetrics
+    """,
+    36: """
+        ComponentFlagz ComponentStatusz ConstrainedImpersonation CRDObservedGenerationTracking
+        CustomCPUCFSQuotaPeriod ExtendWebSocketsToKubelet InPlacePodLevelResourcesVerticalScaling
+        InPlacePodVerticalScalingInitContainers MutablePodResourcesForSuspendedJobs
+        MutableSchedulingDirectivesForSuspendedJobs MutatingAdmissionPolicy NodeDeclaredFeatures
+        RelaxedServiceNameValidation ReloadKubeletClientCAFile RestartAllContainersOnContainerExits
+        ServiceCIDRStatusFieldWiping StrictIPCIDRValidation
+    """,
+}
+
 VALUES = {
-    **{name: True for names in (*WORKING.values(), INNER) for name in names},
+    **{name: True for names in (*WORKING.values(), SWITCHABLE, INNER) for name in names},
     **{name: False for names in (*ABSENT, OFF) for name in names},
 }
+_MISSING = {name: effect for names, effect in ABSENT.items() for name in names}
 _ONCE_OFF = """
-    AggregatedDiscoveryRemoveBetaType ClientsAllowCARotation CRDObservedGenerationTracking
-    KubeletSeparateDiskGC MutableCSINodeAllocatableCount NodeDeclaredFeatures NominatedNodeNameForExpectation
-    OpenAPIEnums ReloadKubeletClientCAFile StructuredAuthenticationConfigurationJWKSMetrics SystemdWatchdog
-    VolumeAttributesClass
+    AggregatedDiscoveryRemoveBetaType APIServerTracing ClientsAllowCARotation CRDObservedGenerationTracking
+    KubeletCgroupDriverFromCRI KubeletSeparateDiskGC KubeletTracing LoggingBetaOptions
+    MutableCSINodeAllocatableCount NodeDeclaredFeatures NominatedNodeNameForExpectation
+    ReloadKubeletClientCAFile SystemdWatchdog VolumeAttributesClass
 """
 ONCE_OFF = tuple(_ONCE_OFF.split())
 """Released versions had these off, and accepted `false`. So that value is still accepted, with a note."""
@@ -110,22 +164,44 @@ ONCE_OFF = tuple(_ONCE_OFF.split())
 
 def parse(items: Sequence[str]) -> dict[str, object]:
     """The names and values of `--feature-gates`. A value that is no boolean stays text."""
-    pairs = (each.strip().removeprefix("kube:").partition("=") for each in items if each.strip())
-    return {name: {"true": True, "false": False}.get(text.lower(), text) for name, _, text in pairs}
+    booleans = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
+    given: dict[str, object] = {}
+    for item in filter(str.strip, items):
+        name, _, text = item.strip().removeprefix("kube:").partition("=")
+        given[name.strip()] = booleans.get(text.strip().lower(), text)
+    return given
+
+
+def turned_on_after(minor: int) -> list[str]:
+    """The gates that are on here, and that were off by default in this version."""
+    return [name for since, names in _ON_SINCE.items() if since > minor for name in names.split()]
 
 
 def refusal(name: str, value: object) -> str:
     """The message for a gate that is unknown, or cannot have this value."""
-    if name not in VALUES:
+    if name not in VALUES and name != "AllBeta":  # either of its values would switch fixed gates
         return f"unrecognized feature gate: {name}"
-    return f"{name} cannot be set to {str(value).lower() or 'nothing'}"
+    message = f"{name} cannot be set to {str(value).lower() or 'nothing'}"
+    if value is True:
+        return f"{message}: Hardway does not implement it"
+    if value is False:
+        return f"{message}: it is always on here"
+    return message
 
 
-def accepts(name: str, value: object) -> bool:
-    """True if a flag or file may give a known gate this value."""
-    return value is VALUES[name] or (value is False and name in ONCE_OFF)
+def accepts(name: str, value: object, *, in_apiserver: bool = False) -> bool:
+    """True if a flag or file may give a gate this value."""
+    if name not in VALUES or not isinstance(value, bool):
+        return False
+    if name in SWITCHABLE:  # tools give all daemons the same gates
+        return value or in_apiserver or name not in IN_EVERY_DAEMON
+    return value is VALUES[name] or name in INNER or name in _MISSING or name in ONCE_OFF
 
 
 def notes(given: Mapping[str, object]) -> list[str]:
     """A line for the log about each accepted value that has no effect."""
-    return [f"feature gate {name} cannot be turned off" for name in ONCE_OFF if given.get(name) is False]
+    lines = [f"feature gate {name} cannot be turned off" for name in ONCE_OFF if given.get(name) is False]
+    for name, effect in _MISSING.items():
+        if given.get(name) is True:
+            lines.append(f"feature gate {name} is not implemented: {effect}")
+    return lines

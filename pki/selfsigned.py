@@ -11,21 +11,25 @@ from pki.certs import Profile, Usage
 from pki.files import PRIVATE, write_atomic
 
 
-def serving_pair(name: str, addresses: tuple[str, ...] = ("127.0.0.1",)) -> tuple[bytes, bytes]:
+def serving_pair(
+    name: str, addresses: tuple[str, ...] = ("127.0.0.1",), aliases: tuple[str, ...] = ()
+) -> tuple[bytes, bytes]:
     """Certificate chain and key (PEM) for `name`, signed by a new authority of its own."""
     authority = Authority.create(f"{name}-ca", ec.generate_private_key(ec.SECP256R1()))
     key = ec.generate_private_key(ec.SECP256R1())
     profile = Profile(
-        common_name=name, dns=("localhost", name), ips=addresses, usages=frozenset({Usage.SERVER})
+        common_name=name, dns=("localhost", name, *aliases), ips=addresses, usages=frozenset({Usage.SERVER})
     )
     return certificate_pem(authority.issue(profile, key)) + authority.pem, key_pem(key)
 
 
-def ensure_pair(stem: Path, name: str, addresses: tuple[str, ...]) -> tuple[str, str]:
+def ensure_pair(
+    stem: Path, name: str, addresses: tuple[str, ...], aliases: tuple[str, ...] = ()
+) -> tuple[str, str]:
     """The files `<stem>.crt` and `<stem>.key`, made if one is absent. Blocking; raises OSError."""
     certificate, key = stem.with_suffix(".crt"), stem.with_suffix(".key")
     if not (certificate.exists() and key.exists()):
-        chain, secret = serving_pair(name, addresses)
+        chain, secret = serving_pair(name, addresses, aliases)
         write_atomic(certificate, chain)
         write_atomic(key, secret, PRIVATE)
     return str(certificate), str(key)

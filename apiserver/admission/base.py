@@ -20,6 +20,7 @@ from apimachinery.scheme import Scheme
 from apiserver.admission.configuration import Section
 from apiserver.auth.authorize import Union
 from apiserver.auth.rbac import RBAC
+from apiserver.options import TOLERATION_SECONDS
 from apiserver.registry.call import Call
 from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry
@@ -40,6 +41,8 @@ class Context:
     hooks: WebhookConnections
     allow_privileged: bool = True
     settings: Mapping[str, Any] = field(default_factory=dict)  # from `read_settings`, by the plugin's name
+    not_ready_seconds: int = TOLERATION_SECONDS
+    unreachable_seconds: int = TOLERATION_SECONDS
 
     def cached(self, group: str, resource: str, namespace: str, name: str) -> Object | None:
         """An object from the watch cache; None if it is not there or if the kind is not served."""

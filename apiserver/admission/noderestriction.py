@@ -16,6 +16,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.objects import Object
+from apiserver import features
 from apiserver.admission.base import Plugin, forbid, is_create
 from apiserver.admission.nodeaudiences import pod_names_audience
 from apiserver.auth import references
@@ -142,7 +143,8 @@ class NodeRestriction(Plugin):
             raise forbid(call, f"{why} The object might have been deleted and then recreated")
         if _node_of(pod) != node:
             raise forbid(call, "node requested token bound to a pod scheduled on a different node")
-        await self._audience(call, pod)
+        if features.enabled("ServiceAccountNodeAudienceRestriction"):
+            await self._audience(call, pod)
 
     async def _audience(self, call: Call, pod: Object) -> None:
         """A token's audience must be one that the pod uses, or one that a role grants to the node."""

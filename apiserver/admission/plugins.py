@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from apiserver import features
 from apiserver.admission.base import Context, Plugin
 from apiserver.admission.certificates import (
     CertificateApproval,
@@ -114,6 +115,11 @@ DEFAULT_OFF = frozenset(
         "PodTolerationRestriction",
     }
 )
+GATED = {
+    "MutatingAdmissionPolicy": "MutatingAdmissionPolicy",
+    "PodTopologyLabels": "PodTopologyLabelsAdmission",
+}
+"""Plugins that a feature gate can turn off."""
 GATED_OFF = {
     "ClusterTrustBundleAttest": "ClusterTrustBundle",
     "JobValidation": "WorkloadWithJob",
@@ -165,6 +171,7 @@ def build(enabled: Sequence[str], disabled: Sequence[str], context: Context) -> 
 def _choose(enabled: Sequence[str], disabled: Sequence[str]) -> list[type[Plugin]]:
     """The plugins for the two flags, which never change the order."""
     turned_off = (DEFAULT_OFF | set(disabled)) - set(enabled)
+    turned_off |= {name for name, gate in GATED.items() if not features.enabled(gate)}
     return [plugin for plugin in ORDER if plugin.__name__ not in turned_off]
 
 

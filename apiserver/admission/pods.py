@@ -13,7 +13,6 @@ from apiserver.admission.base import Plugin, forbid, is_create, pod_of
 from apiserver.registry.call import Call
 
 SYSTEM_CLASSES = {"system-node-critical": 2_000_001_000, "system-cluster-critical": 2_000_000_000}
-TOLERATION_SECONDS = 300
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
 TOPOLOGY_LABELS = ("topology.kubernetes.io/region", "topology.kubernetes.io/zone")
 
@@ -100,7 +99,7 @@ class Priority(PodPlugin):
 
 
 class DefaultTolerationSeconds(PodPlugin):
-    """The plugin that adds default tolerations: a pod stays 300 s on a node that
+    """The plugin that adds default tolerations: a pod stays for a while on a node that
     is not ready or unreachable.
     """
 
@@ -109,13 +108,14 @@ class DefaultTolerationSeconds(PodPlugin):
 
     async def mutate(self, call: Call) -> None:
         tolerations = pod_of(call)["spec"].setdefault("tolerations", [])
-        for key in (NOT_READY, UNREACHABLE):
+        defaults = {NOT_READY: self.context.not_ready_seconds, UNREACHABLE: self.context.unreachable_seconds}
+        for key, seconds in defaults.items():
             if not any(_tolerates(toleration, key) for toleration in tolerations):
                 default: Toleration = {
                     "key": key,
                     "operator": "Exists",
                     "effect": "NoExecute",
-                    "tolerationSeconds": TOLERATION_SECONDS,
+                    "tolerationSeconds": seconds,
                 }
                 tolerations.append(default)
 

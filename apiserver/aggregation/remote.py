@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from apimachinery.objects import Object
+from apiserver import features
 from apiserver.registry import webhookresponses
 from apiserver.registry.backends import Address, Backends, NoBackend, authority
 from apiserver.request import relay
@@ -182,7 +183,7 @@ def identity_headers(user: User) -> Iterator[tuple[str, str]]:
     Keys of extra attributes are percent-encoded.
     """
     yield "x-remote-user", user.name
-    if user.uid:
+    if user.uid and features.enabled("RemoteRequestHeaderUID"):
         yield "x-remote-uid", user.uid
     for group in user.groups:
         yield "x-remote-group", group
@@ -192,6 +193,12 @@ def identity_headers(user: User) -> Iterator[tuple[str, str]]:
 
 
 def _context(spec: Object, identity: ProxyIdentity) -> ssl.SSLContext:
+    """A context that follows the files of the client certificate."""
+    files = [name for name in (identity.cert, identity.key) if name]
+    return tlsutil.ReloadingContext(lambda: _build_context(spec, identity), *files)
+
+
+def _build_context(spec: Object, identity: ProxyIdentity) -> ssl.SSLContext:
     bundle = base64.b64decode(spec.get("caBundle") or "") or None
     return tlsutil.client_context(
         bundle,

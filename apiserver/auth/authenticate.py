@@ -16,6 +16,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from apimachinery import errors
+from apiserver import features
 from apiserver.request.message import values_of
 from apiserver.request.user import ANONYMOUS_USER, EXTRA_CREDENTIAL, User, authenticated
 from componentbase import tlsutil
@@ -39,6 +40,8 @@ def user_of_certificate(der: bytes) -> User | None:
         return None
     identity = tlsutil.identity(der)
     uids = [str(each.value) for each in certificate.subject.get_attributes_for_oid(UID)]
+    if not features.enabled("AllowParsingUserUIDFromCertAuth"):
+        uids = []
     if not identity.common_name or len(uids) > 1 or "" in uids:
         return None
     fingerprint = f"X509SHA256={hashlib.sha256(der).hexdigest()}"

@@ -83,6 +83,10 @@ class Union:
     def __init__(self, authorizers: Sequence[Authorizer]) -> None:
         self._authorizers = tuple(authorizers)
 
+    def replace(self, authorizers: Sequence[Authorizer]) -> None:
+        """Use these from now on, after their configuration has changed."""
+        self._authorizers = tuple(authorizers)
+
     def authorize(self, wanted: Attributes) -> tuple[Decision, str]:
         if MASTERS in wanted.user.groups:
             return Decision.ALLOW, ""

@@ -6,8 +6,10 @@ import base64
 import hashlib
 import socket
 
+from apiserver import features
 from componentbase import metrics
 
+_GATE = "StructuredAuthenticationConfigurationJWKSMetrics"
 _PREFIX = "apiserver_authentication_jwt_authenticator_jwks_fetch_last"
 _LABELS = ("apiserver_id_hash", "jwt_issuer_hash")
 _FETCHED = metrics.gauge(
@@ -20,10 +22,12 @@ class KeySetMetrics:
     """The series of one issuer. It has one series for its keys, that of the newest."""
 
     def __init__(self, issuer: str) -> None:
-        self._labels = _hash(server_id(socket.gethostname()).encode()), _hash(issuer.encode())
+        self._labels = server_id_hash(), _hash(issuer.encode())
         self._key_set = ""
 
     def fetched(self, key_set: bytes) -> None:
+        if not features.enabled(_GATE):
+            return
         if self._key_set:
             _KEY_SET.remove(*self._labels, self._key_set)
         self._key_set = _hash(key_set)
@@ -31,7 +35,12 @@ class KeySetMetrics:
         _FETCHED.labels(*self._labels, "success").set_to_current_time()
 
     def failed(self) -> None:
-        _FETCHED.labels(*self._labels, "failure").set_to_current_time()
+        if features.enabled(_GATE):
+            _FETCHED.labels(*self._labels, "failure").set_to_current_time()
+
+
+def server_id_hash() -> str:
+    return _hash(server_id(socket.gethostname()).encode())
 
 
 def server_id(hostname: str) -> str:

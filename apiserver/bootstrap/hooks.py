@@ -65,7 +65,7 @@ class Bootstrap:
             "start-system-namespaces-controller": self._namespaces,
             "rbac/bootstrap-roles": self._policy,
             "scheduling/bootstrap-system-priority-classes": self._priority_classes,
-            "start-cluster-authentication-info-controller": self._authentication_info,
+            "start-cluster-authentication-info-controller": self.publish_authentication_info,
             "start-legacy-token-tracking-controller": self._token_tracking,
             "start-service-ip-repair-controllers": self.repair,
             "bootstrap-controller": self._service.reconcile,
@@ -209,8 +209,8 @@ class Bootstrap:
         for resource, objects in made:
             await self._shared(partial(self._ensure, group, "v1", resource), map(copy.deepcopy, objects))
 
-    async def _authentication_info(self) -> None:
-        data = authentication_data(self._values)
+    async def publish_authentication_info(self) -> None:
+        data = await asyncio.to_thread(authentication_data, self._values)
         fields = {"name": "extension-apiserver-authentication", "namespace": "kube-system"}
         wanted = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": fields, "data": data}
         if await self._ensure("", "v1", "configmaps", wanted):

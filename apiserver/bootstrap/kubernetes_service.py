@@ -46,6 +46,8 @@ class KubernetesService:
         # Pods cannot use an address that only this machine reaches, and it is not a valid endpoint.
         self._enabled = values.endpoint_reconciler_type == "lease" and routable(self._address)
         self._service_ip = str(ipaddress.ip_network(values.service_cluster_ip_range)[1])
+        self._node_port = values.kubernetes_service_node_port
+        self._node_port_is_checked = False
         self._had_key = False
 
     async def reconcile(self) -> None:
@@ -119,8 +121,10 @@ class KubernetesService:
             "labels": {"component": "apiserver", "provider": "kubernetes"},
         }
         ports = [{"name": "https", "port": 443, "protocol": "TCP", "targetPort": self._port}]
+        if self._node_port:
+            ports[0]["nodePort"] = self._node_port
         spec = {
-            "type": "ClusterIP",
+            "type": "NodePort" if self._node_port else "ClusterIP",
             "clusterIP": self._service_ip,
             "clusterIPs": [self._service_ip],
             "ports": ports,
@@ -129,6 +133,24 @@ class KubernetesService:
         await self._create(
             "", "v1", "services", {"kind": "Service", "apiVersion": "v1", "metadata": fields, "spec": spec}
         )
+        # Only at the start, or servers with different flags would undo each other's change for ever.
+        if not self._node_port_is_checked:
+            await self._correct_node_port(spec)
+            self._node_port_is_checked = True
+
+    async def _correct_node_port(self, wanted: Object) -> None:
+        service = self._cached("", "v1", "services")
+        ports = (service.get("spec") or {}).get("ports")
+        if not ports or ports[0].get("nodePort", 0) == self._node_port:
+            return
+
+        async def change(stored: Object) -> Object:
+            stored["spec"].update(type=wanted["type"], ports=wanted["ports"])
+            return stored
+
+        kind = self._scheme.resource("", "v1", "services")
+        assert kind is not None
+        await self._registry.update(Call("update", kind, "default", "kubernetes", LOOPBACK), change)
 
     async def _publish(self, addresses: list[str]) -> None:
         if set(addresses) != self._published():

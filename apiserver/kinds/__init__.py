@@ -6,8 +6,12 @@ docs/api.md lists the kinds of Kubernetes that are not served. apidoc.py writes 
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
 from apimachinery.kinds import pods
-from apimachinery.scheme import Scheme
+from apimachinery.scheme import Kind, Scheme
+from apiserver import features
 from apiserver.kinds import (
     apiservices,
     autoscaling,
@@ -89,3 +93,18 @@ SCHEME = Scheme(
     )
     for kind in family.KINDS
 )
+
+
+def served_kinds(versions_turned_off: Collection[str]) -> Iterator[Kind]:
+    """The kinds of `SCHEME`, as `--runtime-config` and the feature gates leave them."""
+    for kind in SCHEME:
+        if kind.api_version in versions_turned_off:
+            continue
+        if kind.kind.startswith("MutatingAdmissionPolicy") and not features.enabled(
+            "MutatingAdmissionPolicy"
+        ):
+            continue
+        if kind.kind == "Service" and not features.enabled("RelaxedServiceNameValidation"):
+            yield replace(kind, name_rule="label-1035")
+        else:
+            yield kind

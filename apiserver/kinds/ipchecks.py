@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apiserver import features
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -67,8 +68,11 @@ def _is_exact(text: str) -> bool:
 
 
 def ip(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
-    if value in known:
-        return
+    if value not in known and (features.enabled("StrictIPCIDRValidation") or parse_ip(value) is None):
+        yield from _strict_ip(path, value)
+
+
+def _strict_ip(path: str, value: str) -> Iterator[Cause]:
     address = parse_ip(value)
     if address is None:
         yield field.invalid(path, value, _NO_IP)
@@ -79,15 +83,18 @@ def ip(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
 
 
 def canonical_ip(path: str, value: str) -> Iterator[Cause]:
-    problems = list(ip(path, value))
+    problems = list(_strict_ip(path, value))
     yield from problems
     if not problems and value != str(parse_ip(value)):
         yield field.invalid(path, value, f"must be in canonical form ({field.quote(str(parse_ip(value)))})")
 
 
 def cidr(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
-    if value in known:
-        return
+    if value not in known and (features.enabled("StrictIPCIDRValidation") or parse_cidr(value) is None):
+        yield from _strict_cidr(path, value)
+
+
+def _strict_cidr(path: str, value: str) -> Iterator[Cause]:
     found = parse_cidr(value)
     head, _, length = value.partition("/")
     if found is None:
@@ -101,7 +108,7 @@ def cidr(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
 
 
 def canonical_cidr(path: str, value: str) -> Iterator[Cause]:
-    problems = list(cidr(path, value))
+    problems = list(_strict_cidr(path, value))
     yield from problems
     found = parse_cidr(value)
     if not problems and found and value != str(found[1]):

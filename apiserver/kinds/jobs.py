@@ -14,6 +14,7 @@ from apimachinery.kinds.common import Since, column, spec_of, status_of
 from apimachinery.kinds.pod.defaults import default_template
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
+from apiserver import features
 from apiserver.kinds import workloads
 from apiserver.kinds.jobspec import default_policies, validate_job_spec
 from apiserver.kinds.jobstatus import has, validate_status
@@ -138,8 +139,16 @@ def _template_changes(new: Object, old: Object, job: Object) -> Iterator[Cause]:
     if not spec_of(job).get("suspend"):
         yield from common.immutable("spec.template", new, old)
         return
-    if not status_of(job).get("startTime") or has(job, "Suspended"):
+    never_started = not status_of(job).get("startTime")
+    has_no_pods = (never_started or has(job, "Suspended")) and not status_of(job).get("active")
+    may_move = (
+        has_no_pods if features.enabled("MutableSchedulingDirectivesForSuspendedJobs") else never_started
+    )
+    if may_move:
         old = _with_directives(old, new)
+    if not (has_no_pods and features.enabled("MutablePodResourcesForSuspendedJobs")):
+        yield from common.immutable("spec.template", new, old)
+        return
     before, after = copy.deepcopy(old.get("spec") or {}), new.get("spec") or {}
     for kind in ("containers", "initContainers"):
         resources = {item.get("name"): item.get("resources") for item in after.get(kind) or ()}
@@ -149,8 +158,10 @@ def _template_changes(new: Object, old: Object, job: Object) -> Iterator[Cause]:
 
 
 def _with_directives(old: Mapping[str, Any], new: Mapping[str, Any]) -> Object:
-    """The old template with the scheduling fields of the new one."""
+    """The old template with the labels, annotations and scheduling fields of the new one."""
     out = copy.deepcopy(dict(old))
+    for name in ("labels", "annotations"):
+        common.restore(out.setdefault("metadata", {}), new.get("metadata") or {}, name)
     spec, wanted = out["spec"], new.get("spec") or {}
     for name in ("nodeSelector", "tolerations", "schedulingGates"):
         common.restore(spec, wanted, name)

@@ -12,6 +12,7 @@ from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import NONE, column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
+from apiserver import features
 from apiserver.kinds import ipchecks
 from apiserver.kinds.servicerules import balancer_addresses, status_warnings
 
@@ -127,7 +128,10 @@ def _backend(backend: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 def _service(service: Mapping[str, Any], path: str) -> Iterator[Cause]:
     if service.get("name"):
-        yield from common.label(f"{path}.service.name", service["name"])
+        rule = meta.dns1123_label if features.enabled("RelaxedServiceNameValidation") else meta.dns1035_label
+        yield from (
+            field.invalid(f"{path}.service.name", service["name"], why) for why in rule(service["name"])
+        )
     else:
         yield field.required(f"{path}.service.name")
     port = service.get("port") or {}

@@ -12,6 +12,7 @@ from typing import Any
 from apimachinery import errors, field
 from apimachinery.errors import Cause
 from apimachinery.managedfields.owners import NAME_LIMIT as MANAGER_LIMIT
+from apiserver import features
 from apiserver.request.info import RequestInfo
 
 PROPAGATIONS = ("Foreground", "Background", "Orphan")
@@ -103,6 +104,9 @@ def _check_match(options: ListOptions, *, watching: bool) -> None:
                 "resourceVersionMatch",
                 "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan",
             )
+        if options.send_initial_events is not None and not features.enabled("WatchList"):
+            why = "sendInitialEvents is forbidden for watch unless the WatchList feature gate is enabled"
+            refuse("sendInitialEvents", why)
         if options.send_initial_events is None and match:
             refuse(
                 "resourceVersionMatch",

@@ -11,6 +11,7 @@ from apimachinery.errors import Cause
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind, Scheme
+from apiserver import features
 from apiserver.extensions.conditions import with_condition
 from apiserver.registry.call import ObjectType
 from apiserver.registry.deletion import check_preconditions
@@ -65,7 +66,8 @@ class Bindings:
                 if given.get(name):
                     pod["metadata"][name] = {**(pod["metadata"].get(name) or {}), **given[name]}
             status = pod.setdefault("status", {})
-            status.pop("nominatedNodeName", None)
+            if features.enabled("ClearingNominatedNodeNameAfterBinding"):
+                status.pop("nominatedNodeName", None)
             status["conditions"] = with_condition(
                 status.get("conditions") or [],
                 {"type": "PodScheduled", "status": "True", "lastProbeTime": None},

@@ -9,6 +9,7 @@ import zlib
 from dataclasses import dataclass
 from typing import Final
 
+from apiserver import features
 from apiserver.flowcontrol.flow import is_long_running
 from apiserver.request.message import STATE, App, Message, Receive, Request, Scope, Send
 from componentbase.pacing import paced
@@ -86,4 +87,6 @@ def _may_be_compressed(start: Message) -> bool:
     headers = dict(start["headers"])
     length = headers.get(b"content-length", b"")
     small = length.isdigit() and int(length) <= THRESHOLD
-    return not small and b"content-encoding" not in headers and b"content-range" not in headers
+    if small or not features.enabled("APIResponseCompression"):
+        return False
+    return b"content-encoding" not in headers and b"content-range" not in headers

@@ -11,6 +11,7 @@ from typing import NamedTuple, Protocol
 
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
+from apiserver import features
 from apiserver.aggregation import local
 from apiserver.aggregation.documents import Documents, aggregated_resources
 from apiserver.extensions.serving import CustomKind
@@ -195,7 +196,9 @@ def _resource(kind: Kind) -> Object:
         out["shortNames"] = list(kind.short_names)
     if kind.categories:
         out["categories"] = list(kind.categories)
-    return {**out, "storageVersionHash": _storage_hash(kind)}
+    if features.enabled("StorageVersionHash"):
+        out["storageVersionHash"] = _storage_hash(kind)
+    return out
 
 
 def _storage_hash(kind: Kind) -> str:

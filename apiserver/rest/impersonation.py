@@ -16,6 +16,7 @@ from urllib.parse import unquote
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
+from apiserver import features
 from apiserver.auth.authorize import Attributes, Decision, Union, attributes_of, refusal
 from apiserver.auth.tokens import EXTRA_NODE
 from apiserver.request.message import Request, values_of
@@ -132,6 +133,8 @@ def claimed(request: Request) -> Wanted | None:
 
 def _modes(wanted: Wanted, caller: User) -> Iterator[str]:
     """The modes of KEP-5284 that apply to the claimed user."""
+    if not features.enabled("ConstrainedImpersonation"):
+        return
     if wanted.node:
         if wanted.only_name:
             if caller.name.startswith(SERVICE_ACCOUNT_PREFIX) and [*caller.extra.get(EXTRA_NODE, ())] == [

@@ -1,7 +1,6 @@
 """Requests that a node's kubelet serves: pods/log, exec, attach, portforward, nodes/proxy.
 
-Upgraded connections are tunnelled (request/relay.py), texts are passed on as streams. The kubelet's
-certificate is always verified against its CA.
+Upgraded connections are tunnelled (request/relay.py), texts are passed on as streams.
 """
 
 from __future__ import annotations
@@ -11,17 +10,19 @@ import socket
 import ssl
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 from apimachinery import errors
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
+from apiserver import features
 from apiserver.auth.pending import decided
 from apiserver.registry.backends import routable
 from apiserver.registry.registry import Registry
 from apiserver.request.message import AnyResponse, Request, Response, Stream
 from apiserver.request.relay import HOP_HEADERS, tunnel
-from apiserver.rest import logoptions, websockets
+from apiserver.rest import dialerrors, logoptions, websockets
 from apiserver.rest.connect import admitted
 from apiserver.rest.resources import Endpoint
 from apiserver.rest.reverseproxy import closing, hand_on
@@ -31,6 +32,22 @@ RESOLVE_TIMEOUT = 2.0
 DEFAULT_PORT = 10250
 CONNECT_SECONDS = 10.0
 UPGRADES = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
+GATED_PROTOCOLS = {
+    "v5.channel.k8s.io": "TranslateStreamCloseWebsocketRequests",
+    "SPDY/3.1+portforward.k8s.io": "PortForwardWebsockets",
+}
+
+
+class _Kubelet(NamedTuple):
+    url: str
+    unknown_name: str = ""  # the node's preferred address, if it was skipped because it does not resolve
+
+    def explain(self, error: Exception) -> str:
+        """Why it was not reached. A skipped name comes first: Kubernetes would have stopped at that."""
+        why = dialerrors.describe(self.url, error)
+        if self.unknown_name:
+            return f"{dialerrors.no_such_host(self.unknown_name)} (and at the next address: {why})"
+        return why
 
 
 async def resolves(host: str) -> bool:
@@ -43,15 +60,13 @@ async def resolves(host: str) -> bool:
 
 
 class NodeProxy:
-    """The endpoints that need a kubelet.
-    If `context` is None, no kubelet client certificate is configured and they return 501.
-    """
+    """The endpoints that need a kubelet."""
 
     def __init__(
         self,
         registry: Registry,
         scheme: Scheme,
-        context: ssl.SSLContext | None,
+        context: ssl.SSLContext,
         address_types: Sequence[str],
         *,
         skip_unknown_names: bool,
@@ -67,7 +82,9 @@ class NodeProxy:
 
         async def as_websocket(request: Request, kind: Kind) -> AnyResponse:
             """A WebSocket begins with a GET. The right to read must not be enough to run commands."""
-            await decided(request.authorize, replace(request.info, verb="create"))
+            if features.enabled("AuthorizePodWebsocketUpgradeCreatePermission"):
+                await decided(request.authorize, replace(request.info, verb="create"))
+            _drop_gated_protocols(request)
             return await stream(request, kind)
 
         streams: Mapping[str, Endpoint] = {"get": as_websocket, "create": stream}
@@ -87,7 +104,7 @@ class NodeProxy:
             return Response(204, b"")
         fields = pod["metadata"]
         path = f"/containerLogs/{quote(fields['namespace'])}/{quote(fields['name'])}/{quote(container)}"
-        response = await self._read(await self._base(pod), path, query)
+        response = await self._read(await self._kubelet_of_pod(pod), path, query)
         return await upgrade.log(response) if upgrade else response
 
     async def stream(self, request: Request, kind: Kind) -> AnyResponse:
@@ -106,16 +123,15 @@ class NodeProxy:
                 (rename.get(key, key), _switch(value) if key in (*rename, "tty") else value)
                 for key, value in query
             ]
-        return await self._tunnel(request, await self._base(pod), path, query)
+        return await self._tunnel(request, await self._kubelet_of_pod(pod), path, query)
 
     async def proxy(self, request: Request, kind: Kind) -> AnyResponse:
         """Pass a request on to a node's kubelet, or with `[https:]name:port` to another port of the node."""
         scheme, name, port = split_name(request.info.name)
         node = (await self._registry.reader.get(kind, "", name, "0")).decoded()
-        base = await self._node_base(node)
+        base = (await self._kubelet_of_node(node)).url
         host, _, own = base.removeprefix("https://").rpartition(":")
         if not port or port == own:
-            assert self._context is not None
             return await hand_on(request, base, self._context)
         if not routable(host.strip("[]")):
             raise errors.bad_request("address not allowed")
@@ -124,17 +140,13 @@ class NodeProxy:
     async def _pod(self, request: Request, kind: Kind) -> Object:
         return (await self._registry.reader.get(kind, request.info.namespace, request.info.name)).decoded()
 
-    async def _base(self, pod: Object) -> str:
+    async def _kubelet_of_pod(self, pod: Object) -> _Kubelet:
         nodes = self._scheme.resource("", "v1", "nodes")
         assert nodes is not None
         node = (await self._registry.reader.get(nodes, "", pod["spec"]["nodeName"], "0")).decoded()
-        return await self._node_base(node)
+        return await self._kubelet_of_node(node)
 
-    async def _node_base(self, node: Object) -> str:
-        if self._context is None:
-            raise errors.status(
-                501, "NotImplemented", "no --kubelet-client-certificate is configured", details={}
-            )
+    async def _kubelet_of_node(self, node: Object) -> _Kubelet:
         status = node.get("status") or {}
         port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get(
             "Port"
@@ -145,40 +157,41 @@ class NodeProxy:
         ]
         if not hosts:
             raise errors.internal_error(f"no preferred addresses found; known addresses: {addresses}")
+        preferred = hosts[0]
         # Units of earlier releases lack the flag, and their machines may not know each other by name.
         while self._skip_unknown_names and len(hosts) > 1 and not await resolves(hosts[0]):
             del hosts[0]
-        return f"https://[{hosts[0]}]:{port}" if ":" in hosts[0] else f"https://{hosts[0]}:{port}"
+        host = f"[{hosts[0]}]" if ":" in hosts[0] else hosts[0]
+        return _Kubelet(f"https://{host}:{port}", "" if hosts[0] == preferred else preferred)
 
     async def _tunnel(
-        self, request: Request, base: str, path: str, query: list[tuple[str, str]]
+        self, request: Request, kubelet: _Kubelet, path: str, query: list[tuple[str, str]]
     ) -> AnyResponse:
         headers = {name: value for name, value in request.headers.items() if name not in HOP_HEADERS}
         headers["connection"] = "Upgrade"
-        url = f"{base}{path}?{urlencode(query)}" if query else base + path
+        url = f"{kubelet.url}{path}?{urlencode(query)}" if query else kubelet.url + path
         try:
             response = await tunnel(request, url, self._context, headers)
         except (OSError, ValueError) as error:
-            raise _unreachable(base, error) from error
+            raise errors.status(500, "", f"error dialing backend: {kubelet.explain(error)}") from error
         if isinstance(response, Response) and response.status >= 400 and "json" not in response.content_type:
             # kubectl reads a text with a colon as YAML, and then prints an error without a message.
             assert isinstance(response.body, bytes)
             raise _from_kubelet(response.status, response.body[:4096].decode(errors="replace").strip())
         return response
 
-    async def _read(self, base: str, path: str, query: list[tuple[str, str]]) -> Stream:
+    async def _read(self, kubelet: _Kubelet, path: str, query: list[tuple[str, str]]) -> Stream:
         """Pass on a text from the kubelet as a stream.
         A refusal by the kubelet is returned with its own message.
         """
         import httpx
 
-        assert self._context is not None
         client = httpx.AsyncClient(
             verify=self._context, timeout=httpx.Timeout(CONNECT_SECONDS, read=None), trust_env=False
         )
         built = client.build_request(
             "GET",
-            base + path,
+            kubelet.url + path,
             params=httpx.QueryParams(tuple(query)),
             headers={"accept-encoding": "identity"},
         )
@@ -186,12 +199,24 @@ class NodeProxy:
             response = await client.send(built, stream=True)
         except (httpx.HTTPError, OSError) as error:
             await client.aclose()
-            raise _unreachable(base, error) from error
+            raise errors.status(500, "", f'Get "{built.url}": {kubelet.explain(error)}') from error
         if response.status_code >= 400:
             detail = (await response.aread())[:4096].decode(errors="replace").strip()
             await client.aclose()
             raise _from_kubelet(response.status_code, detail)
         return Stream(closing(client, response), response.headers.get("content-type", "text/plain"))
+
+
+def _drop_gated_protocols(request: Request) -> None:
+    """Withhold the protocols of WebSocket whose gate is off. If none is left, kubectl falls back to SPDY."""
+    gated = [protocol for protocol, gate in GATED_PROTOCOLS.items() if not features.enabled(gate)]
+    offered = request.headers.get("sec-websocket-protocol")
+    if not gated or not offered:
+        return
+    remaining = [protocol for protocol in offered.split(",") if protocol.strip() not in gated]
+    if not remaining:
+        raise errors.bad_request(f"requested protocol(s) are not supported: [{offered}]")
+    request.headers["sec-websocket-protocol"] = ",".join(remaining)
 
 
 def _is_bound(pod: Object) -> bool:
@@ -240,12 +265,6 @@ def _container(pod: Object, wanted: str) -> str:
 
 def _switch(value: str) -> str:
     return "1" if value in ("true", "1", "") else "0"
-
-
-def _unreachable(base: str, error: Exception) -> errors.StatusError:
-    return errors.status(
-        500, "InternalError", f"Internal error occurred: error dialing backend: {base}: {error}", details={}
-    )
 
 
 def _from_kubelet(code: int, detail: str) -> errors.StatusError:

@@ -20,6 +20,7 @@ import orjson
 from apimachinery.objects import Object
 from apimachinery.schema import openapi
 from apimachinery.scheme import Kind, Scheme
+from apiserver import features
 from apiserver.aggregation.documents import openapi_path
 from apiserver.extensions.serving import LIST_META, OBJECT_META, CustomKind, openapi_schemas
 from apiserver.rest import operations, swagger
@@ -141,7 +142,7 @@ class OpenApi:
             names.append(SCALE)
         if not item[0]:
             names += [EVICTION, TOKEN_REQUEST]
-        schemas, paths = openapi.schemas(names), self._extra_paths(item)
+        schemas, paths = _builtin_schemas(names), self._extra_paths(item)
         for kind in kinds:
             paths.update(operations.of_kind(kind))
             schemas.update(_custom(kind))
@@ -165,7 +166,7 @@ class OpenApi:
 
     def _builtin_part(self) -> _Part:
         names = [name for item in self._builtin for name in openapi.definitions_of(*item)]
-        return _Part(self._extra_paths(*self._builtin), openapi.schemas([*names, *operations.SHARED]))
+        return _Part(self._extra_paths(*self._builtin), _builtin_schemas([*names, *operations.SHARED]))
 
     def _extra_paths(self, *items: GroupVersion) -> Object:
         found = (
@@ -201,6 +202,15 @@ def _joined(parts: Sequence[_Part], *, protobuf: bool) -> Document:
 
 def _in_order(found: dict[str, bytes]) -> dict[str, bytes]:
     return dict(sorted(found.items()))
+
+
+def _builtin_schemas(names: Iterable[str]) -> Object:
+    schemas = openapi.schemas(list(names))
+    if not features.enabled("OpenAPIEnums"):
+        for definition in schemas.values():
+            for field in definition.get("properties", {}).values():
+                (field.get("items") or field.get("additionalProperties") or field).pop("enum", None)
+    return schemas
 
 
 def _digest(data: bytes) -> str:

@@ -10,6 +10,7 @@ from apimachinery.errors import Cause
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind, Scheme
+from apiserver import features
 from apiserver.auth.externalsigner import SignerFailure
 from apiserver.auth.tokens import Issuer
 from apiserver.registry.call import ObjectType
@@ -161,7 +162,7 @@ def _completed(requested: Object, namespace: str) -> Object:
 
 def _check_uid(uid: str | None, account: Object) -> None:
     """A request may name the uid of its account. It gets no token of a successor with the same name."""
-    if uid and uid != o.uid(account):
+    if uid and uid != o.uid(account) and features.enabled("TokenRequestServiceAccountUIDValidation"):
         text = f"the UID in the token request ({uid}) does not match the UID of the service account"
         text += f" ({o.uid(account)})"
         raise errors.conflict("authentication.k8s.io", "TokenRequest", o.name(account), text)

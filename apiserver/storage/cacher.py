@@ -3,7 +3,7 @@
 The method is the one that every Kubernetes client uses too: list everything at one revision, then watch from
 the next. If the watch breaks, resume it. If etcd has compacted the missed changes meanwhile, list again.
 
-                    list              Compacted
+                    list         Compacted, list_again
     NEEDS_LIST  ----------->  WATCHING  ----------->  NEEDS_LIST
 
 The copy lags behind etcd by some milliseconds. A read that must not be stale takes two steps: it gets etcd's
@@ -72,6 +72,8 @@ class Cacher:
         self.ready = asyncio.Event()  # set after the first list
         self.revisions = RevisionQueries(store)
         self._store = store
+        self._state = _State.NEEDS_LIST
+        self._interruption: asyncio.Timeout | None = None  # ends the running list or watch
         # The caches that get changes, by storage prefix. Each version of a kind has its own cache.
         self._filled: dict[str, list[FilledCache]] = {}
         # The caches that requests read, by group, version and resource. They are all filled too.
@@ -136,23 +138,32 @@ class Cacher:
 
     async def _list_and_watch(self) -> None:
         """The loop of the diagram above. While etcd is away, the caches keep their last content."""
-        state = _State.NEEDS_LIST
         delay = FIRST_RETRY_SECONDS
         while True:
             try:
-                if state is _State.NEEDS_LIST:
-                    await self._replace_all_caches()
-                    state = _State.WATCHING
-                async for batch in self._store.watch(self.revision + 1):
-                    self._apply_batch(batch)
-                    delay = FIRST_RETRY_SECONDS
+                async with asyncio.timeout(None) as self._interruption:
+                    if self._state is _State.NEEDS_LIST:
+                        await self._replace_all_caches()
+                        self._state = _State.WATCHING
+                    async for batch in self._store.watch(self.revision + 1):
+                        self._apply_batch(batch)
+                        delay = FIRST_RETRY_SECONDS
+            except TimeoutError:  # from `list_again`
+                self._state = _State.NEEDS_LIST
             except Compacted:
                 logger.warning("etcd compacted what the cache had not seen; listing again")
-                state = _State.NEEDS_LIST
+                self._state = _State.NEEDS_LIST
             except StorageError as error:
                 logger.warning("lost the watch of etcd: %s; trying again in %.2f s", error, delay)
+            self._interruption = None
             await asyncio.sleep(delay)
             delay = min(delay * 2, LONGEST_RETRY_SECONDS)
+
+    def list_again(self) -> None:
+        """Read everything anew, as when a missing encryption key has been added. All watches are closed."""
+        self._state = _State.NEEDS_LIST
+        if self._interruption is not None and not self._interruption.expired():
+            self._interruption.reschedule(0)
 
     async def _replace_all_caches(self) -> None:
         """List all objects at one revision, and make them the content of the caches."""

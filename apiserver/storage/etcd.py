@@ -83,6 +83,10 @@ class EtcdStore:
         self._clock = clock
         self._leases_by_ttl: dict[int, _SharedLease] = {}
 
+    def use_encryption(self, transformer_of: Callable[[str], Transformer]) -> None:
+        """Switch to the keys of a changed configuration. Stored values keep theirs until they are written."""
+        self._transformer_of = transformer_of
+
     # Reads. They are linearizable: etcd answers only after a majority has confirmed its leader.
 
     async def current_revision(self) -> int:

@@ -16,7 +16,7 @@ from typing import Any
 import httpx
 
 from apimachinery.objects import Object
-from apiserver import options
+from apiserver import features, options
 from apiserver.app import Server
 from apiserver.auth.externalsigner import ExternalSigner
 from apiserver.request.user import User, authenticated
@@ -128,8 +128,10 @@ async def harness(
     *flags: str, store: Store | None = None, signer: ExternalSigner | None = None
 ) -> AsyncIterator[Harness]:
     async with contextlib.AsyncExitStack() as stack:
+        values = options.parse([*FLAGS, *flags])
+        stack.enter_context(features.configured(values.feature_gates, values.emulated_version))
         store = store or await stack.enter_async_context(fresh_store())
-        yield await stack.enter_async_context(_served(store, flags, signer))
+        yield await stack.enter_async_context(_served(store, values, signer))
 
 
 @contextlib.asynccontextmanager
@@ -144,10 +146,8 @@ async def fresh_store() -> AsyncIterator[Store]:
 
 
 @contextlib.asynccontextmanager
-async def _served(
-    store: Store, flags: Sequence[str], signer: ExternalSigner | None
-) -> AsyncIterator[Harness]:
-    server = Server(options.parse([*FLAGS, *flags]), store, ByHeader(), signer)
+async def _served(store: Store, values: Any, signer: ExternalSigner | None) -> AsyncIterator[Harness]:
+    server = Server(values, store, ByHeader(), signer)
     async with server.running(), client_of(server.app, HTTP) as client:
         async with asyncio.timeout(READY_SECONDS):
             await server.bootstrap.finished.wait()

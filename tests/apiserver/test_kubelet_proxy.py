@@ -165,7 +165,8 @@ def test_a_refused_stream_is_a_status_with_the_words_of_the_kubelet(tmp_path: Pa
 
 def test_a_kubelet_of_another_authority_is_not_spoken_to(tmp_path: Path) -> None:
     async def test(api: Harness, port: int) -> None:
-        await api.fails(500, "InternalError", "GET", f"{PODS}/p/log")
+        status = await api.fails(500, "", "GET", f"{PODS}/p/log")
+        assert "x509: certificate signed by unknown authority" in status["message"]
         url = f"http://127.0.0.1:{port}{PODS}/p/exec?command=sh&container=c"
         status, headers, stream = await dial(url, headers={"Upgrade": "echo"}, method="POST")
         refused = await read_refusal(status, headers, stream)
@@ -204,3 +205,21 @@ def test_the_preferred_address_is_used(
     monkeypatch.setattr("apiserver.rest.kubelet.resolves", resolves)
     flags = [f"--kubelet-preferred-address-types={types}"] if types else []
     asyncio.run(with_node(tmp_path, test, *flags))
+
+
+def test_a_name_that_does_not_resolve_is_blamed_first(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def resolves(host: str) -> bool:
+        return False
+
+    async def test(api: Harness, port: int) -> None:
+        node = await api.ok("GET", "/api/v1/nodes/n1")
+        node["status"]["addresses"].append({"type": "Hostname", "address": "n1"})
+        await api.ok("PUT", "/api/v1/nodes/n1/status", node)
+        message = (await api.fails(500, "", "GET", f"{PODS}/p/log"))["message"]
+        assert '/containerLogs/default/p/c": dial tcp: lookup n1: no such host' in message
+        assert "x509: certificate signed by unknown authority" in message
+
+    monkeypatch.setattr("apiserver.rest.kubelet.resolves", resolves)
+    asyncio.run(with_node(tmp_path, test, authority="etcd-ca"))

@@ -13,6 +13,7 @@ A, B = "10.0.0.1", "10.0.0.2"
 def service_of(api: Harness, address: str) -> KubernetesService:
     values = SimpleNamespace(
         advertise_address=address,
+        kubernetes_service_node_port=0,
         secure_port=6443,
         endpoint_reconciler_type="lease",
         service_cluster_ip_range=api.server.values.service_cluster_ip_range,

@@ -12,7 +12,7 @@ import pytest
 from apiserver import options
 from apiserver.auth.statictokens import BootstrapTokens, TokenFileError, load
 from componentbase.flags import FlagError
-from tests.apiserver.harness import CONFIG_MAPS, harness
+from tests.apiserver.harness import CONFIG_MAPS, PODS, fresh_store, harness, pod
 
 KUBEADM = """--advertise-address=10.0.0.1 --allow-privileged=true --authorization-mode=Node,RBAC
 --client-ca-file=/c --enable-admission-plugins=NodeRestriction --enable-bootstrap-token-auth=true
@@ -41,7 +41,11 @@ def test_flags_of_kubeadm_and_the_hard_way() -> None:
         ("--etcd-servers=nonsense", "'nonsense' is not http(s)://host:port"),
         ("--etcd-servers=http://127.0.0.1:x", "'http://127.0.0.1:x' is not"),
         ("--feature-gates=NoSuch=true", "unrecognized feature gate: NoSuch"),
-        ("--feature-gates=ConstrainedImpersonation=false", "cannot be set to false"),
+        ("--feature-gates=SidecarContainers=false", "cannot be set to false"),
+        ("--feature-gates=GangScheduling=true", "Hardway does not implement it"),
+        ("--emulated-version=1.33", "1.33 is not between [1.34, 1.36]"),
+        ("--kubernetes-service-node-port=443", "30000-32767 doesn't contain 443"),
+        ("--encryption-provider-config-automatic-reload", "must be set with --encryption-provider-config"),
         ("--runtime-config=v1=false", "v1 cannot be turned off"),
         ("--service-account-lookup=false", "--service-account-lookup is not supported"),
         ("--tls-cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "RC4_128_SHA not supported"),
@@ -153,3 +157,34 @@ def test_a_file_of_tokens(tmp_path: Path) -> None:
     path.write_text("t1,alice\n")
     with pytest.raises(TokenFileError, match="line 1"):
         load(str(path))
+
+
+@pytest.mark.parametrize(
+    ("flag", "anonymous"),
+    [("--anonymous-auth", False), ("--authorization-mode=RBAC", True), ("--authorization-config=a", True)],
+)
+def test_a_server_that_allows_everything_has_no_anonymous_user(flag: str, anonymous: bool) -> None:
+    values = options.parse([flag])
+    notes = options.complete(values)
+    assert values.anonymous_auth == anonymous == ("AnonymousAuth" not in str(notes))
+
+
+def test_the_service_kubernetes_gains_and_loses_a_node_port() -> None:
+    async def body() -> None:
+        async with fresh_store() as store:
+            for port, service_type in ((31000, "NodePort"), (0, "ClusterIP"), (31001, "NodePort")):
+                async with harness(f"--kubernetes-service-node-port={port}", store=store) as api:
+                    spec = (await api.ok("GET", "/api/v1/namespaces/default/services/kubernetes"))["spec"]
+                    assert (spec["type"], spec["ports"][0].get("nodePort", 0)) == (service_type, port)
+
+    asyncio.run(body())
+
+
+def test_the_default_tolerations_follow_their_flags() -> None:
+    async def body() -> None:
+        flags = ("--default-unreachable-toleration-seconds=20", "--disable-admission-plugins=ServiceAccount")
+        async with harness(*flags) as api:
+            tolerations = (await api.ok("POST", PODS, pod("p")))["spec"]["tolerations"]
+            assert [toleration["tolerationSeconds"] for toleration in tolerations] == [300, 20]
+
+    asyncio.run(body())

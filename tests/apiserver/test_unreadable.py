@@ -124,3 +124,30 @@ def test_an_etcd_without_space_is_named_and_the_server_stays_ready() -> None:
             assert response.status_code == 200 and line in response.text.splitlines()
 
     run(test)
+
+
+def test_a_key_is_put_back_without_a_restart(tmp_path: Path) -> None:
+    file = tmp_path / "encryption.yaml"
+    flags = (f"--encryption-provider-config={file}", "--encryption-provider-config-automatic-reload")
+
+    async def main(url: str) -> None:
+        async with EtcdClient([url], timeout=60) as client:
+            old = b'{"metadata":{"name":"old","namespace":"default"}}'
+            await store_with(client, file, "lost").create(f"{PREFIX}secrets/default/old", old)
+            async with harness(*flags, store=store_with(client, file, "other")) as api:
+                await api.fails(500, "InternalError", "GET", f"{SECRETS}/old")
+                listed = asyncio.Event()
+                api.server.cacher.of(api.server.scheme.resource("", "v1", "secrets")).on_change(listed.set)
+                store_with(client, file, "newest", "lost")
+                await api.server.reloader.apply_changes()
+                await listed.wait()
+                await api.ok("GET", f"{SECRETS}/old")
+                await asyncio.to_thread(file.write_text, "kind: EncryptionConfiguration")
+                await api.server.reloader.apply_changes()
+                await api.ok("POST", SECRETS, {"metadata": {"name": "new"}})
+                await api.ok("GET", f"{SECRETS}/new")
+            (stored,) = (await client.range(f"{PREFIX}secrets/default/new".encode())).kvs
+            assert stored.value.startswith(b"k8s:enc:aescbc:v1:newest:")
+
+    with member([sys.executable, "-m", "etcdlite"], tmp_path) as url:
+        asyncio.run(main(url))

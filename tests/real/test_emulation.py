@@ -1,0 +1,63 @@
+"""With 1.34 emulated, our API server has the resources and the gates of the real 1.34."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from componentbase import gates, tlsutil
+from tests.apiserver.devserver import Running
+from tests.apiserver.gatedsteps import observe_gates
+from tests.real import servers
+
+pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(300)]
+
+ON_IN_1_34 = (
+    "APIResponseCompression",
+    "OpenAPIEnums",
+    "TokenRequestServiceAccountUIDValidation",
+    "WatchList",
+)
+FLAG = "--feature-gates=" + ",".join(f"{name}=false" for name in ON_IN_1_34)
+# 1.34 has these, and 1.36 has removed or renamed them.
+GONE: set[str] = set()
+
+
+async def describe(server: Running) -> dict[str, Any]:
+    """The behaviour under each gate, the groups in their order, and each resource in discovery."""
+    tls = tlsutil.client_context(*map(server.inventory.path, ("ca.pem", "admin.pem", "admin-key.pem")))
+    url = f"https://127.0.0.1:{server.port}"
+    async with httpx.AsyncClient(base_url=url, verify=tls, trust_env=False, timeout=60) as http:
+        groups = (await http.get("/apis")).json()["groups"]
+        facts = {"groups": groups}
+        paths = [f"/apis/{version['groupVersion']}" for group in groups for version in group["versions"]]
+        for path in ("/api/v1", *paths):
+            for resource in (await http.get(path)).json()["resources"]:
+                facts[f"{path}/{resource['name']}"] = resource
+        version = (await http.get("/version")).json()
+        facts["version"] = (version["emulationMinor"], version["minCompatibilityMinor"])
+        return facts | await observe_gates(http)
+
+
+def test_discovery_and_gates_are_those_of_the_real_one(tmp_path: Path) -> None:
+    with servers.real(tmp_path / "real", FLAG) as server:
+        real = asyncio.run(describe(server))
+    with servers.ours(tmp_path / "ours", FLAG, "--emulated-version=1.34") as server:
+        ours = asyncio.run(describe(server))
+    differences = [
+        f"{key}: {real.get(key)} / {ours.get(key)}" for key in real | ours if real.get(key) != ours.get(key)
+    ]
+    assert not differences, "\n".join(differences)
+
+
+def test_its_gates_are_known() -> None:
+    text = subprocess.run(["kube-apiserver", "-h"], capture_output=True, text=True, check=True).stdout
+    names = set(re.findall(r"kube:(\w+)=true\|false", text))
+    assert len(names) > 100
+    assert {name for name in names if "unrecognized" in gates.refusal(name, True)} == GONE
