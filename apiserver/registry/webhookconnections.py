@@ -13,6 +13,7 @@ from urllib.parse import quote, urlsplit
 from apimachinery.objects import Object
 from apiserver.registry import webhookresponses
 from apiserver.registry.webhookresponses import Overloaded, Unusable
+from apiserver.request import dialerrors
 from kubeclient.http1.message import ConnectionFailed, Request, Transport
 from kubeclient.transport import Target, open_transport
 
@@ -57,7 +58,7 @@ class WebhookConnections:
                         raise failure(f"the server responded with {response.status}")
                     return await webhookresponses.document(response.headers, response.stream, limit)
         except (ConnectionFailed, ValueError) as error:
-            raise Unusable(str(error)) from error
+            raise Unusable(dialerrors.describe(target.server, error)) from error
 
     def _pool(self, target: Target) -> Transport:
         self._used.add(target)

@@ -20,9 +20,10 @@ from apiserver import features
 from apiserver.auth.pending import decided
 from apiserver.registry.backends import routable
 from apiserver.registry.registry import Registry
+from apiserver.request import dialerrors
 from apiserver.request.message import AnyResponse, Request, Response, Stream
 from apiserver.request.relay import HOP_HEADERS, tunnel
-from apiserver.rest import dialerrors, logoptions, websockets
+from apiserver.rest import logoptions, websockets
 from apiserver.rest.connect import admitted
 from apiserver.rest.resources import Endpoint
 from apiserver.rest.reverseproxy import closing, hand_on

@@ -36,7 +36,8 @@ def test_the_plugins_decide_as_kube_apiservers_do(tmp_path: Path) -> None:
 def test_the_old_form_of_the_file_and_a_dead_backend(tmp_path: Path) -> None:
     async def body(api: Harness) -> None:
         status = await api.fails(403, "Forbidden", "POST", PODS, pod("p"))
-        assert '/scan?timeout=30s": ' in status["message"]
+        assert '/scan?timeout=30s": dial tcp ' in status["message"]
+        assert status["message"].endswith("connect: connection refused")
 
     with configured(tmp_path) as (_, disabled, file):
         policy = {"imagePolicy": {"kubeConfigFile": str(tmp_path / "backend")}}

@@ -1,4 +1,4 @@
-"""Errors of connections to kubelets get the words of Go."""
+"""Errors of connections to other servers get the words of Go."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import ssl
 
 import pytest
 
-from apiserver.rest.dialerrors import describe
+from apiserver.request.dialerrors import describe
 
 ALERT = ssl.SSLError(1, "alert")
 ALERT.reason = "TLSV1_ALERT_INTERNAL_ERROR"

@@ -1,4 +1,4 @@
-"""Says in Go's words why a kubelet cannot be reached, so that a web search for the message helps."""
+"""Says in Go's words why a kubelet or a webhook cannot be reached, so that a web search helps."""
 
 from __future__ import annotations
 
@@ -22,8 +22,9 @@ def describe(url: str, error: BaseException) -> str:
             return no_such_host(target.hostname or "")
         if isinstance(cause, ssl.SSLCertVerificationError):
             why = in_go(cause.verify_message)
-            if "mismatch" in why:
-                why = f"x509: certificate is not valid for {target.hostname}"
+            _, _, wrong_name = why.partition("mismatch, ")
+            if wrong_name:
+                why = f"x509: {wrong_name}"
             return f"tls: failed to verify certificate: {why}"
         if isinstance(cause, ssl.SSLError):
             _, _, alert = (getattr(cause, "reason", "") or "").partition("_ALERT_")
@@ -31,7 +32,10 @@ def describe(url: str, error: BaseException) -> str:
         if isinstance(cause, TimeoutError):
             return f"dial tcp {target.netloc}: i/o timeout"
         if isinstance(cause, OSError) and cause.errno:
-            return f"dial tcp {target.netloc}: connect: {os.strerror(cause.errno).lower()}"
+            why = os.strerror(cause.errno).lower()
+            if isinstance(cause, ConnectionResetError | BrokenPipeError):  # the connection had been made
+                return why
+            return f"dial tcp {target.netloc}: connect: {why}"
     return str(error) or "EOF"
 
 
