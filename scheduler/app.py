@@ -9,12 +9,13 @@ import random
 import socket
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from apimachinery.api import Namespace, Node, Pod
 from componentbase import commonflags, tasks, tracingflags, wellknown
 from componentbase import log as logs
 from componentbase.flags import Flags, Values
@@ -24,7 +25,7 @@ from componentbase.zpages import Pages, WithPages
 from kubeclient import secureserving, transport
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.fence import FencedTransport
-from kubeclient.informer import InformerFactory
+from kubeclient.informer import Informer, InformerFactory
 from kubeclient.leaderelection import LeaderElector, LeaseLost
 from kubeclient.resources import (
     CSIDRIVERS,
@@ -45,12 +46,16 @@ from kubeclient.resources import (
 )
 from kubeclient.rest import RestClient
 from pki.kubeconfig import load as load_kubeconfig
+from scheduler import metrics
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import ConfigError, Configuration, default_profile, load
 from scheduler.explain import Archive
+from scheduler.framework import Profile
 from scheduler.loop import SchedulingLoop
+from scheduler.podinfo import PodInfo
 from scheduler.queue import SchedulingQueue
+from scheduler.resourcemetrics import WithResourceMetrics
 from scheduler.serving import Debug
 from scheduler.workloads import Workloads
 
@@ -125,19 +130,14 @@ async def _run(values: Values, config: Configuration) -> None:
         ) as writer,
     ):
         profiles = {profile.scheduler_name: profile for profile in config.profiles}
-        first = config.profiles[0]
-        queue = SchedulingQueue(
-            time.monotonic,
-            lambda pod: profiles[pod.scheduler_name].gate(pod),
-            first.queue_sort.sort_key,
-            config.backoff,
-        )
-        cluster = Cluster(Columns(), queue, profiles)
+        cluster = Cluster(Columns(), _make_queue(config, profiles), profiles)
         factory = _watch(client, cluster)
         recorder = SeriesRecorder(writer, socket.gethostname())
         archive = Archive()
         loop = SchedulingLoop(writer, cluster, profiles, recorder, random.Random(), archive)
-        why = Debug(Health(), lambda key: archive.why(key, cluster.columns, cluster.nominated))
+        pods: Informer[Pod] = factory.informer(PODS)
+        health = WithResourceMetrics(Health(), pods.store.list)
+        why = Debug(health, lambda key: archive.why(key, cluster.columns, cluster.nominated))
 
         async with asyncio.TaskGroup() as group:
             if values.secure_port:
@@ -150,6 +150,21 @@ async def _run(values: Values, config: Configuration) -> None:
             group.create_task(factory.run(), name="informers")  # a standby keeps its caches up to date
             await factory.until_synced(COMPONENT)
             await _schedule(loop, elector, config)
+
+
+def _make_queue(config: Configuration, profiles: Mapping[str, Profile]) -> SchedulingQueue:
+    """The one queue of all profiles."""
+
+    def run_pre_enqueue_plugins(pod: PodInfo) -> str | None:
+        stopwatch = metrics.Stopwatch(pod.scheduler_name)
+        reason = profiles[pod.scheduler_name].reason_to_gate(pod)
+        stopwatch.finish("PreEnqueue")  # upstream counts a gated pod as a success too
+        return reason
+
+    sort_key = config.profiles[0].queue_sort.sort_key
+    queue = SchedulingQueue(time.monotonic, run_pre_enqueue_plugins, sort_key, config.backoff)
+    metrics.watch_queue(queue)
+    return queue
 
 
 async def _schedule(loop: SchedulingLoop, elector: LeaderElector | None, config: Configuration) -> None:
@@ -167,23 +182,24 @@ async def _schedule(loop: SchedulingLoop, elector: LeaderElector | None, config:
 
 def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
     factory = InformerFactory(client)
-    factory.informer(NAMESPACES).add_handler(
-        cluster.namespace_seen, cluster.namespace_updated, cluster.namespace_deleted
-    )
-    factory.informer(NODES).add_handler(cluster.node_added, cluster.node_updated, cluster.node_deleted)
-    factory.informer(PODS).add_handler(cluster.pod_added, cluster.pod_updated, cluster.pod_deleted)
+    namespaces: Informer[Namespace] = factory.informer(NAMESPACES)
+    namespaces.add_handler(cluster.add_namespace, cluster.update_namespace, cluster.delete_namespace)
+    nodes: Informer[Node] = factory.informer(NODES)
+    nodes.add_handler(cluster.add_node, cluster.update_node, cluster.delete_node)
+    pods: Informer[Pod] = factory.informer(PODS)
+    pods.add_handler(cluster.add_pod, cluster.update_pod, cluster.delete_pod)
     factory.informer(PODDISRUPTIONBUDGETS).add_handler(
-        cluster.budget_seen, lambda _, new: cluster.budget_seen(new), cluster.budget_deleted
+        cluster.set_budget, lambda _, new: cluster.set_budget(new), cluster.delete_budget
     )
     _watch_workloads(factory, cluster.columns.workloads)
     for gvr, seen, gone in (
-        (PERSISTENTVOLUMECLAIMS, cluster.claim_seen, cluster.claim_deleted),
-        (PERSISTENTVOLUMES, cluster.volume_seen, cluster.volume_deleted),
-        (STORAGECLASSES, cluster.class_seen, cluster.class_deleted),
-        (CSINODES, cluster.csi_node_seen, cluster.csi_node_deleted),
-        (CSIDRIVERS, cluster.csi_driver_seen, cluster.csi_driver_deleted),
-        (CSISTORAGECAPACITIES, cluster.capacity_seen, cluster.capacity_deleted),
-        (VOLUMEATTACHMENTS, cluster.attachment_seen, cluster.attachment_deleted),
+        (PERSISTENTVOLUMECLAIMS, cluster.set_claim, cluster.delete_claim),
+        (PERSISTENTVOLUMES, cluster.set_volume, cluster.delete_volume),
+        (STORAGECLASSES, cluster.set_storage_class, cluster.delete_storage_class),
+        (CSINODES, cluster.set_csi_node, cluster.delete_csi_node),
+        (CSIDRIVERS, cluster.set_csi_driver, cluster.delete_csi_driver),
+        (CSISTORAGECAPACITIES, cluster.set_capacity, cluster.delete_capacity),
+        (VOLUMEATTACHMENTS, cluster.set_attachment, cluster.delete_attachment),
     ):
         factory.informer(gvr).add_handler(seen, partial(_second, seen), gone)
     return factory

@@ -1,25 +1,43 @@
-"""The binding cycle: Reserve, Permit, PreBind, Bind, PostBind.
+"""The binding cycle: it turns the choice of a node into a fact in the API.
 
-If a step fails, the reservations are undone.
+    Reserve    plugins set aside what else the pod needs, such as volumes, in memory
+    Permit     plugins may hold the pod back, for example until the rest of its group has nodes
+    PreBind    plugins make their reservations real
+    Bind       one plugin sets the pod's `spec.nodeName`, which its kubelet watches for
+    PostBind   plugins hear of the success
+
+These steps can take minutes. So each pod has its own task, and the scheduler goes on with other pods.
+
+Invariants:
+
+* Reserve runs before the first wait, so the next decision sees the reservations.
+* If the cycle fails or is cancelled, all reservations are undone.
+* A pod that waits never holds up another one.
+
+Upstream: `bindingCycle` in schedule_one.go, and framework/runtime.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import contextlib
+import enum
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, TypeVar
 
 from apimachinery import errors
+from apimachinery.api import Binding
 from apimachinery.objects import Object
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.framework import Plugin, PluginError, Profile
+from scheduler.metrics import Status, Stopwatch
 from scheduler.podinfo import PodInfo
+from scheduler.report import Reporter
 
 T = TypeVar("T")
-Nominate = Callable[[], Awaitable[None]]
 
 BIND_TIMEOUT = 30.0
 # Enough for etcd to combine the fsyncs of several bindings; more would only wait in the apiserver.
@@ -27,31 +45,34 @@ MAX_BINDINGS = 32
 STALLED = 1.0  # seconds in which no slot was freed, after which the attempts that hold them no longer count
 
 
-class Rejected(Exception):
-    """The pod was not bound.
+class FailureCause(enum.Enum):
+    """Why a pod was not bound. It decides when the pod is tried again."""
 
-    `plugin` is the plugin that refused, or "" for another failure. `vanished` means that the
-    pod no longer exists.
-    """
+    REJECTED = enum.auto()  # a plugin said no: after the cluster has changed
+    ERROR = enum.auto()  # something went wrong: after the back-off
+    POD_GONE = enum.auto()  # never
 
-    def __init__(self, message: str, *, plugin: str = "", vanished: bool = False) -> None:
+
+class BindingFailed(Exception):
+    """The pod was not bound, or it is not known whether it was. The message is for the pod's owner."""
+
+    def __init__(self, cause: FailureCause, message: str) -> None:
         super().__init__(message)
-        self.plugin = plugin
-        self.vanished = vanished
+        self.cause = cause
 
 
 class Slots:
-    """Keeps the scheduling cycle from running far ahead of the apiserver.
+    """Keeps the decisions from running far ahead of the apiserver.
 
-    Each attempt takes a slot. A pod that waits for something else, such as its volume, gives it back at once.
+    Each attempt takes a slot. A pod that waits for something else, such as its volume, gives it back early.
     """
 
     def __init__(self) -> None:
-        self._holders: set[str] = set()
+        self._holders: set[str] = set()  # the uids of pods
         self._freed = asyncio.Event()
 
-    async def wait(self) -> None:
-        """Wait for a free slot. Requests that hang, perhaps in a webhook, do not hold up the other pods."""
+    async def wait_until_free(self) -> None:
+        """Wait until there is a free slot."""
         if len(self._holders) < MAX_BINDINGS:
             return
         self._freed.clear()
@@ -59,85 +80,90 @@ class Slots:
             async with asyncio.timeout(STALLED):
                 await self._freed.wait()
         except TimeoutError:
+            # All these requests hang, perhaps in a webhook for their namespace. Other pods may get through.
             self._holders.clear()
 
     def take(self, uid: str) -> None:
+        """Give a slot to this pod."""
         self._holders.add(uid)
 
     def release(self, uid: str) -> None:
+        """Free the pod's slot, if it still has one."""
         if uid in self._holders:
             self._holders.remove(uid)
             self._freed.set()
 
 
-class Waiting:
-    """Pods that a Permit plugin holds back. Others may allow or reject them by uid."""
+class WaitingPods:
+    """The pods that a Permit plugin holds back, until somebody allows or rejects them by uid."""
 
     def __init__(self) -> None:
-        self._futures: dict[str, asyncio.Future[str]] = {}
+        self._verdicts: dict[str, asyncio.Future[str]] = {}  # the reason of a rejection, or "" for consent
 
     def pods(self) -> list[str]:
         """The uids of the waiting pods."""
-        return list(self._futures)
+        return list(self._verdicts)
 
     def allow(self, uid: str) -> None:
-        self._resolve(uid, "")
+        """Let the pod go on to PreBind."""
+        self._set_verdict(uid, "")
 
     def reject(self, uid: str, reason: str) -> None:
-        self._resolve(uid, reason or "rejected")
+        """Make the pod give up its node."""
+        self._set_verdict(uid, reason or "rejected")
 
-    def _resolve(self, uid: str, reason: str) -> None:
-        future = self._futures.get(uid)
-        if future is not None and not future.done():
-            future.set_result(reason)
+    def _set_verdict(self, uid: str, rejection: str) -> None:
+        """End the pod's wait. Only the first verdict counts, and only if it comes in time."""
+        verdict = self._verdicts.get(uid)
+        if verdict is not None and not verdict.done():
+            verdict.set_result(rejection)
 
-    async def wait(self, uid: str, seconds: float, first: Nominate) -> str:
-        """The reason for a rejection, or "" if the pod was allowed. Raises TimeoutError.
-
-        The pod can be allowed or rejected already while `first` runs.
-        """
-        future = self._futures[uid] = asyncio.get_running_loop().create_future()
+    @contextlib.contextmanager
+    def registered(self, uid: str) -> Iterator[asyncio.Future[str]]:
+        """List the pod as waiting during the block, which gets the future of its verdict."""
+        self._verdicts[uid] = asyncio.get_running_loop().create_future()
         try:
-            await first()
-            async with asyncio.timeout(seconds):
-                reason: str = await future
+            yield self._verdicts[uid]
         finally:
-            del self._futures[uid]
-        return reason
+            del self._verdicts[uid]
 
 
-class Binder:
-    """Binds pods that are assumed on their node. Acting plugins use it as their Handle."""
+class PluginHandle:
+    """What all binding cycles share. Plugins see it as a `framework.Handle`."""
 
-    def __init__(self, client: RestClient, cluster: Cluster, waiting: Waiting) -> None:
+    def __init__(self, client: RestClient, cluster: Cluster) -> None:
         self._client = client
         self._cluster = cluster
-        self._waiting = waiting
-        self._change = asyncio.Event()
+        self._next_change = asyncio.Event()
         self.slots = Slots()
+        self.waiting_pods = WaitingPods()
 
     @property
     def columns(self) -> Columns:
+        """The scheduler's present view of nodes, pods and volumes."""
         return self._cluster.columns
 
-    def notify(self) -> None:
-        """Wake the plugins that wait for a change in the cluster."""
-        self._change.set()
-        self._change = asyncio.Event()
+    def announce_change(self) -> None:
+        """Make all plugins that wait in `changed` check their condition again."""
+        self._next_change.set()
+        self._next_change = asyncio.Event()
 
     async def changed(self, pod: PodInfo, ready: Callable[[], bool], seconds: float) -> None:
-        self.slots.release(pod.uid)
+        """Wait until changes of the cluster make `ready()` true. Raises TimeoutError, BindingFailed."""
+        self.slots.release(pod.uid)  # the wait puts no load on the apiserver
         async with asyncio.timeout(seconds):
             while self._cluster.is_assumed(pod):
                 if ready():
                     return
-                await self._change.wait()
-        raise Rejected("pod does not exist any more", vanished=True)
+                await self._next_change.wait()
+        raise BindingFailed(FailureCause.POD_GONE, "pod does not exist any more")
 
     async def bind_pod(self, pod: PodInfo, node: str) -> None:
-        binding = {
+        """Ask the apiserver to set the pod's node. It refuses if the pod has one, so none is bound twice."""
+        binding: Binding = {
             "apiVersion": "v1",
             "kind": "Binding",
+            # With the uid, a new pod of the same name cannot get a node that was chosen for the old one.
             "metadata": {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid},
             "target": {"kind": "Node", "name": node},
         }
@@ -145,75 +171,129 @@ class Binder:
             await self._client.create(PODS, binding, pod.namespace, name=pod.name, subresource="binding")
 
     async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Object:
+        """Read an object from the apiserver, with a deadline."""
         async with asyncio.timeout(BIND_TIMEOUT):
             return await self._client.get(gvr, name, namespace)
 
     async def update(self, gvr: Any, obj: Object) -> Object:
+        """Replace an object in the apiserver, with a deadline."""
         async with asyncio.timeout(BIND_TIMEOUT):
             return await self._client.update(gvr, obj)
 
-    async def bind(self, profile: Profile, pod: PodInfo, node: str, nominate: Nominate) -> None:
-        """Run the cycle. Raises Rejected after undoing the reservations.
 
-        `nominate` is called before a step that may take long, so that autoscalers keep the node (KEP-5278).
-        """
+class BindingCycle:
+    """The binding of one pod to the node on which it is assumed."""
+
+    def __init__(self, profile: Profile, pod: PodInfo, node: str, handle: PluginHandle, reporter: Reporter):
+        self._profile = profile
+        self._pod = pod
+        self._node = node
+        self._handle = handle
+        self._reporter = reporter
+        self._stopwatch = Stopwatch(profile.scheduler_name)
+        self.nominated_node = pod.nominated_node  # as the pod's status shows it; a failure has to clear it
+
+    async def run(self) -> None:
+        """Take the pod through all steps. Raises BindingFailed."""
         try:
-            self._reserve(profile, pod, node)  # no await before this, so no other decision comes in between
-            await self._permit(profile, pod, node, nominate)
-            if any(_has_work(plugin, pod, self.columns) for plugin in profile.pre_binds):
-                await nominate()
-            for plugin in profile.pre_binds:
-                await _run("PreBind", plugin, plugin.pre_bind(self, pod, node))
-            for binder in profile.binds:
-                if await _run("Bind", binder, binder.bind(self, pod, node)):
-                    break
-            else:
-                raise Rejected("no Bind plugin took the pod")
+            self._run_reserve_plugins()
+            seconds_to_wait = self._run_permit_plugins()
+            if seconds_to_wait > 0:
+                await self._wait_for_permission(seconds_to_wait)
+            if self._pre_bind_has_work():
+                await self._publish_nominated_node()
+            await self._run_pre_bind_plugins()
+            await self._run_bind_plugins()
         except BaseException:
-            self._unreserve(profile, pod, node)
+            self._undo_reservations()
             raise
-        for after in profile.post_binds:
-            after.post_bind(pod, node)
+        for plugin in self._profile.post_binds:
+            plugin.post_bind(self._pod, self._node)
+        self._stopwatch.finish("PostBind")
 
-    def _reserve(self, profile: Profile, pod: PodInfo, node: str) -> None:
-        for plugin in profile.reserves:
-            reason = plugin.reserve(pod, node, self.columns)
-            if reason:
-                raise Rejected(reason, plugin=plugin.name)
+    def _run_reserve_plugins(self) -> None:
+        """Let each plugin set its resources aside. The first refusal ends the cycle."""
+        for plugin in self._profile.reserves:
+            rejection = plugin.reserve(self._pod, self._node, self._handle.columns)
+            if rejection:
+                self._stopwatch.finish("Reserve", Status.UNSCHEDULABLE)
+                raise BindingFailed(FailureCause.REJECTED, rejection)
+        self._stopwatch.finish("Reserve")
 
-    def _unreserve(self, profile: Profile, pod: PodInfo, node: str) -> None:
-        for plugin in reversed(profile.reserves):
-            plugin.unreserve(pod, node, self.columns)
+    def _undo_reservations(self) -> None:
+        """Call every Reserve plugin, the last one first. One that has reserved nothing does nothing."""
+        self._stopwatch.restart()
+        for plugin in reversed(self._profile.reserves):
+            plugin.unreserve(self._pod, self._node, self._handle.columns)
+        self._stopwatch.finish("Unreserve")
 
-    async def _permit(self, profile: Profile, pod: PodInfo, node: str, nominate: Nominate) -> None:
-        """Run all Permit plugins. If some request a wait, the longest wait applies to all of them."""
-        seconds, by = 0.0, ""
-        for plugin in profile.permits:
-            permission = plugin.permit(pod, node)
+    def _run_permit_plugins(self) -> float:
+        """Ask each plugin for its consent. Returns the longest wait that one asks for, or 0."""
+        longest_wait = 0.0
+        for plugin in self._profile.permits:
+            permission = plugin.permit(self._pod, self._node)
             if permission.reason:
-                raise Rejected(permission.reason, plugin=plugin.name)
-            if permission.wait > seconds:
-                seconds, by = permission.wait, plugin.name
-        if not by:
-            return
-        self.slots.release(pod.uid)
+                self._stopwatch.finish("Permit", Status.UNSCHEDULABLE)
+                raise BindingFailed(FailureCause.REJECTED, permission.reason)
+            longest_wait = max(longest_wait, permission.wait)
+        self._stopwatch.finish("Permit", Status.WAIT if longest_wait else Status.SUCCESS)
+        return longest_wait
+
+    async def _wait_for_permission(self, seconds: float) -> None:
+        """Wait until somebody allows the pod. Silence counts as a rejection."""
+        self._handle.slots.release(self._pod.uid)  # the pods that it waits for may need the slot
+        # Register first, because the verdict may come while the status is being written.
+        with self._handle.waiting_pods.registered(self._pod.uid) as verdict:
+            await self._publish_nominated_node()
+            try:
+                async with asyncio.timeout(seconds):
+                    rejection = await verdict
+            except TimeoutError:
+                rejection = f"timed out waiting at permit after {seconds:g}s"
+        if rejection:
+            raise BindingFailed(FailureCause.REJECTED, rejection)
+
+    def _pre_bind_has_work(self) -> bool:
+        """True if a plugin says in advance that its `pre_bind` will take a while."""
+        for plugin in self._profile.pre_binds:
+            pre_flight = getattr(plugin, "pre_bind_pre_flight", None)
+            if pre_flight is not None and pre_flight(self._pod, self._handle.columns):
+                return True
+        return False
+
+    async def _publish_nominated_node(self) -> None:
+        """Show the chosen node before a long wait. An autoscaler could remove it as unused (KEP-5278)."""
+        if self.nominated_node != self._node:
+            self.nominated_node = self._node
+            await self._reporter.nominated(self._pod, self._node)
+
+    async def _run_pre_bind_plugins(self) -> None:
+        """Let each plugin prepare what the pod needs. After the binding, the node could not be changed."""
+        self._stopwatch.restart()
+        for plugin in self._profile.pre_binds:
+            await self._await_plugin("PreBind", plugin, plugin.pre_bind(self._handle, self._pod, self._node))
+        self._stopwatch.finish("PreBind")
+
+    async def _run_bind_plugins(self) -> None:
+        """Offer the pod to each plugin, until one has bound it."""
+        for plugin in self._profile.binds:
+            is_bound = await self._await_plugin(
+                "Bind", plugin, plugin.bind(self._handle, self._pod, self._node)
+            )
+            if is_bound:
+                self._stopwatch.finish("Bind")
+                return
+        self._stopwatch.finish("Bind", Status.ERROR)
+        raise BindingFailed(FailureCause.ERROR, "no Bind plugin took the pod")
+
+    async def _await_plugin(self, point: str, plugin: Plugin, call: Awaitable[T]) -> T:
+        """Await a plugin's call, and turn the expected errors into BindingFailed with upstream's text."""
         try:
-            reason = await self._waiting.wait(pod.uid, seconds, nominate)
-        except TimeoutError:
-            raise Rejected(f"timed out waiting at permit after {seconds:g}s", plugin=by) from None
-        if reason:
-            raise Rejected(reason, plugin=by)
-
-
-def _has_work(plugin: Plugin, pod: PodInfo, nodes: Columns) -> bool:
-    pre_flight = getattr(plugin, "pre_bind_pre_flight", None)
-    return pre_flight is not None and bool(pre_flight(pod, nodes))
-
-
-async def _run(point: str, plugin: Plugin, step: Awaitable[T]) -> T:
-    """Await one step of a plugin. Raises Rejected, with kube-scheduler's text."""
-    try:
-        return await step
-    except (PluginError, errors.StatusError, ConnectionFailed, TimeoutError) as error:
-        text = f'running {point} plugin "{plugin.name}": {str(error) or "context deadline exceeded"}'
-        raise Rejected(text, vanished=point == "Bind" and errors.is_not_found(error)) from error
+            return await call
+        except (PluginError, errors.StatusError, ConnectionFailed, TimeoutError) as error:
+            self._stopwatch.finish(point, Status.ERROR)
+            detail = str(error) or "context deadline exceeded"  # a TimeoutError has no text
+            # In PreBind, the missing object is another one, such as a claim.
+            pod_is_gone = point == "Bind" and errors.is_not_found(error)
+            cause = FailureCause.POD_GONE if pod_is_gone else FailureCause.ERROR
+            raise BindingFailed(cause, f'running {point} plugin "{plugin.name}": {detail}') from error

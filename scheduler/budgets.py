@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from apimachinery.objects import Object
-from scheduler.podinfo import PodInfo, Selector, compile_selector
+from scheduler.constraints import Selector, compile_selector
+from scheduler.podinfo import PodInfo
 
 
 @dataclass(frozen=True, slots=True)

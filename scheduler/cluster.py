@@ -1,241 +1,319 @@
-"""Updates queue and columns from watch events, and wakes waiting pods that may fit now."""
+"""The scheduler's view of the cluster: what the watches have shown, plus its own decisions since.
+
+Each handler does two things. It updates the view, and it wakes the refused pods that the change may help.
+A pod that concerns the scheduler is in one of these states:
+
+    pending      it is in the queue, and takes no room
+    nominated    the same, but less important pods leave room for it on one node
+    assumed      it takes room on a node, although the watch has not shown its binding yet
+    bound        it takes room on its `spec.nodeName`, whichever scheduler chose that
+
+Invariants:
+
+* A pod takes room on at most one node, from its assumption until it has terminated or is deleted.
+* The watch has the last word: a pod that it shows as bound stays there, even if its binding seemed to fail.
+
+Upstream: eventhandlers.go, backend/cache/cache.go and backend/queue/nominator.go.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Container
 from dataclasses import replace
 
-from apimachinery import nodefeatures
-from apimachinery import objects as o
+from apimachinery import nodefeatures, objects
+from apimachinery.api import Namespace, Node, Pod
 from apimachinery.objects import Object
 from scheduler.budgets import compile_budget
 from scheduler.columns import Columns
 from scheduler.framework import NOTHING, ClusterEvent
-from scheduler.podinfo import PodInfo, compile_pod
+from scheduler.podinfo import PodInfo, compile_pod, pod_key
 from scheduler.queue import SchedulingQueue
 from scheduler.volumes import compile_capacity
 
+# Each event comes with upstream's name for its cause, which is only a label for metrics.
+_CAUSE_OF_NODE_CHANGE = {
+    ClusterEvent.NODE_ALLOCATABLE: "NodeUpdateNodeAllocatable",
+    ClusterEvent.NODE_LABELS: "NodeUpdateNodeLabel",
+    ClusterEvent.NODE_TAINTS: "NodeUpdateNodeTaint",
+    ClusterEvent.NODE_FEATURES: "NodeUpdateNodeDeclaredFeature",
+}
 
-def is_terminal(pod: Object) -> bool:
-    """True if the pod has terminated, so that it holds no resources."""
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+
+def is_terminal(pod: Pod) -> bool:
+    """True if the pod's containers have ended for good. Its object may stay, but it holds no resources."""
+    return objects.status(pod).get("phase") in ("Succeeded", "Failed")
 
 
-def node_change(old: Object, new: Object) -> ClusterEvent:
-    """The changes of a node that could matter to a waiting pod."""
-    event = ClusterEvent(0)
-    if (old.get("status") or {}).get("allocatable") != (new.get("status") or {}).get("allocatable"):
+def node_change(old: Node, new: Node) -> ClusterEvent:
+    """The changes of a node that could matter to a refused pod. A mere heartbeat has none."""
+    event = NOTHING
+    if objects.status(old).get("allocatable") != objects.status(new).get("allocatable"):
         event |= ClusterEvent.NODE_ALLOCATABLE
-    if old["metadata"].get("labels") != new["metadata"].get("labels"):
+    if objects.labels(old) != objects.labels(new):
         event |= ClusterEvent.NODE_LABELS
-    before, after = old.get("spec") or {}, new.get("spec") or {}
-    if before.get("taints") != after.get("taints") or before.get("unschedulable") != after.get(
-        "unschedulable"
-    ):
+    if objects.spec(old).get("taints") != objects.spec(new).get("taints"):
         event |= ClusterEvent.NODE_TAINTS
+    if objects.spec(old).get("unschedulable") != objects.spec(new).get("unschedulable"):
+        event |= ClusterEvent.NODE_TAINTS  # a cordon acts like a taint
     if nodefeatures.of_node(old) != nodefeatures.of_node(new):
         event |= ClusterEvent.NODE_FEATURES
     return event
 
 
+def _has_shrunk(old: PodInfo, new: PodInfo) -> bool:
+    """True if a resize has freed some of a resource."""
+    return any(new.requests.get(resource, 0) < amount for resource, amount in old.requests.items())
+
+
+def _cause_of_write(kind: str, key: str, known_keys: Container[str]) -> str:
+    """Upstream's name for the arrival of an object, such as `PersistentVolumeAdd`."""
+    return f"{kind}Update" if key in known_keys else f"{kind}Add"
+
+
 class Cluster:
-    """The scheduler's view of the cluster. The informers call its handlers in order."""
+    """Keeps columns and queue up to date. No method waits, so a decision never sees half of a change."""
 
     def __init__(self, columns: Columns, queue: SchedulingQueue, responsible_for: Collection[str]) -> None:
+        """`responsible_for` has the values of `spec.schedulerName` that this process serves."""
         self.columns = columns
         self.queue = queue
-        self._names = responsible_for
-        self._assumed: dict[str, str] = {}  # pod key -> uid, placed here but not confirmed by the API yet
-        self._nominated: dict[str, tuple[PodInfo, str]] = {}  # pods with a nominated node
-        self.on_change: Callable[[ClusterEvent], None] = lambda _: None
+        self._scheduler_names = responsible_for
+        self._assumed_uids: dict[str, str] = {}  # by the pod's key
+        self._nominations: dict[str, tuple[PodInfo, str]] = {}  # the pod and its node, by the pod's key
+        self.on_change: Callable[[ClusterEvent], None] = lambda event: None  # wakes the scheduling loop
 
-    # -- assuming -------------------------------------------------------------------------------------------
+    def _announce(self, event: ClusterEvent, cause: str) -> None:
+        """Wake the pods that wait for this event, and the loop that schedules them."""
+        self.queue.wake_pods(event, cause)
+        self.on_change(event)
 
-    def assume(self, info: PodInfo, node: str) -> None:
-        """Count the pod on its node before the API confirms the binding."""
-        self._assumed[info.key] = info.uid
-        self.columns.add_pod(replace(info, node_name=node), node)
+    def _announce_free_room(self) -> None:
+        """A pod no longer takes or claims room. To the waiting pods, each such case is like a deletion."""
+        self._announce(ClusterEvent.POD_REMOVED, "AssignedPodDelete")
 
-    def is_assumed(self, info: PodInfo) -> bool:
-        return self._assumed.get(info.key) == info.uid
+    # -- the scheduler's own decisions -----------------------------------------------------------------------
 
-    def forget(self, info: PodInfo) -> None:
-        """The binding failed: remove the pod from its node, unless the API has confirmed it there by now."""
-        if self.is_assumed(info):
-            del self._assumed[info.key]
-            self.columns.remove_pod(info.key)
-            self._happened(ClusterEvent.POD_REMOVED)
+    def assume_pod(self, pod: PodInfo, node: str) -> None:
+        """Count the pod on its node before the API has its binding. That replaces its nomination."""
+        self._assumed_uids[pod.key] = pod.uid
+        self.columns.add_pod(replace(pod, node_name=node), node)
+        self.set_nominated_node(pod, "")
 
-    # -- nominated nodes -------------------------------------------------------------------------------------
+    def is_assumed(self, pod: PodInfo) -> bool:
+        """True from the assumption until the pod is forgotten, or the watch shows it bound or deleted."""
+        return self._assumed_uids.get(pod.key) == pod.uid
+
+    def forget_pod(self, pod: PodInfo) -> None:
+        """Take back the assumption after a failed binding, unless the watch has settled the matter."""
+        if self.is_assumed(pod):
+            del self._assumed_uids[pod.key]
+            self.columns.remove_pod(pod.key)
+            self._announce_free_room()
 
     @property
     def nominated(self) -> list[tuple[PodInfo, str]]:
-        """Waiting pods for which a preemption freed capacity, with their nominated nodes."""
-        return list(self._nominated.values())
+        """All nominated pods, each with its node."""
+        return list(self._nominations.values())
 
-    def nominated_node(self, info: PodInfo) -> str:
-        """The node that keeps capacity for this pod, also before the API shows it; "" if there is none."""
-        return self._nominated.get(info.key, (info, ""))[1]
+    def nominated_node(self, pod: PodInfo) -> str:
+        """The node that keeps room for this pod, also before the API shows it; "" if there is none."""
+        if pod.key not in self._nominations:
+            return ""
+        _, node = self._nominations[pod.key]
+        return node
 
-    def nominate(self, info: PodInfo, node: str) -> None:
-        """Keep capacity on a node for a pod; "" removes the nomination, which wakes other pods."""
-        before = self.nominated_node(info)
+    def set_nominated_node(self, pod: PodInfo, node: str) -> None:
+        """Keep room for the pod on `node`, or with "" on none. Room on its earlier node goes to others."""
+        earlier_node = self.nominated_node(pod)
         if node:
-            self._nominated[info.key] = (info, node)
+            self._nominations[pod.key] = (pod, node)
         else:
-            self._nominated.pop(info.key, None)
-        placed = self.columns.pods.get(info.key)
-        if before not in ("", node) and (placed is None or placed.info.node_name != before):
-            self._happened(ClusterEvent.POD_REMOVED)
+            self._nominations.pop(pod.key, None)
+        if not earlier_node or earlier_node == node:
+            return
+        placed = self.columns.pods.get(pod.key)
+        uses_that_room = placed is not None and placed.info.node_name == earlier_node
+        if not uses_that_room:
+            self._announce_free_room()
 
-    # -- pods -----------------------------------------------------------------------------------------------
+    # -- pods ------------------------------------------------------------------------------------------------
 
-    def pod_added(self, pod: Object) -> None:
-        self._see_pod(pod)
+    def add_pod(self, pod: Pod) -> None:
+        """Take in a pod that the watch shows for the first time."""
+        self._sync_pod(pod, old_nominated_node="")
 
-    def pod_updated(self, old: Object, new: Object) -> None:
-        if old["metadata"].get("uid") != new["metadata"].get("uid"):
-            self.pod_deleted(old)
-            self._see_pod(new)
+    def update_pod(self, old: Pod, new: Pod) -> None:
+        """Take in a new version of a pod."""
+        if objects.uid(old) != objects.uid(new):
+            # The pod was deleted and created again while the watch was broken.
+            self.delete_pod(old)
+            self.add_pod(new)
         else:
-            self._see_pod(new, (old.get("status") or {}).get("nominatedNodeName") or "")
+            self._sync_pod(new, objects.status(old).get("nominatedNodeName") or "")
 
-    def _see_pod(self, pod: Object, nominated_before: str = "") -> None:
+    def _sync_pod(self, pod: Pod, old_nominated_node: str) -> None:
+        """Put the pod where it belongs now: on a node, into the queue, or nowhere."""
         if is_terminal(pod):
-            self.pod_deleted(pod)
+            self.delete_pod(pod)
             return
         info = compile_pod(pod)
         if info.node_name:
-            self._see_placed(info)
+            self._sync_bound_pod(info)
         elif info.terminating:
-            self.pod_deleted(pod)
+            self.delete_pod(pod)  # it will never need a node
         elif self.is_assumed(info):
-            if self.queue.get(info.key) is not None:  # if the binding fails, the next attempt needs it
-                self.queue.add(info)
-        elif info.scheduler_name in self._names:
-            # Only a change counts. The version may be older than a nomination that is being written.
-            same = info.nominated_node == nominated_before
-            self.nominate(info, self.nominated_node(info) if same else info.nominated_node)
-            self.queue.add(info)
-            self.on_change(NOTHING)
+            self._sync_assumed_pod(info)
+        elif info.scheduler_name in self._scheduler_names:
+            self._sync_pending_pod(info, old_nominated_node)
 
-    def _see_placed(self, info: PodInfo) -> None:
-        assumed = self._assumed.pop(info.key, None) is not None
-        self.nominate(info, "")
-        self.queue.delete(info.key)
-        known = self.columns.pods.get(info.key)
-        if known is None or known.info != info:
-            self.columns.add_pod(info, info.node_name)
-            held = known.info.requests if known is not None else {}
-            if any(info.requests.get(name, 0) < amount for name, amount in held.items()):
-                self._happened(ClusterEvent.POD_REMOVED)  # a resize has freed capacity
-            self._happened(ClusterEvent.POD_PLACED)
-            return
-        self.columns.note_status(info)
-        if assumed:  # already counted, but only now confirmed
-            self._happened(ClusterEvent.POD_PLACED)
+    def _sync_pending_pod(self, pod: PodInfo, old_nominated_node: str) -> None:
+        """Queue the pod, and adopt a nomination from its status, such as that of an earlier leader."""
+        nominated_node = pod.nominated_node
+        if nominated_node == old_nominated_node:
+            # Only a change is news. This version may be older than a nomination that is being written.
+            nominated_node = self.nominated_node(pod)
+        self.set_nominated_node(pod, nominated_node)
+        self.queue.add(pod)
+        self.on_change(NOTHING)  # there is work for the loop, but no hope for other pods
 
-    def pod_deleted(self, pod: Object) -> None:
-        key = f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
+    def _sync_assumed_pod(self, pod: PodInfo) -> None:
+        """Keep a version from before the binding, which the next attempt needs if the binding fails."""
+        binding_is_running = self.queue.get(pod.key) is not None
+        if binding_is_running:  # after its success, the pod must not return to the queue
+            self.queue.add(pod)
+
+    def _sync_bound_pod(self, pod: PodInfo) -> None:
+        """Count the pod on its node. That ends its assumption, its nomination and its time in the queue."""
+        was_assumed = self._assumed_uids.pop(pod.key, None) is not None
+        self.set_nominated_node(pod, "")
+        self.queue.delete(pod.key)
+
+        placed = self.columns.pods.get(pod.key)
+        old = None if placed is None else placed.info
+        is_counted_correctly = old == pod  # the comparison ignores the status
+        if is_counted_correctly:
+            self.columns.note_status(pod)
+        else:
+            self.columns.add_pod(pod, pod.node_name)
+            if old is not None and _has_shrunk(old, pod):
+                self._announce(ClusterEvent.POD_REMOVED, "AssignedPodUpdatePodScaleDown")
+
+        # A new pod, or new labels, may satisfy the affinity of a refused pod.
+        if old is None or was_assumed:
+            self._announce(ClusterEvent.POD_PLACED, "AssignedPodAdd")
+        elif not is_counted_correctly:
+            self._announce(ClusterEvent.POD_PLACED, "AssignedPodUpdate")
+
+    def delete_pod(self, pod: Pod) -> None:
+        """Forget the pod, in whichever state it is."""
+        key = pod_key(pod)
+        had_room = key in self.columns.pods or key in self._assumed_uids or key in self._nominations
         self.queue.delete(key)
-        assumed = self._assumed.pop(key, None) is not None
-        if self._nominated.pop(key, None) is not None:
-            self._happened(ClusterEvent.POD_REMOVED)  # the capacity on its nominated node is free
-        placed = key in self.columns.pods
+        self._assumed_uids.pop(key, None)
+        self._nominations.pop(key, None)
         self.columns.remove_pod(key)  # also if its node has been deleted, since that may come back
-        if placed or assumed:
-            self._happened(ClusterEvent.POD_REMOVED)
+        if had_room:
+            self._announce_free_room()
 
-    # -- nodes and namespaces -------------------------------------------------------------------------------
+    # -- nodes -----------------------------------------------------------------------------------------------
 
-    def node_added(self, node: Object) -> None:
+    def add_node(self, node: Node) -> None:
+        """Give the node a row. Any refused pod may fit there."""
         self.columns.set_node(node)
-        self._happened(ClusterEvent.NODE_ADDED)
+        self._announce(ClusterEvent.NODE_ADDED, "NodeAdd")
 
-    def node_updated(self, old: Object, new: Object) -> None:
+    def update_node(self, old: Node, new: Node) -> None:
+        """Update the node's row, and wake only the pods that wait for what has changed."""
         self.columns.set_node(new)
-        self._happened(node_change(old, new))
+        for event in node_change(old, new):
+            self._announce(event, _CAUSE_OF_NODE_CHANGE[event])
 
-    def node_deleted(self, node: Object) -> None:
-        self.columns.remove_node(node["metadata"]["name"])
-        self._happened(ClusterEvent.POD_REMOVED)
+    def delete_node(self, node: Node) -> None:
+        """Free the node's row. Its pods no longer count, so they no longer repel others from its zone."""
+        self.columns.remove_node(objects.name(node))
+        self._announce(ClusterEvent.POD_REMOVED, "NodeDelete")
 
-    def namespace_seen(self, namespace: Object) -> None:
-        meta = namespace["metadata"]
-        self.columns.set_namespace_labels(meta["name"], meta.get("labels") or {})
-        self._happened(ClusterEvent.NAMESPACE_LABELS)
+    # -- namespaces: pod affinity can select them by their labels --------------------------------------------
 
-    def namespace_updated(self, old: Object, new: Object) -> None:
-        if old["metadata"].get("labels") != new["metadata"].get("labels"):
-            self.namespace_seen(new)
+    def add_namespace(self, namespace: Namespace) -> None:
+        self.columns.set_namespace_labels(objects.name(namespace), objects.labels(namespace))
+        self._announce(ClusterEvent.NAMESPACE_LABELS, "NamespaceAdd")
 
-    def namespace_deleted(self, namespace: Object) -> None:
-        self.columns.set_namespace_labels(namespace["metadata"]["name"], None)
+    def update_namespace(self, old: Namespace, new: Namespace) -> None:
+        if objects.labels(old) != objects.labels(new):
+            self.columns.set_namespace_labels(objects.name(new), objects.labels(new))
+            self._announce(ClusterEvent.NAMESPACE_LABELS, "NamespaceUpdate")
 
-    # -- other objects for plugins ---------------------------------------------------------------------------
+    def delete_namespace(self, namespace: Namespace) -> None:
+        self.columns.set_namespace_labels(objects.name(namespace), None)
 
-    def budget_seen(self, budget: Object) -> None:
-        meta = budget["metadata"]
-        self.columns.budgets[f"{meta['namespace']}/{meta['name']}"] = compile_budget(budget)
+    # -- disruption budgets: they only rank the victims of a preemption, and so wake nobody ------------------
 
-    def budget_deleted(self, budget: Object) -> None:
-        meta = budget["metadata"]
-        self.columns.budgets.pop(f"{meta['namespace']}/{meta['name']}", None)
+    def set_budget(self, budget: Object) -> None:
+        self.columns.budgets[objects.key(budget)] = compile_budget(budget)
 
-    def claim_seen(self, claim: Object) -> None:
-        self.columns.volumes.claims[o.key(claim)] = claim
-        self._happened(ClusterEvent.VOLUMES)
+    def delete_budget(self, budget: Object) -> None:
+        self.columns.budgets.pop(objects.key(budget), None)
 
-    def claim_deleted(self, claim: Object) -> None:
-        self.columns.volumes.claims.pop(o.key(claim), None)
-        self._happened(ClusterEvent.VOLUMES)
+    # -- storage, for the volume plugins ---------------------------------------------------------------------
+    # A change is announced if it can let a pod fit, or end the wait of a binding cycle.
 
-    def volume_seen(self, volume: Object) -> None:
+    def _store_and_announce(self, kind: str, stored: dict[str, Object], obj: Object) -> None:
+        """Keep an object that the volume plugins read as it is."""
+        key = objects.key(obj)
+        cause = _cause_of_write(kind, key, stored)
+        stored[key] = obj
+        self._announce(ClusterEvent.VOLUMES, cause)
+
+    def set_claim(self, claim: Object) -> None:
+        self._store_and_announce("PersistentVolumeClaim", self.columns.volumes.claims, claim)
+
+    def delete_claim(self, claim: Object) -> None:
+        self.columns.volumes.claims.pop(objects.key(claim), None)
+        self._announce(ClusterEvent.VOLUMES, "PersistentVolumeClaimDelete")
+
+    def set_volume(self, volume: Object) -> None:
+        cause = _cause_of_write("PersistentVolume", objects.name(volume), self.columns.volumes.volumes)
         self.columns.volumes.set_volume(volume)
-        self._happened(ClusterEvent.VOLUMES)
+        self._announce(ClusterEvent.VOLUMES, cause)
 
-    def volume_deleted(self, volume: Object) -> None:
+    def delete_volume(self, volume: Object) -> None:
         self.columns.volumes.remove_volume(volume)
-        self._happened(ClusterEvent.VOLUMES)
+        self._announce(ClusterEvent.VOLUMES, "PersistentVolumeDelete")
 
-    def class_seen(self, storage_class: Object) -> None:
-        self.columns.volumes.classes[storage_class["metadata"]["name"]] = storage_class
-        self._happened(ClusterEvent.VOLUMES)
+    def set_storage_class(self, storage_class: Object) -> None:
+        self._store_and_announce("storage.k8s.io/StorageClass", self.columns.volumes.classes, storage_class)
 
-    def class_deleted(self, storage_class: Object) -> None:
-        self.columns.volumes.classes.pop(storage_class["metadata"]["name"], None)
+    def delete_storage_class(self, storage_class: Object) -> None:
+        self.columns.volumes.classes.pop(objects.name(storage_class), None)
 
-    def csi_node_seen(self, csi_node: Object) -> None:
-        self.columns.volumes.csi_nodes[csi_node["metadata"]["name"]] = csi_node
-        self._happened(ClusterEvent.VOLUMES)
+    def set_csi_node(self, csi_node: Object) -> None:
+        self._store_and_announce("storage.k8s.io/CSINode", self.columns.volumes.csi_nodes, csi_node)
 
-    def csi_node_deleted(self, csi_node: Object) -> None:
-        self.columns.volumes.csi_nodes.pop(csi_node["metadata"]["name"], None)
-        self._happened(ClusterEvent.VOLUMES)
+    def delete_csi_node(self, csi_node: Object) -> None:
+        self.columns.volumes.csi_nodes.pop(objects.name(csi_node), None)
+        self._announce(ClusterEvent.VOLUMES, "storage.k8s.io/CSINodeDelete")
 
-    def csi_driver_seen(self, driver: Object) -> None:
-        self.columns.volumes.csi_drivers[driver["metadata"]["name"]] = driver
-        self._happened(ClusterEvent.VOLUMES)
+    def set_csi_driver(self, driver: Object) -> None:
+        self._store_and_announce("storage.k8s.io/CSIDriver", self.columns.volumes.csi_drivers, driver)
 
-    def csi_driver_deleted(self, driver: Object) -> None:
-        self.columns.volumes.csi_drivers.pop(driver["metadata"]["name"], None)
-        self._happened(ClusterEvent.VOLUMES)
+    def delete_csi_driver(self, driver: Object) -> None:
+        self.columns.volumes.csi_drivers.pop(objects.name(driver), None)
+        self._announce(ClusterEvent.VOLUMES, "storage.k8s.io/CSIDriverDelete")
 
-    def capacity_seen(self, capacity: Object) -> None:
-        self.columns.volumes.capacities[o.key(capacity)] = compile_capacity(capacity)
-        self._happened(ClusterEvent.VOLUMES)
+    def set_capacity(self, capacity: Object) -> None:
+        key = objects.key(capacity)
+        cause = _cause_of_write("storage.k8s.io/CSIStorageCapacity", key, self.columns.volumes.capacities)
+        self.columns.volumes.capacities[key] = compile_capacity(capacity)
+        self._announce(ClusterEvent.VOLUMES, cause)
 
-    def capacity_deleted(self, capacity: Object) -> None:
-        self.columns.volumes.capacities.pop(o.key(capacity), None)
+    def delete_capacity(self, capacity: Object) -> None:
+        self.columns.volumes.capacities.pop(objects.key(capacity), None)
 
-    def attachment_seen(self, attachment: Object) -> None:
-        self.columns.volumes.attachments[attachment["metadata"]["name"]] = attachment
+    def set_attachment(self, attachment: Object) -> None:
+        self.columns.volumes.attachments[objects.name(attachment)] = attachment
 
-    def attachment_deleted(self, attachment: Object) -> None:
-        self.columns.volumes.attachments.pop(attachment["metadata"]["name"], None)
-        self._happened(ClusterEvent.VOLUMES)
-
-    def _happened(self, event: ClusterEvent) -> None:
-        if event:
-            self.queue.on_event(event)
-            self.on_change(event)
+    def delete_attachment(self, attachment: Object) -> None:
+        self.columns.volumes.attachments.pop(objects.name(attachment), None)
+        self._announce(ClusterEvent.VOLUMES, "storage.k8s.io/VolumeAttachmentDelete")

@@ -21,17 +21,22 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from apimachinery import nodefeatures
-from apimachinery.objects import Object
+from apimachinery import api, nodefeatures
+from apimachinery.api import ContainerImage, Node
 from scheduler.budgets import Budget
+from scheduler.constraints import PodTerm
 from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask
-from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, HostPort, PodInfo, PodTerm, amount
+from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, HostPort, PodInfo, parse_amount
 from scheduler.topologycounts import MAX_KNOWN, Eligible, TermTable, TopologyCounter
 from scheduler.volumes import Volumes
 from scheduler.workloads import Workloads
 
 Ints = NDArray[np.int64]
 Rows = NDArray[np.intp] | slice
+
+# The two arrays of `Columns.scoring`: the sums of `PodInfo.scoring_cpu` and `scoring_memory`.
+SCORING_CPU = 0
+SCORING_MEMORY = 1
 
 _FIRST_ROWS = 16
 _FIRST_RESOURCES = (CPU, MEMORY, EPHEMERAL, PODS)
@@ -90,7 +95,7 @@ class Images:
         self._of: dict[int, dict[str, int]] = {}
         self._weights: dict[str, tuple[int, int, int, NDArray[np.float64]]] = {}
 
-    def set(self, row: int, images: Iterable[Object]) -> None:
+    def set(self, row: int, images: Iterable[ContainerImage]) -> None:
         held = {name: int(each.get("sizeBytes", 0)) for each in images for name in each.get("names") or ()}
         if held == self._of.get(row, {}):
             return
@@ -179,7 +184,7 @@ class Columns:
         out[[self.row_of[name] for name in names if name in self.row_of]] = True
         return out
 
-    def set_node(self, node: Object) -> None:
+    def set_node(self, node: Node) -> None:
         """Add a node or update its row."""
         name = node["metadata"]["name"]
         row = self.row_of.get(name)
@@ -236,7 +241,7 @@ class Columns:
         self.allocatable[:, row] = 0
         for resource, text in allocatable.items():
             index = self.resource_row(resource)  # must come first: it may replace the array
-            self.allocatable[index, row] = amount(resource, str(text))
+            self.allocatable[index, row] = parse_amount(resource, str(text))
 
     def _set_labels(self, row: int, labels: Mapping[str, str]) -> bool:
         """True if anything changed."""
@@ -252,10 +257,10 @@ class Columns:
             column.ids[row] = index
         return changed
 
-    def _set_images(self, row: int, images: Iterable[Object]) -> None:
+    def _set_images(self, row: int, images: Iterable[ContainerImage]) -> None:
         self.images.set(row, images)
 
-    def _intern_taints(self, taints: Iterable[Object]) -> int:
+    def _intern_taints(self, taints: Iterable[api.Taint]) -> int:
         key = tuple(Taint(taint["key"], taint.get("value", ""), taint["effect"]) for taint in taints)
         found = self._taint_ids.get(key)
         if found is None:
@@ -340,8 +345,8 @@ class Columns:
             index = self.resource_row(resource)
             self.requested[index, row] += sign * value
         self.requested[self.resources[PODS], row] += sign
-        self.scoring[0, row] += sign * info.scoring_cpu
-        self.scoring[1, row] += sign * info.scoring_memory
+        self.scoring[SCORING_CPU, row] += sign * info.scoring_cpu
+        self.scoring[SCORING_MEMORY, row] += sign * info.scoring_memory
         if info.host_ports:
             self.ports.setdefault(row, Counter()).update(dict.fromkeys(info.host_ports, sign))
             self.ports[row] += Counter()  # drops what reached zero
@@ -371,7 +376,7 @@ class Columns:
 
     def selects(self, term: PodTerm, info: PodInfo) -> bool:
         """True if the term selects the pod."""
-        if term.living and info.terminating:
+        if term.skips_terminating and info.terminating:
             return False
         labels = self.namespace_labels.get(info.namespace, {})
         return term.covers(info.namespace, labels) and term.selector.matches(info.labels)

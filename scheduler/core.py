@@ -1,35 +1,54 @@
-"""The decision: filter all nodes, score the remaining ones, choose one. Pure except for the random generator.
+"""The decision: filter out the nodes that cannot take the pod, score the others, and choose the best.
 
-Ties are broken at random, as in kube-scheduler (`selectHost`), so that equal nodes share the load. `decide`
-is the fast variant: it uses the cached results for pods of this kind (`scheduler.resultcache`). `explain` and
-every refusal use the slow variant, which evaluates every plugin on every node and keeps the reasons. Both
-find the same nodes and the same totals.
+Each node is a row of `Columns`, and a plugin judges many rows in one call. So a set of nodes is a *mask*, an
+array with one boolean for each row. A node that passes all filters is *feasible*.
+
+There are two paths (ADR 008). `decide` wants only the winner, and reuses results for pods of one template
+(`resultcache`). `explain` runs every plugin on every node, and keeps the reasons. If no node is feasible,
+`decide` filters again in that way, because its message has to count the reasons.
+
+Invariants:
+
+* Both paths find the same feasible nodes, and rank them in the same order.
+* A decision leaves nodes and pods as they were. Its only source of chance is an argument.
+
+Upstream: `schedulePod`, `findNodesThatFitPod` and `prioritizeNodes` in schedule_one.go.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from typing import NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 from scheduler.columns import Columns, Rows
 from scheduler.framework import (
     Decision,
     Explanation,
     Failures,
-    Filter,
     FilterResult,
+    Lap,
     Nominated,
     Profile,
     Refusal,
     Rng,
-    Score,
     Scores,
+    untimed,
 )
 from scheduler.labelcolumn import Mask
 from scheduler.podinfo import PodInfo
 from scheduler.resultcache import UNFIT, ResultCache
+
+
+class RefusedNodes(NamedTuple):
+    """Nodes that one plugin has refused for the same reasons."""
+
+    rows: list[int]
+    plugin: str
+    reasons: tuple[str, ...]
+    unresolvable: bool  # evicting pods from them would not help
 
 
 def decide(
@@ -40,216 +59,275 @@ def decide(
     *,
     cache: ResultCache | None = None,
     nominated: Nominated = (),
+    lap: Lap = untimed,
 ) -> Decision:
     """Choose a node for the pod. `cache` keeps results between decisions; without it nothing is reused."""
-    refused = _pre_filter(profile, pod, nodes)
-    if refused is not None:
-        return refused
-    ranked = (cache or ResultCache()).of(profile, pod).refresh(profile, pod, nodes)
-    passing = ranked != UNFIT
-    for plugin in profile.wide_filters:
-        result = plugin.filter(pod, nodes, nodes.every)
-        if result is not None:
-            passing &= result.passes
-    _reserve_for_nominated(profile, pod, nodes, nominated, passing)
-    nominated_row = nodes.row_of.get(pod.nominated_node) if pod.nominated_node else None
-    if nominated_row is not None and passing[nominated_row]:
-        return Decision(nodes.names[nominated_row], 1, nodes.node_count, Failures())
-    feasible = int(np.count_nonzero(passing))
-    if not feasible:
-        return _refuse(profile, pod, nodes, nominated)
-    rows: Rows = nodes.every if feasible == nodes.top else np.flatnonzero(passing)
-    totals = ranked[rows]
-    if feasible > 1:
-        for _, scores, weight in _rated(profile, pod, nodes, rows, profile.wide_scores):
-            if isinstance(scores, np.ndarray):  # a plain number is the same for all rows: no effect
-                totals = totals + weight * scores
-    return Decision(nodes.names[_choose(rows, totals, rng)], feasible, nodes.node_count, Failures())
+    refusal = _refusal_of_all_nodes(profile, pod, nodes)
+    lap("PreFilter")
+    if refusal is not None:
+        return _decision_of_pre_filter(refusal, nodes)
+
+    cache = cache or ResultCache()
+    local_totals = cache.of(profile, pod).refresh(profile, pod, nodes, lap)
+    feasible = _find_feasible_nodes(profile, pod, nodes, nominated, local_totals)
+    feasible_count = int(np.count_nonzero(feasible))
+    if feasible_count == 0:
+        _, refusals = _filter_with_reasons(profile, pod, nodes, nominated)
+        lap("Filter")
+        return Decision(None, 0, nodes.node_count, _summarize_refusals(refusals))
+    lap("Filter")
+    if _nominated_node_is_feasible(pod, nodes, feasible):
+        return Decision(pod.nominated_node, 1, nodes.node_count, Failures())
+
+    # If all rows are feasible, a slice saves a copy of each column that a plugin reads.
+    rows: Rows = nodes.every if feasible_count == nodes.top else np.flatnonzero(feasible)
+    totals = local_totals[rows]
+    if feasible_count > 1:
+        totals = _add_cross_node_scores(profile, pod, nodes, rows, totals, lap)
+    best_row = _select_best_row(rows, totals, rng)
+    return Decision(nodes.names[best_row], feasible_count, nodes.node_count, Failures())
 
 
-def _rated(
-    profile: Profile, pod: PodInfo, nodes: Columns, rows: Rows, scores: tuple[tuple[Score, int], ...]
-) -> Iterator[tuple[str, Scores | float, int]]:
-    idle = {plugin.name for plugin in profile.pre_scores if not plugin.pre_score(pod, nodes)}
-    for plugin, weight in scores:
-        rated = None if plugin.name in idle else plugin.score(pod, nodes, rows)
-        if rated is not None:
-            yield plugin.name, rated, weight
+def _refusal_of_all_nodes(profile: Profile, pod: PodInfo, nodes: Columns) -> Refusal | None:
+    """Run the PreFilter plugins. Returns the first refusal that leaves no node, as for a missing claim.
 
-
-def _choose(rows: Rows, totals: Scores, rng: Rng) -> int:
-    best = np.flatnonzero(totals == totals.max())
-    chosen = int(best[rng.randrange(best.size) if best.size > 1 else 0])
-    return chosen if isinstance(rows, slice) else int(rows[chosen])
-
-
-def _pre_filter(profile: Profile, pod: PodInfo, nodes: Columns) -> Decision | None:
+    One that leaves some nodes can be ignored here, because the same plugin's filter refuses the others too.
+    """
     for plugin in profile.pre_filters:
         refusal = plugin.pre_filter(pod, nodes)
-        if refusal is not None and not refusal.but:
-            curable = [] if refusal.final else nodes.live_rows().tolist()
-            failures = Failures({}, {refusal.plugin}, curable, refusal.reason)
-            return Decision(None, 0, nodes.node_count, failures)
+        if refusal is not None and not refusal.except_nodes:
+            return refusal
     return None
 
 
-# -- nominated pods ------------------------------------------------------------------------------------------
+def _decision_of_pre_filter(refusal: Refusal, nodes: Columns) -> Decision:
+    """The decision for a pod that was refused before any node was looked at."""
+    failures = Failures(rejected_by={refusal.plugin}, refusal=refusal.reason)
+    if not refusal.final:
+        failures.curable = nodes.live_rows().tolist()
+    return Decision(None, 0, nodes.node_count, failures)
 
 
-def _nominated(pod: PodInfo, nodes: Columns, nominated: Nominated) -> Mapping[int, list[PodInfo]]:
-    """For each row the nominated pods that are at least as important as this one."""
-    out: dict[int, list[PodInfo]] = defaultdict(list)
-    for other, node in nominated:
-        row = nodes.row_of.get(node)
-        if row is None or other.priority < pod.priority or other.key == pod.key:
+def _find_feasible_nodes(
+    profile: Profile, pod: PodInfo, nodes: Columns, nominated: Nominated, local_totals: Scores
+) -> Mask:
+    """Begin with the cached results of the local filters, and apply the checks that cannot be cached."""
+    feasible: Mask = local_totals != UNFIT
+    for plugin in profile.cross_node_filters:
+        result = plugin.filter(pod, nodes, nodes.every)
+        if result is not None:
+            feasible &= result.passes
+    if nominated:
+        for refused in _refuse_promised_nodes(profile, pod, nodes, nominated, feasible):
+            feasible[refused.rows] = False
+    return feasible
+
+
+def _add_cross_node_scores(
+    profile: Profile, pod: PodInfo, nodes: Columns, rows: Rows, totals: Scores, lap: Lap
+) -> Scores:
+    """`totals` plus the weighted scores that depend on other nodes, and so cannot be cached."""
+    skipped = profile.scores_to_skip(pod, nodes)
+    lap("PreScore")
+    for plugin, weight in profile.cross_node_scores:
+        if plugin.name in skipped:
             continue
-        if other.key not in nodes.pods:
-            out[row].append(other)
-    return out
+        scores = plugin.score(pod, nodes, rows)
+        if isinstance(scores, np.ndarray):  # one number for all rows would not change their order
+            totals = totals + weight * scores  # not `+=`: the first array may belong to the cache
+    lap("Score")
+    return totals
 
 
-def _reserve_for_nominated(
-    profile: Profile, pod: PodInfo, nodes: Columns, nominated: Nominated, passing: Mask
-) -> dict[int, tuple[Filter, FilterResult]]:
-    """Exclude rows where the pod would take the capacity of nominated pods.
+def _select_best_row(rows: Rows, totals: Scores, rng: Rng) -> int:
+    """The row with the highest total. Chance breaks a tie, so that equal nodes share the load."""
+    highest = totals[totals.argmax()]  # numpy's `max` is slower
+    is_best = totals == highest
+    (best_positions,) = is_best.nonzero()
+    choice = rng.randrange(best_positions.size) if best_positions.size > 1 else 0
+    position = int(best_positions[choice])
+    if isinstance(rows, slice):
+        return position  # the slice has all rows
+    return int(rows[position])
 
-    Such a row must also pass the filters with its nominated pods placed on it. Returns the excluded
-    rows with their results.
+
+# -- nominated pods: they wait for the victims of their preemption to terminate ------------------------------
+
+
+def _nominated_node_is_feasible(pod: PodInfo, nodes: Columns, feasible: Mask) -> bool:
+    """True if the pod fits on its nominated node. It then goes there, or its victims were evicted in vain."""
+    row = nodes.row_of.get(pod.nominated_node)
+    return row is not None and bool(feasible[row])
+
+
+def _nominees_by_row(pod: PodInfo, nodes: Columns, nominated: Nominated) -> dict[int, list[PodInfo]]:
+    """The nominated pods for which `pod` has to leave room: those that are at least as important."""
+    nominees: dict[int, list[PodInfo]] = {}
+    for other, node_name in nominated:
+        if other.key == pod.key or other.priority < pod.priority:
+            continue
+        if other.key in nodes.pods:
+            continue  # it is counted on a node already
+        row = nodes.row_of.get(node_name)
+        if row is not None:
+            nominees.setdefault(row, []).append(other)
+    return nominees
+
+
+def _refuse_promised_nodes(
+    profile: Profile, pod: PodInfo, nodes: Columns, nominated: Nominated, feasible: Mask
+) -> list[RefusedNodes]:
+    """The feasible nodes on which the pod would not fit once their nominated pods have arrived.
+
+    So a node has to pass twice. The check without the nominees matters too: they may never arrive, so they
+    must not satisfy the pod's affinity. Upstream: `RunFilterPluginsWithNominatedPods`.
     """
-    broken: dict[int, tuple[Filter, FilterResult]] = {}
-    for row, coming in _nominated(pod, nodes, nominated).items():
-        if not passing[row]:
+    refusals = []
+    for row, nominees in _nominees_by_row(pod, nodes, nominated).items():
+        if not feasible[row]:
             continue
-        for other in coming:
-            nodes.add_pod(other, nodes.names[row])
-        failed = first_failure(profile, pod, nodes, row)
-        for other in coming:
-            nodes.remove_pod(other.key)
-        if failed is not None:
-            passing[row] = False
-            broken[row] = failed
-    return broken
+        refused = _filter_node_with_nominees(profile, pod, nodes, row, nominees)
+        if refused is not None:
+            refusals.append(refused)
+    return refusals
 
 
-def first_failure(
-    profile: Profile, pod: PodInfo, nodes: Columns, row: int
-) -> tuple[Filter, FilterResult] | None:
-    """The first filter that refuses this row, with its result; None when all accept it."""
-    rows = np.array([row], dtype=np.intp)
+def _filter_node_with_nominees(
+    profile: Profile, pod: PodInfo, nodes: Columns, row: int, nominees: list[PodInfo]
+) -> RefusedNodes | None:
+    """Filter one node as if the nominees ran there."""
+    for nominee in nominees:
+        nodes.add_pod(nominee, nodes.names[row])
+    try:
+        return _filter_node(profile, pod, nodes, row)
+    finally:
+        for nominee in nominees:
+            nodes.remove_pod(nominee.key)
+
+
+def _filter_node(profile: Profile, pod: PodInfo, nodes: Columns, row: int) -> RefusedNodes | None:
+    """The first refusal of one node by a filter. None if all accept it."""
+    only_this_row = np.array([row], dtype=np.intp)
     for plugin in profile.filters:
-        result = plugin.filter(pod, nodes, rows)
+        result = plugin.filter(pod, nodes, only_this_row)
         if result is not None and not result.passes[0]:
-            return plugin, result
+            return RefusedNodes([row], plugin.name, tuple(result.reasons(0)), result.is_final(0))
     return None
 
 
-def fits(
+def reasons_against_node(
     profile: Profile, pod: PodInfo, nodes: Columns, row: int, nominated: Nominated = ()
 ) -> tuple[str, ...]:
-    """The reasons of the first filter that refuses the row; () when the pod fits."""
-    failed = first_failure(profile, pod, nodes, row)
-    if failed is None:
-        failed = _reserve_for_nominated(profile, pod, nodes, nominated, _only(row, nodes)).get(row)
-    return () if failed is None else tuple(failed[1].reasons(0))
+    """Why the pod does not fit on one node; empty if it does. Preemption tries out victims with this."""
+    refused = _filter_node(profile, pod, nodes, row)
+    if refused is None:
+        nominees = _nominees_by_row(pod, nodes, nominated).get(row)
+        if nominees:
+            refused = _filter_node_with_nominees(profile, pod, nodes, row, nominees)
+    return () if refused is None else refused.reasons
 
 
-def _only(row: int, nodes: Columns) -> Mask:
-    mask = np.zeros(nodes.top, dtype=np.bool_)
-    mask[row] = True
-    return mask
+# -- the path that keeps the reasons -------------------------------------------------------------------------
 
 
-# -- the slow variant ----------------------------------------------------------------------------------------
+def explain(
+    profile: Profile, pod: PodInfo, nodes: Columns, rng: Rng, *, nominated: Nominated = ()
+) -> tuple[Decision, Explanation]:
+    """Decide without the cache, and record for every node why it was refused, or how it scored."""
+    explanation = Explanation({row: name for name, row in nodes.row_of.items()})
+    refusal = _refusal_of_all_nodes(profile, pod, nodes)
+    if refusal is not None:
+        explanation.record_refusal(list(explanation.node_names), refusal.plugin, (refusal.reason,))
+        return _decision_of_pre_filter(refusal, nodes), explanation
+
+    feasible, refusals = _filter_with_reasons(profile, pod, nodes, nominated)
+    for refused in refusals:
+        explanation.record_refusal(refused.rows, refused.plugin, refused.reasons)
+    failures = _summarize_refusals(refusals)
+    rows = np.flatnonzero(feasible)
+    if rows.size == 0:
+        return Decision(None, 0, nodes.node_count, failures), explanation
+
+    totals = _score_and_record(profile, pod, nodes, rows, explanation)
+    if _nominated_node_is_feasible(pod, nodes, feasible):
+        node_name = pod.nominated_node
+    else:
+        node_name = nodes.names[_select_best_row(rows, totals, rng)]
+    return Decision(node_name, int(rows.size), nodes.node_count, failures), explanation
 
 
-def _filter_all(
-    profile: Profile, pod: PodInfo, nodes: Columns, nominated: Nominated, explanation: Explanation | None
-) -> tuple[Mask, Failures]:
-    """Evaluate every filter on every node. Each node is counted for the first filter that refuses it."""
-    passing, failures = nodes.live[nodes.every].copy(), Failures()
-    counts: Counter[str] = Counter()
-    for name, result in _results(profile, pod, nodes):
-        fallen = np.flatnonzero(passing & ~result.passes)
-        for group in _alike(result, fallen):
-            first = int(group[0])
-            reasons = tuple(result.reasons(first))
-            counts.update(dict.fromkeys(reasons, group.size))
-            failures.rejected_by.add(name)
-            if explanation is not None:
-                explanation.failed_by.update(dict.fromkeys(group.tolist(), name))
-                explanation.reasons.update(dict.fromkeys(group.tolist(), reasons))
-            if not result.is_final(first):
-                failures.curable += group.tolist()
-        passing &= result.passes
-    for row, (plugin, result) in _reserve_for_nominated(profile, pod, nodes, nominated, passing).items():
-        reasons = tuple(result.reasons(0))
-        counts.update(reasons)
-        failures.rejected_by.add(plugin.name)
-        if not result.is_final(0):
-            failures.curable.append(row)
-        if explanation is not None:
-            explanation.failed_by[row], explanation.reasons[row] = plugin.name, reasons
-    failures.counts = dict(counts)
-    failures.curable.sort()
-    return passing, failures
+def _filter_with_reasons(
+    profile: Profile, pod: PodInfo, nodes: Columns, nominated: Nominated
+) -> tuple[Mask, list[RefusedNodes]]:
+    """The feasible nodes, and the reasons against all others.
 
-
-def _results(profile: Profile, pod: PodInfo, nodes: Columns) -> Iterator[tuple[str, FilterResult]]:
-    """The results for all rows by plugin. First come the PreFilters that have left only some nodes.
-
-    The fast variant can skip those, because the same plugin's filter refuses the other nodes too.
+    A node counts only for the first plugin that refuses it. Upstream stops there, and users know its counts.
     """
-    for early in profile.pre_filters:
-        refusal = early.pre_filter(pod, nodes)
+    feasible = nodes.live[nodes.every].copy()
+    refusals = []
+    for plugin_name, result in _run_all_filters(profile, pod, nodes):
+        newly_refused = np.flatnonzero(feasible & ~result.passes)
+        for rows in _group_by_reasons(result, newly_refused):
+            # To ask for a reason is a Python call, so one node speaks for its group.
+            reasons = tuple(result.reasons(rows[0]))
+            refusals.append(RefusedNodes(rows, plugin_name, reasons, result.is_final(rows[0])))
+        feasible &= result.passes
+    for refused in _refuse_promised_nodes(profile, pod, nodes, nominated, feasible):
+        refusals.append(refused)
+        feasible[refused.rows] = False
+    return feasible, refusals
+
+
+def _run_all_filters(profile: Profile, pod: PodInfo, nodes: Columns) -> Iterator[tuple[str, FilterResult]]:
+    """Each plugin's name and its result for all rows. PreFilters that leave only some nodes come first."""
+    for pre_filter in profile.pre_filters:
+        refusal = pre_filter.pre_filter(pod, nodes)
         if refusal is not None:
-            yield early.name, _narrowed(refusal, nodes)
+            yield pre_filter.name, refusal.as_filter_result(nodes)
     for plugin in profile.filters:
         result = plugin.filter(pod, nodes, nodes.every)
         if result is not None:
             yield plugin.name, result
 
 
-def _narrowed(refusal: Refusal, nodes: Columns) -> FilterResult:
-    return FilterResult(nodes.named(refusal.but), lambda _: (refusal.reason,), refusal.final)
-
-
-def _alike(result: FilterResult, fallen: np.ndarray) -> list[np.ndarray]:
-    """The refused rows in groups with the same reasons."""
-    if not fallen.size:
+def _group_by_reasons(result: FilterResult, refused_rows: NDArray[np.intp]) -> list[list[int]]:
+    """Split the refused rows into groups that have failed in the same way."""
+    if refused_rows.size == 0:
         return []
     if result.kinds is None:
-        return [fallen]
-    kinds = result.kinds(fallen)
-    return [fallen[kinds == kind] for kind in np.unique(kinds)]
+        return [refused_rows.tolist()]
+    kinds = result.kinds(refused_rows)
+    return [refused_rows[kinds == kind].tolist() for kind in np.unique(kinds)]
 
 
-def _refuse(profile: Profile, pod: PodInfo, nodes: Columns, nominated: Nominated) -> Decision:
-    _, failures = _filter_all(profile, pod, nodes, nominated, None)
-    return Decision(None, 0, nodes.node_count, failures)
+def _summarize_refusals(refusals: list[RefusedNodes]) -> Failures:
+    """Reduce the refusals to what the message, the queue and preemption need."""
+    failures = Failures()
+    for refused in refusals:
+        for reason in dict.fromkeys(refused.reasons):  # a repeated reason counts once
+            failures.counts[reason] = failures.counts.get(reason, 0) + len(refused.rows)
+        failures.rejected_by.add(refused.plugin)
+        if not refused.unresolvable:
+            failures.curable += refused.rows
+    failures.curable.sort()
+    return failures
 
 
-def explain(
-    profile: Profile, pod: PodInfo, nodes: Columns, rng: Rng, *, nominated: Nominated = ()
-) -> tuple[Decision, Explanation]:
-    """Decide, and explain the result for every node."""
-    explanation = Explanation({row: name for name, row in nodes.row_of.items()})
-    refused = _pre_filter(profile, pod, nodes)
-    if refused is not None:
-        reason = (refused.failures.refusal,)
-        by = next(iter(refused.failures.rejected_by))
-        explanation.reasons = dict.fromkeys(explanation.node_names, reason)
-        explanation.failed_by = dict.fromkeys(explanation.node_names, by)
-        return refused, explanation
-    passing, failures = _filter_all(profile, pod, nodes, nominated, explanation)
-    rows = np.flatnonzero(passing)
-    if not rows.size:
-        return Decision(None, 0, nodes.node_count, failures), explanation
+def _score_and_record(
+    profile: Profile, pod: PodInfo, nodes: Columns, rows: NDArray[np.intp], explanation: Explanation
+) -> Scores:
+    """The totals of all Score plugins for `rows`. The explanation gets them, and each plugin's share."""
+    row_numbers = rows.tolist()
     totals = np.zeros(rows.size)
-    for name, scores, weight in _rated(profile, pod, nodes, rows, profile.scores):
-        weighted = np.broadcast_to(weight * np.asarray(scores), rows.shape)
+    skipped = profile.scores_to_skip(pod, nodes)
+    for plugin, weight in profile.scores:
+        if plugin.name in skipped:
+            continue
+        scores = plugin.score(pod, nodes, rows)
+        if scores is None:
+            continue
+        weighted = np.full(rows.size, weight * scores)  # a plugin may give one number for all rows
         totals += weighted
-        explanation.scores[name] = dict(zip(rows.tolist(), weighted.tolist(), strict=True))
-    explanation.totals = dict(zip(rows.tolist(), totals.tolist(), strict=True))
-    nominated_row = nodes.row_of.get(pod.nominated_node, -1)
-    row = nominated_row if nominated_row >= 0 and passing[nominated_row] else _choose(rows, totals, rng)
-    return Decision(nodes.names[row], int(rows.size), nodes.node_count, failures), explanation
+        explanation.scores[plugin.name] = dict(zip(row_numbers, weighted.tolist(), strict=True))
+    explanation.totals = dict(zip(row_numbers, totals.tolist(), strict=True))
+    return totals

@@ -1,9 +1,23 @@
-"""The scheduling framework: the plugin interfaces, and the types for results and scores.
+"""The scheduling framework (KEP-624): all rules are plugins, which the scheduler asks at fixed points.
 
-The extension points are those of the Kubernetes scheduling framework (KEP-624). Here one call of a filter
-checks many nodes, and one call of a score rates all feasible nodes. The deciding points (PreEnqueue to Score,
-and PostFilter, which returns a plan) are pure: plugins keep only their configuration and decide from the pod
-and the columns. The loop calls the acting points (Reserve to PostBind).
+    in the queue       PreEnqueue, QueueSort                         `queue`
+    in the decision    PreFilter, Filter, PreScore, Score            `core`
+    if no node fits    PostFilter                                    `loop`
+    in the binding     Reserve, Permit, PreBind, Bind, PostBind      `binding`
+
+Each such *extension point* is a protocol below. A plugin inherits from none: it only has the methods.
+
+Upstream calls a plugin once for each node, which would be too slow in Python. Here a plugin gets all nodes as
+`Columns`, and the `rows` that it should judge. It returns a numpy array with one value for each of those.
+
+Invariants:
+
+* Up to PostFilter, plugins are pure. They keep only their configuration, and leave the columns as they were.
+  So they can be asked again, for an explanation or to try out a preemption.
+* A *local* result depends only on one node, the pods on it, and the signature of the pod (`podinfo`). It is
+  cached until that node changes. All other results are *cross-node*, and are computed for each pod.
+
+Upstream: k8s.io/kube-scheduler/framework/interface.go.
 """
 
 from __future__ import annotations
@@ -11,6 +25,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Flag, auto
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
@@ -34,15 +49,24 @@ class ClusterEvent(Flag):
     NODE_LABELS = auto()
     NODE_TAINTS = auto()
     NODE_FEATURES = auto()
-    POD_REMOVED = auto()
-    POD_PLACED = auto()
+    POD_REMOVED = auto()  # room was freed, also by a resize or a failed binding
+    POD_PLACED = auto()  # a pod was bound, or a bound one has changed
     NAMESPACE_LABELS = auto()
-    VOLUMES = auto()
+    VOLUMES = auto()  # any object of storage
     NODE_CHANGED = NODE_ADDED | NODE_ALLOCATABLE | NODE_LABELS | NODE_TAINTS
 
 
 NOTHING = ClusterEvent(0)
-Nominated = Sequence[tuple[PodInfo, str]]  # pods with their nominated nodes
+ANY_EVENT = ~NOTHING
+Nominated = Sequence[
+    tuple[PodInfo, str]
+]  # pods that wait for the room that they have preempted, and its node
+# The decision has no clock. It calls this with the extension point that it has just spent time on.
+Lap = Callable[[str], None]
+
+
+def untimed(point: str) -> None:
+    """The `Lap` of a caller that keeps no metrics."""
 
 
 class Rng(Protocol):
@@ -53,30 +77,39 @@ class Rng(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class FilterResult:
-    """A filter's result for the given rows, in their order.
+    """A filter's result. A *position* counts within the rows that the filter was given.
 
-    `passes` marks accepted rows, `reasons` explains a refused one. `final` marks failures that removing pods
-    cannot cure (UnschedulableAndUnresolvable), for all rows or row by row. `kinds` groups rows that fail for
-    the same reasons; None means that all do.
+    All but `passes` is needed only if a refusal has to be explained. So these parts are functions.
     """
 
     passes: Mask
-    reasons: Callable[[int], Sequence[str]]
+    reasons: Callable[[int], Sequence[str]]  # for a refused position; they appear in the pod's events
+    # True if evicting pods would not help, for all positions or for one (UnschedulableAndUnresolvable).
     final: bool | Callable[[int], bool] = False
+    # A number for each refused position. `reasons` and `final` are asked once for each number. Without
+    # this function they are asked once in all, so a filter with several reasons needs it.
     kinds: Callable[[NDArray[np.intp]], NDArray[np.int64]] | None = None
 
     def is_final(self, position: int) -> bool:
-        return self.final if isinstance(self.final, bool) else self.final(position)
+        """True if preemption should skip the node at this position."""
+        if isinstance(self.final, bool):
+            return self.final
+        return self.final(position)
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A PreFilter's refusal of all nodes at once, or of all nodes except those in `but`."""
+    """A PreFilter's refusal of all nodes at once."""
 
     plugin: str
     reason: str
-    final: bool = True
-    but: frozenset[str] = frozenset()
+    final: bool = True  # evicting pods would not help
+    # These stay candidates (PreFilterResult.NodeNames). The plugin's filter must refuse the others too.
+    except_nodes: frozenset[str] = frozenset()
+
+    def as_filter_result(self, nodes: Columns) -> FilterResult:
+        """The same as a result for all rows, so that its nodes are counted like those of a filter."""
+        return FilterResult(nodes.named(self.except_nodes), lambda position: (self.reason,), self.final)
 
 
 class Plugin(Protocol):
@@ -87,29 +120,38 @@ class Plugin(Protocol):
 
 
 class QueueSort(Plugin, Protocol):
+    """Orders the waiting pods. All profiles share one queue, and so one such plugin."""
+
     def sort_key(self, pod: PodInfo, added: float) -> tuple[float, ...]:
         """Smaller keys come first; `added` is the time in seconds when the pod was queued."""
 
 
 class PreEnqueue(Plugin, Protocol):
+    """Keeps a pod from being tried at all. It is asked again whenever the pod changes."""
+
     def pre_enqueue(self, pod: PodInfo) -> str | None:
         """The reason why the pod may not be queued yet; None when it may."""
 
 
 class Refuser(Plugin, Protocol):
-    """A plugin that can make a pod unschedulable; `events` may make it schedulable again."""
+    """A plugin that can make a pod unschedulable.
+
+    The pod is tried again after one of the plugin's `events`. If one is missing, it waits for five minutes.
+    """
 
     @property
     def events(self) -> ClusterEvent: ...
 
 
 class PreFilter(Refuser, Protocol):
+    """Checks what is the same for all nodes, such as whether the pod's claims exist."""
+
     def pre_filter(self, pod: PodInfo, nodes: Columns) -> Refusal | None:
         """Refuse the pod before any node is checked."""
 
 
 class Filter(Refuser, Protocol):
-    """A hard constraint. `local_filter`: the result on a row depends only on that row and the pod."""
+    """A hard constraint: one refusal rules a node out. With `local_filter`, its results are cached."""
 
     @property
     def local_filter(self) -> bool: ...
@@ -119,12 +161,17 @@ class Filter(Refuser, Protocol):
 
 
 class PreScore(Plugin, Protocol):
+    """Saves the work of scoring for a pod that has no such preference."""
+
     def pre_score(self, pod: PodInfo, nodes: Columns) -> bool:
         """True if this plugin has anything to rate; False skips `score`."""
 
 
 class Score(Plugin, Protocol):
-    """A preference. `local_score`: the score of a row depends only on that row and the pod."""
+    """A preference: the node with the highest weighted sum wins. With `local_score`, results are cached.
+
+    A score that is scaled by the best node's (upstream's NormalizeScore) is not local.
+    """
 
     @property
     def local_score(self) -> bool: ...
@@ -135,16 +182,18 @@ class Score(Plugin, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result of a PostFilter: a message, and perhaps a plan."""
+    """The result of a PostFilter: a plan that the loop carries out, or the reason why it has none."""
 
     message: str
-    node: str = ""
-    victims: tuple[PodInfo, ...] = ()
+    node: str = ""  # the pod is nominated for it; "" if there is no plan
+    victims: tuple[PodInfo, ...] = ()  # the pods to evict from it
     lowered: tuple[PodInfo, ...] = ()  # less important pods that lose this nominated node
-    waits: bool = False  # the pod did not look for victims, so it keeps the node that it has
+    waits: bool = False  # the pod did not look for victims, so it keeps its nominated node
 
 
 class PostFilter(Plugin, Protocol):
+    """Makes room for a later attempt. Preemption is such a plugin."""
+
     def post_filter(
         self,
         profile: Profile,
@@ -158,7 +207,7 @@ class PostFilter(Plugin, Protocol):
 
 
 class Handle(Protocol):
-    """The parts of the scheduler that acting plugins may use."""
+    """What PreBind and Bind plugins may use. They are the only ones that can wait, and reach the API."""
 
     @property
     def columns(self) -> Columns: ...
@@ -166,9 +215,11 @@ class Handle(Protocol):
     async def bind_pod(self, pod: PodInfo, node: str) -> None:
         """Create the pod's binding."""
 
-    async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Object: ...
+    async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Object:
+        """Read the newest version of an object. `gvr` is a constant of `kubeclient.resources`."""
 
-    async def update(self, gvr: Any, obj: Object) -> Object: ...
+    async def update(self, gvr: Any, obj: Object) -> Object:
+        """Replace an object."""
 
     async def changed(self, pod: PodInfo, ready: Callable[[], bool], seconds: float) -> None:
         """Wait until `ready()` is true, without holding up other pods. Raises TimeoutError.
@@ -182,6 +233,8 @@ class PluginError(Exception):
 
 
 class Reserve(Plugin, Protocol):
+    """Keeps later decisions from giving away what this pod will need, while its binding runs."""
+
     def reserve(self, pod: PodInfo, node: str, nodes: Columns) -> str | None:
         """Reserve other resources that the pod needs, such as volumes. A text is a refusal."""
 
@@ -198,22 +251,32 @@ class Permission:
 
 
 class Permit(Plugin, Protocol):
-    def permit(self, pod: PodInfo, node: str) -> Permission: ...
+    """Has the last word before the binding. A pod keeps its room on the node while it waits here."""
+
+    def permit(self, pod: PodInfo, node: str) -> Permission:
+        """Allow the binding, refuse it, or ask for a wait (`binding.WaitingPods`)."""
 
 
 class PreBind(Plugin, Protocol):
-    """It may also have `pre_bind_pre_flight(pod, nodes)`, which returns True if `pre_bind` has work to do."""
+    """Does slow work that must succeed before the pod is tied to its node, such as providing a volume.
+
+    It may also have `pre_bind_pre_flight(pod, nodes)`, which returns True if `pre_bind` has work to do.
+    """
 
     async def pre_bind(self, handle: Handle, pod: PodInfo, node: str) -> None:
         """Prepare the binding. Raises PluginError or the client's errors."""
 
 
 class Bind(Plugin, Protocol):
+    """Writes the decision to the API. That cannot be undone."""
+
     async def bind(self, handle: Handle, pod: PodInfo, node: str) -> bool:
         """Bind the pod; False leaves it to the next plugin."""
 
 
 class PostBind(Plugin, Protocol):
+    """Cleans up after a success. It can no longer change the result."""
+
     def post_bind(self, pod: PodInfo, node: str) -> None:
         """Called after the pod is bound."""
 
@@ -237,12 +300,12 @@ POINTS: Mapping[str, str] = {
 
 @dataclass(frozen=True, eq=False)
 class Profile:
-    """The plugins for one scheduler name, in order; scores have weights."""
+    """The plugins for the pods with one `spec.schedulerName`, in the order in which they run."""
 
     scheduler_name: str
     queue_sort: QueueSort
     filters: tuple[Filter, ...]
-    scores: tuple[tuple[Score, int], ...]
+    scores: tuple[tuple[Score, int], ...]  # each with its weight
     pre_enqueues: tuple[PreEnqueue, ...] = ()
     pre_filters: tuple[PreFilter, ...] = ()
     post_filters: tuple[PostFilter, ...] = ()
@@ -253,20 +316,32 @@ class Profile:
     binds: tuple[Bind, ...] = ()
     post_binds: tuple[PostBind, ...] = ()
 
-    def __post_init__(self) -> None:
-        split = object.__setattr__
-        split(self, "local_filters", tuple(each for each in self.filters if each.local_filter))
-        split(self, "wide_filters", tuple(each for each in self.filters if not each.local_filter))
-        split(self, "local_scores", tuple(each for each in self.scores if each[0].local_score))
-        split(self, "wide_scores", tuple(each for each in self.scores if not each[0].local_score))
+    @cached_property
+    def local_filters(self) -> tuple[Filter, ...]:
+        """The filters whose results are cached."""
+        return tuple(plugin for plugin in self.filters if plugin.local_filter)
 
-    local_filters: tuple[Filter, ...] = field(init=False)
-    wide_filters: tuple[Filter, ...] = field(init=False)
-    local_scores: tuple[tuple[Score, int], ...] = field(init=False)
-    wide_scores: tuple[tuple[Score, int], ...] = field(init=False)
+    @cached_property
+    def cross_node_filters(self) -> tuple[Filter, ...]:
+        """The filters that run on all nodes in each decision."""
+        return tuple(plugin for plugin in self.filters if not plugin.local_filter)
 
-    def gate(self, pod: PodInfo) -> str | None:
-        """The reason why the pod may not be queued yet; None when it may."""
+    @cached_property
+    def local_scores(self) -> tuple[tuple[Score, int], ...]:
+        """The scores whose results are cached."""
+        return tuple((plugin, weight) for plugin, weight in self.scores if plugin.local_score)
+
+    @cached_property
+    def cross_node_scores(self) -> tuple[tuple[Score, int], ...]:
+        """The scores that run on all feasible nodes in each decision."""
+        return tuple((plugin, weight) for plugin, weight in self.scores if not plugin.local_score)
+
+    def scores_to_skip(self, pod: PodInfo, nodes: Columns) -> set[str]:
+        """Run the PreScore plugins. Returns the names of those that have nothing to rate."""
+        return {plugin.name for plugin in self.pre_scores if not plugin.pre_score(pod, nodes)}
+
+    def reason_to_gate(self, pod: PodInfo) -> str | None:
+        """Run the PreEnqueue plugins. Returns the first reason why the pod may not be tried yet, or None."""
         for plugin in self.pre_enqueues:
             reason = plugin.pre_enqueue(pod)
             if reason is not None:
@@ -276,22 +351,27 @@ class Profile:
 
 @dataclass(slots=True)
 class Explanation:
-    """The reasons for a decision, for every node. It holds no reference to the columns."""
+    """The reasons for a decision, by row. It is a copy, so it stays true when the columns change."""
 
     node_names: dict[int, str]
-    failed_by: dict[int, str] = field(default_factory=dict)
+    failed_by: dict[int, str] = field(default_factory=dict)  # the first plugin that refused the node
     reasons: dict[int, tuple[str, ...]] = field(default_factory=dict)
-    scores: dict[str, dict[int, float]] = field(default_factory=dict)
+    scores: dict[str, dict[int, float]] = field(default_factory=dict)  # by plugin, with its weight
     totals: dict[int, float] = field(default_factory=dict)
+
+    def record_refusal(self, rows: list[int], plugin: str, reasons: tuple[str, ...]) -> None:
+        """Note that `plugin` has refused these nodes."""
+        self.failed_by.update(dict.fromkeys(rows, plugin))
+        self.reasons.update(dict.fromkeys(rows, reasons))
 
 
 @dataclass(slots=True)
 class Failures:
-    """The reasons for a refusal: counted reasons, refusing plugins, and rows where removing pods may help."""
+    """Why no node fits (upstream: `Diagnosis`)."""
 
-    counts: dict[str, int] = field(default_factory=dict)
-    rejected_by: set[str] = field(default_factory=set)
-    curable: list[int] = field(default_factory=list)
+    counts: dict[str, int] = field(default_factory=dict)  # for the message: the nodes with each reason
+    rejected_by: set[str] = field(default_factory=set)  # for the queue: these plugins' events wake the pod
+    curable: list[int] = field(default_factory=list)  # for preemption: the rows where evictions may help
     refusal: str = ""  # a PreFilter's reason, which applies to all nodes
 
 
@@ -300,8 +380,8 @@ class Decision:
     """The node for a pod, or the reasons why there is none."""
 
     node: str | None
-    feasible: int
-    total: int
+    feasible: int  # the number of nodes that the choice was made from
+    total: int  # the number of all nodes
     failures: Failures
 
     @property
@@ -318,10 +398,15 @@ class Decision:
 
 
 def fit_error(total: int, counts: Mapping[str, int], refusal: str = "") -> str:
-    """`0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.`"""
-    listed = refusal or ", ".join(sorted(f"{count} {reason}" for reason, count in counts.items()))
-    head = f"0/{total} nodes are available"
-    return f"{head}: {listed}." if listed else f"{head}:"
+    """A message like `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.`"""
+    headline = f"0/{total} nodes are available:"
+    if refusal:
+        return f"{headline} {refusal}."
+    if not counts:
+        return headline
+    # Sorted, so that the same refusal has the same text, and is not written to the pod again.
+    counted_reasons = sorted(f"{count} {reason}" for reason, count in counts.items())
+    return f"{headline} {', '.join(counted_reasons)}."
 
 
 if not TYPE_CHECKING:  # mypy would accept any name from a module with `__getattr__`

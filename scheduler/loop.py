@@ -1,45 +1,52 @@
-"""The scheduling cycle: take the next pod, decide, assume it on its node, and start its binding cycle.
+"""The scheduler's main loop: take the next pod from the queue, choose a node, and act on the result.
 
-There is one decision at a time, but many bindings run at once (bounded). The next decision sees the previous
-one, because a pod is assumed on its node before its binding is sent.
+    a node fits      assume the pod there, and bind it (`binding`)
+    no node fits     look for pods to preempt, park the pod, and tell its owner why
+    binding fails    forget the assumption, and put the pod back into the queue
+
+A decision takes far less time than a write to the API. So the scheduler does not wait for the write. It
+*assumes* the pod: it counts it on the node at once, and goes on while the binding runs.
+
+Invariants:
+
+* Nothing waits between a decision and its assumption. So each decision sees all earlier ones, and two pods
+  never get the same free capacity.
+* Every attempt takes its pod out of flight, also after an unexpected error.
+
+Upstream: schedule_one.go.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import time
 from collections.abc import Mapping
 from dataclasses import replace
 
-from componentbase import metrics
+from componentbase import tracing
+from componentbase.log import V2, V3
 from componentbase.tasks import Background
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.fence import Fence
 from kubeclient.rest import RestClient
-from scheduler.binding import Binder, Rejected, Waiting
+from scheduler import metrics
+from scheduler.binding import BindingCycle, BindingFailed, FailureCause, PluginHandle
 from scheduler.cluster import Cluster
 from scheduler.core import decide
 from scheduler.explain import Archive
-from scheduler.framework import NOTHING, ClusterEvent, Decision, Outcome, Profile, Refuser, Rng
+from scheduler.framework import ANY_EVENT, NOTHING, ClusterEvent, Decision, Outcome, Profile, Refuser, Rng
+from scheduler.metrics import AttemptResult, Status, Stopwatch
 from scheduler.podinfo import PodInfo
+from scheduler.preemption import DefaultPreemption
 from scheduler.queue import Place, QueuedPod
 from scheduler.report import Reporter
 from scheduler.resultcache import ResultCache
 
 log = logging.getLogger(__name__)
 
-ATTEMPTS = metrics.counter(
-    "scheduler_schedule_attempts_total", "Attempts to place a pod, by outcome.", ("result", "profile")
-)
-ATTEMPT_SECONDS = metrics.histogram(
-    "scheduler_scheduling_attempt_duration_seconds", "Decision and binding of a pod.", ("result", "profile")
-)
-DECISION_SECONDS = metrics.histogram(
-    "scheduler_scheduling_algorithm_duration_seconds", "The decision alone.", ()
-)
-PREEMPTIONS = metrics.counter("scheduler_preemption_attempts_total", "Attempts to preempt pods.", ())
-PENDING = metrics.gauge("scheduler_pending_pods", "Pods waiting, by queue.", ("queue",))
+_LONGEST_SLEEP = 60.0  # seconds
 
 
 class SchedulingLoop:
@@ -55,160 +62,237 @@ class SchedulingLoop:
         archive: Archive | None = None,
     ) -> None:
         self._cluster = cluster
-        self._profiles = profiles
+        self._queue = cluster.queue
+        self._profiles = profiles  # by `spec.schedulerName`
         self._rng = rng
         self._cache = ResultCache()
-        self._archive = archive or Archive()
-        self._changed = asyncio.Event()
-        self.waiting = Waiting()
-        self._binder = Binder(client, cluster, self.waiting)
-        self._report = Reporter(client, recorder)
-        cluster.on_change = self._wake
-
-    def _wake(self, event: ClusterEvent) -> None:
-        self._changed.set()
-        if event and event is not ClusterEvent.POD_PLACED:
-            self._binder.notify()
+        self._archive = archive or Archive()  # for `hardway why`
+        self._reporter = Reporter(client, recorder)
+        self._handle = PluginHandle(client, cluster)
+        self.waiting = self._handle.waiting_pods
+        self._queue_changed = asyncio.Event()
+        cluster.on_change = self._on_cluster_change
 
     async def run(self, fence: Fence | None = None) -> None:
-        async with Background("bindings") as bindings:
+        """Start one attempt after another, until cancelled. `fence` closes while leadership is in doubt."""
+        async with Background("bindings") as attempts:
             while True:
-                await self._binder.slots.wait()
+                await self._handle.slots.wait_until_free()
                 if fence:
                     await fence.wait_open()
-                queued = self._cluster.queue.pop()
+                queued = self._queue.pop()
                 if queued is None:
-                    await self._wait()
+                    await self._wait_for_work()
                     continue
-                self._binder.slots.take(queued.info.uid)
-                bindings.spawn(queued.info.key, self._place(queued))
+                self._handle.slots.take(queued.info.uid)
+                attempts.spawn(queued.info.key, self._run_attempt(queued))
+                # Let the new task make its decision. The watches get their turn too, even in a long burst.
                 await asyncio.sleep(0)
 
-    async def _wait(self) -> None:
-        """Wait until something changes or the next pod's back-off ends."""
-        for place, depth in self._cluster.queue.depths().items():
-            PENDING.labels(place).set(depth)
-        deadline = self._cluster.queue.next_deadline()
-        self._changed.clear()
-        delay = 60.0 if deadline is None else max(deadline - time.monotonic(), 0.0)
-        try:
-            async with asyncio.timeout(min(delay, 60.0)):
-                await self._changed.wait()
-        except TimeoutError:
-            return
+    async def _wait_for_work(self) -> None:
+        """Sleep until the queue changes, or until a pod's time of waiting ends."""
+        seconds = _LONGEST_SLEEP
+        deadline = self._queue.next_deadline()
+        if deadline is not None:
+            seconds = min(seconds, deadline - self._queue.now())
+        self._queue_changed.clear()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._queue_changed.wait()
 
-    async def _place(self, queued: QueuedPod) -> None:
-        started = time.perf_counter()
-        profile = self._profiles[queued.info.scheduler_name]
+    def _on_cluster_change(self, event: ClusterEvent) -> None:
+        """Wake the loop, and the plugins that wait in a binding cycle."""
+        self._queue_changed.set()
+        # New and placed pods are by far the most frequent changes, and no plugin waits for those.
+        if event not in (NOTHING, ClusterEvent.POD_PLACED):
+            self._handle.announce_change()
+
+    # -- one attempt -----------------------------------------------------------------------------------------
+
+    async def _run_attempt(self, queued: QueuedPod) -> None:
+        """Measure one attempt, and contain its errors: a bug in a plugin must not stop all other pods."""
+        pod = queued.info
+        began = time.perf_counter()
         try:
-            result = await self._attempt(queued, profile)
+            if not self._queue.is_current(queued):
+                return  # it was deleted, or bound by another process, before this task began
+            with tracing.resume("scheduleOne", tracing.of(pod.source), pod=pod.key):
+                result = await self._schedule_one(queued)
         except Exception:
-            # After any error the pod must neither stay in flight nor on a node that it did not get.
-            log.exception("attempt failed", extra={"pod": queued.info.key})
-            self._cluster.forget(queued.info)
-            self._cluster.queue.retry(queued)
-            self._changed.set()
-            result = "error"
+            log.exception("Error scheduling pod; retrying", extra={"pod": pod.key})
+            self._cluster.forget_pod(pod)
+            self._queue.retry_after_backoff(queued)
+            self._queue_changed.set()
+            result = AttemptResult.ERROR
         finally:
-            self._binder.slots.release(queued.info.uid)
-        ATTEMPTS.labels(result, profile.scheduler_name).inc()
-        ATTEMPT_SECONDS.labels(result, profile.scheduler_name).observe(time.perf_counter() - started)
+            self._handle.slots.release(pod.uid)
+        metrics.record_attempt(result, pod.scheduler_name, time.perf_counter() - began)
 
-    def _decide(self, info: PodInfo, profile: Profile) -> Decision:
-        started = time.perf_counter()
-        columns, nominated = self._cluster.columns, self._cluster.nominated
-        self._archive.remember(profile, info, columns, nominated, time.time(), self._cluster.queue.backlog)
-        decision = decide(profile, info, columns, self._rng, cache=self._cache, nominated=nominated)
-        DECISION_SECONDS.observe(time.perf_counter() - started)
+    async def _schedule_one(self, queued: QueuedPod) -> AttemptResult:
+        """Choose a node for one pod, and bind it there."""
+        pod = queued.info
+        profile = self._profiles[pod.scheduler_name]
+        log.log(V3, "Attempting to schedule pod", extra={"pod": pod.key})
+        decision = self._choose_node(profile, pod)
+        if decision.node is None:
+            await self._handle_no_fit(profile, queued, decision)
+            return AttemptResult.UNSCHEDULABLE
+
+        self._archive.placed(pod, decision.node)
+        self._cluster.assume_pod(pod, decision.node)
+        cycle = BindingCycle(profile, pod, decision.node, self._handle, self._reporter)
+        try:
+            with tracing.span("bindingCycle", node=decision.node) as span:
+                span.runs(BindingCycle.run)
+                await cycle.run()
+        except BindingFailed as failure:
+            return await self._handle_binding_failure(queued, failure, cycle.nominated_node)
+
+        self._queue.finish(queued)
+        self._reporter.scheduled(pod, decision.node)
+        _log_binding(pod, decision)
+        metrics.record_bound_pod(queued.attempts, self._queue.now() - queued.first_attempt_at)
+        return AttemptResult.SCHEDULED
+
+    def _choose_node(self, profile: Profile, pod: PodInfo) -> Decision:
+        """Run the pure decision on the present view of the cluster, and measure it."""
+        began = time.perf_counter()
+        nodes = self._cluster.columns
+        nominated = self._cluster.nominated
+        backlog = self._queue.count_in(Place.ACTIVE)
+        with tracing.span("schedulingCycle", nodes=nodes.node_count):
+            self._archive.remember(profile, pod, nodes, nominated, time.time(), backlog)
+            stopwatch = Stopwatch(profile.scheduler_name)
+            decision = decide(
+                profile, pod, nodes, self._rng, cache=self._cache, nominated=nominated, lap=stopwatch.lap
+            )
+        metrics.record_decision(decision, stopwatch, time.perf_counter() - began)
         return decision
 
-    async def _attempt(self, queued: QueuedPod, profile: Profile) -> str:
-        """Decide and bind one pod. Decision and assumption are one step, without an await in between."""
-        info = queued.info
-        if self._cluster.queue.get(info.key) is not queued:
-            return "error"  # it was deleted, or bound by another process, after it had left the queue
-        decision = self._decide(info, profile)
-        if decision.node is None:
-            await self._refuse(queued, profile, decision)
-            return "unschedulable"
-        self._archive.placed(info, decision.node)
-        self._cluster.assume(info, decision.node)
-        self._cluster.nominate(info, "")
-        node, nominated = decision.node, info.nominated_node
+    async def _handle_binding_failure(
+        self, queued: QueuedPod, failure: BindingFailed, nominated_node: str
+    ) -> AttemptResult:
+        """Free the pod's node, put the pod back into the queue, and report the failure on it."""
+        pod = queued.info
+        self._cluster.forget_pod(pod)
+        if failure.cause is FailureCause.POD_GONE:
+            self._queue.finish(queued)
+            return AttemptResult.ERROR
 
-        async def nominate() -> None:
-            nonlocal nominated
-            if nominated != node:
-                nominated = node
-                await self._report.nominated(info, node)
-
-        try:
-            await self._binder.bind(profile, info, node, nominate)
-        except Rejected as error:
-            self._cluster.forget(info)
-            await self._give_back(queued, error, nominated=bool(nominated))
-            return "unschedulable" if error.plugin else "error"
-        self._cluster.queue.settle(info.key, info.uid)
-        self._report.scheduled(info, decision.node)
-        return "scheduled"
-
-    async def _give_back(self, queued: QueuedPod, error: Rejected, *, nominated: bool) -> None:
-        """The binding cycle failed: park the pod if a plugin refused it, otherwise retry after back-off."""
-        if error.vanished:
-            self._cluster.queue.settle(queued.info.key, queued.info.uid)
-            return
-        log.warning("not bound", extra={"pod": queued.info.key, "error": str(error)})
-        if error.plugin:
-            self._cluster.queue.park(queued, ~NOTHING, lost_node=True)
+        if failure.cause is FailureCause.REJECTED:
+            _log_no_fit(pod, str(failure))
+            # Reserve and Permit plugins name no events, so any change may help.
+            self._queue.park(queued, ANY_EVENT, needs_full_backoff=True)
+            reason = "Unschedulable"
+            result = AttemptResult.UNSCHEDULABLE
         else:
-            self._cluster.queue.retry(queued)
-        self._changed.set()
-        if self._cluster.queue.get(queued.info.key) is queued:  # else the watch has shown it bound or deleted
-            reason = "Unschedulable" if error.plugin else "SchedulerError"
-            await self._report.unschedulable(
-                queued.info, str(error), nominated="" if nominated else None, reason=reason
-            )
+            log.error("Error scheduling pod; retrying", extra={"pod": pod.key, "err": str(failure)})
+            self._queue.retry_after_backoff(queued)
+            reason = "SchedulerError"
+            result = AttemptResult.ERROR
+        self._queue_changed.set()
 
-    async def _refuse(self, queued: QueuedPod, profile: Profile, decision: Decision) -> None:
-        """No node fits: try a preemption, park the pod, and report the reasons."""
-        info = replace(queued.info, nominated_node=self._cluster.nominated_node(queued.info))
-        outcome = self._post_filter(info, profile, decision)
-        message = f"{decision.message} {outcome.message}".rstrip()
-        self._archive.refused(info, message)
-        node = info.nominated_node if outcome.waits else outcome.node
-        self._cluster.nominate(info, node)
-        self._cluster.queue.park(queued, wakes_on(profile, decision))
-        await self._report.unschedulable(
-            info, message, nominated=node if node or info.nominated_node else None
-        )
-        if outcome.node:
-            PREEMPTIONS.inc()
-            evicted = await self._report.evict(profile, info, outcome)
-            if not evicted and queued.place is Place.UNSCHEDULABLE:  # no event would wake the pod
-                self._cluster.queue.retry(queued)
-                self._changed.set()
+        # A request that timed out may have succeeded. Then the watch has taken the pod from the queue.
+        if self._queue.is_current(queued):
+            nomination = _nomination_to_write(nominated_node, "")
+            await self._reporter.unschedulable(pod, str(failure), nominated=nomination, reason=reason)
+        return result
 
-    def _post_filter(self, info: PodInfo, profile: Profile, decision: Decision) -> Outcome:
-        """Run the PostFilter plugins. Returns the first plan, or the messages of all plugins."""
-        refusals: list[Outcome] = []
-        if not decision.total:
-            return Outcome("")
+    # -- no node fits ----------------------------------------------------------------------------------------
+
+    async def _handle_no_fit(self, profile: Profile, queued: QueuedPod, decision: Decision) -> None:
+        """Park the pod and report the reasons. If evictions would make room for it, carry them out.
+
+        The pod is not bound now, because its victims need time to terminate. It is *nominated* for their
+        node, which keeps less important pods from taking the room. The victims' deletion wakes it.
+        """
+        # The watch may not have shown the nomination of the last attempt yet.
+        pod = replace(queued.info, nominated_node=self._cluster.nominated_node(queued.info))
+        if decision.total == 0:
+            plan = Outcome("")
+            message = decision.message
+            _log_no_nodes(pod)
+        else:
+            plan = self._run_post_filter_plugins(profile, pod, decision)
+            message = f"{decision.message} {plan.message}".rstrip()
+            _log_no_fit(pod, message)
+        self._archive.refused(pod, message)
+
+        nominated_node = pod.nominated_node if plan.waits else plan.node
+        self._cluster.set_nominated_node(pod, nominated_node)
+        self._queue.park(queued, events_that_may_help(profile, decision))
+        # The nomination is written before any eviction, so that the next leader would keep the room free too.
+        nomination = _nomination_to_write(pod.nominated_node, nominated_node)
+        await self._reporter.unschedulable(pod, message, nominated=nomination)
+        if plan.node:
+            await self._evict_victims(profile, queued, plan)
+
+    def _run_post_filter_plugins(self, profile: Profile, pod: PodInfo, decision: Decision) -> Outcome:
+        """The first plan that a plugin has to make room. Without one, the messages of all plugins."""
+        stopwatch = Stopwatch(profile.scheduler_name)
+        nodes = self._cluster.columns
+        messages = []
+        keeps_nomination = False
         for plugin in profile.post_filters:
+            if isinstance(plugin, DefaultPreemption):
+                metrics.PREEMPTIONS.inc()
             outcome = plugin.post_filter(
-                profile, info, self._cluster.columns, decision.failures, self._cluster.nominated, self._rng
+                profile, pod, nodes, decision.failures, self._cluster.nominated, self._rng
             )
             if outcome.node:
+                stopwatch.finish("PostFilter")
                 return outcome
-            refusals.append(outcome)
-        message = ", ".join(each.message for each in refusals if each.message)
-        return Outcome(message, waits=any(each.waits for each in refusals))
+            if outcome.message:
+                messages.append(outcome.message)
+            if outcome.waits:
+                keeps_nomination = True
+        stopwatch.finish("PostFilter", Status.UNSCHEDULABLE)
+        return Outcome(", ".join(messages), waits=keeps_nomination)
+
+    async def _evict_victims(self, profile: Profile, queued: QueuedPod, plan: Outcome) -> None:
+        """Delete the victims of a preemption."""
+        fields = {"node": plan.node, "pod": queued.info.key}
+        log.log(V2, "the target node for the preemption is determined", extra=fields)
+        metrics.VICTIMS.observe(len(plan.victims))
+        all_evicted = await self._reporter.evict(profile, queued.info, plan)
+        if not all_evicted and queued.place is Place.UNSCHEDULABLE:
+            # The pod would wait for a deletion that does not come.
+            self._queue.retry_after_backoff(queued)
+            self._queue_changed.set()
 
 
-def wakes_on(profile: Profile, decision: Decision) -> ClusterEvent:
-    """Events that could change this refusal: those of the refusing plugins, and always a new node."""
+def events_that_may_help(profile: Profile, decision: Decision) -> ClusterEvent:
+    """The changes after which a refused pod may fit: those that the refusing plugins name, and a new node."""
     events = ClusterEvent.NODE_ADDED
     refusers: tuple[Refuser, ...] = (*profile.pre_filters, *profile.filters)
     for plugin in refusers:
         if plugin.name in decision.rejected_by:
             events |= plugin.events
     return events
+
+
+def _nomination_to_write(old_node: str, new_node: str) -> str | None:
+    """The `nominated` argument of the reporter: a node, "" to remove one, or None if there never was one."""
+    if not old_node and not new_node:
+        return None
+    return new_node
+
+
+def _log_binding(pod: PodInfo, decision: Decision) -> None:
+    fields = {
+        "pod": pod.key,
+        "node": decision.node,
+        "evaluatedNodes": decision.total,
+        "feasibleNodes": decision.feasible,
+    }
+    log.log(V2, "Successfully bound pod to node", extra=fields)
+
+
+def _log_no_fit(pod: PodInfo, message: str) -> None:
+    log.log(V2, "Unable to schedule pod; no fit; waiting", extra={"pod": pod.key, "err": message})
+
+
+def _log_no_nodes(pod: PodInfo) -> None:
+    log.log(
+        V2, "Unable to schedule pod; no nodes are registered to the cluster; waiting", extra={"pod": pod.key}
+    )

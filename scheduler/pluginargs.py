@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from itertools import pairwise
-from typing import Any
+from typing import Any, cast
 
+from apimachinery.api import TopologySpreadConstraint
+from scheduler.constraints import Spread, compile_node_selector, compile_preferences, compile_spread
 from scheduler.framework import Plugin
 from scheduler.plugins.balanced_allocation import BalancedAllocation
 from scheduler.plugins.default_preemption import DefaultPreemption
@@ -24,7 +26,6 @@ from scheduler.plugins.resources_fit import (
 )
 from scheduler.plugins.topology_spread import SYSTEM_DEFAULTS, TopologySpread
 from scheduler.plugins.volume_binding import VolumeBinding
-from scheduler.podinfo import Spread, compile_node_selector, compile_preferences, compile_spread
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
 Args = Mapping[str, Any]
@@ -143,7 +144,7 @@ def _default(item: Args, index: int) -> Spread:
         raise ArgsError(f"{where}whenUnsatisfiable: unknown value {mode!r}")
     integer(item, "maxSkew", 0, 1, 2**31 - 1, where)
     integer(item, "minDomains", 1, 1, 2**31 - 1, where)
-    return compile_spread(dict(item), {})
+    return compile_spread(cast("TopologySpreadConstraint", item), {})
 
 
 def _preemption(args: Args) -> Plugin:

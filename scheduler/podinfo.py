@@ -1,27 +1,32 @@
-"""A pod as the scheduler sees it: compiled once, compared many times.
+"""`PodInfo`: a pod as plugins see it. It is compiled once, and then compared with many nodes and pods.
 
-A PodInfo holds everything that plugins need from a Pod object, so filters and scores never parse. Requests
-follow the rules of Kubernetes' `resourcehelper.PodRequests`: the sum of all containers and sidecars, or the
-largest step of the init sequence if that is more, plus the overhead. Requests of the whole pod
-(`spec.resources`, KEP-2837) replace those of its containers.
+Most pods come from a template, and differ only in their identity. So a pod is first reduced to the fields
+that its place depends on and that its siblings share. Their JSON is the pod's *signature*. Pods with equal
+signatures share the compiled values, and the cached results of plugins (`resultcache`).
 
-Pods from one template share everything except their identity. `PodInfo.signature` is the encoded form of the
-shared part, and that part is compiled only from the signature. So for plugins, pods with equal signatures
-differ only in identity, volumes and owner.
+Invariants:
+
+* The shared fields are compiled from the signature alone. So a field that is missing there cannot leak from
+  one pod to another. To use a new field of the spec, add it to `_reduce_spec` and to `_compile_spec`.
+* Two versions of a pod are equal unless they differ in something that could change a decision.
+
+Upstream: `PodInfo` in framework/types.go.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 
-from apimachinery import nodefeatures, quantity, quota
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import nodefeatures, objects, podresources, quantity
+from apimachinery.api import Container, Pod, PodCondition, PodSpec, Volume
+from apimachinery.quantity import Quantity
+from scheduler import constraints
+from scheduler.constraints import NodeTerm, PodTerm, Requirement, Spread, Toleration
 
 CPU = "cpu"
 MEMORY = "memory"
@@ -29,462 +34,310 @@ EPHEMERAL = "ephemeral-storage"
 PODS = "pods"
 PREEMPTED = "PreemptionByScheduler"  # the reason of a victim's condition DisruptionTarget
 
+_ALL_ADDRESSES = "0.0.0.0"
 # Scoring uses these for containers without a request, so that such pods spread too (NonZeroRequested).
-DEFAULT_MILLI_CPU = 100
-DEFAULT_MEMORY = 200 * 1024 * 1024
+_SCORING_DEFAULTS = {CPU: quantity.parse("100m"), MEMORY: quantity.parse("200Mi")}
 
 
 @dataclass(frozen=True, slots=True)
 class HostPort:
-    """A host port of a pod; `ip` is `0.0.0.0` for all addresses."""
+    """A port that a pod takes on its node."""
 
     ip: str
     protocol: str
     port: int
 
     def conflicts(self, other: HostPort) -> bool:
-        if (self.protocol, self.port) != (other.protocol, other.port):
+        """True if one node cannot have both."""
+        if self.protocol != other.protocol or self.port != other.port:
             return False
-        return self.ip == other.ip or "0.0.0.0" in (self.ip, other.ip)
+        return self.ip == other.ip or _ALL_ADDRESSES in (self.ip, other.ip)
 
 
-@dataclass(frozen=True, slots=True)
-class Toleration:
-    """One entry of `spec.tolerations` (core/v1)."""
+class InlineDisk(NamedTuple):
+    """A network disk that a pod names without a claim. Two pods on a node can use it only if both share."""
 
-    key: str
-    operator: str
-    value: str
-    effect: str
-
-    def tolerates(self, key: str, value: str, effect: str) -> bool:
-        if self.effect and self.effect != effect:
-            return False
-        if self.key and self.key != key:
-            return False
-        return self.operator == "Exists" or (bool(self.key) and self.value == value)
+    identity: str
+    shareable: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Requirement:
-    """One expression of a selector: `key operator values`."""
-
-    key: str
-    operator: str
-    values: tuple[str, ...] = ()
-
-    def matches(self, labels: Mapping[str, str]) -> bool:
-        if self.operator == "Exists":
-            return self.key in labels
-        if self.operator == "DoesNotExist":
-            return self.key not in labels
-        if self.operator == "NotIn":
-            return labels.get(self.key) not in self.values
-        return self.key in labels and labels[self.key] in self.values
-
-
-@dataclass(frozen=True, slots=True)
-class Selector:
-    """A label selector over pods; with `requirements` None (a null selector) it matches nothing."""
-
-    requirements: tuple[Requirement, ...] | None
-
-    def matches(self, labels: Mapping[str, str]) -> bool:
-        if self.requirements is None:
-            return False
-        return all(requirement.matches(labels) for requirement in self.requirements)
-
-
-@dataclass(frozen=True, slots=True)
-class NodeTerm:
-    """One node selector term: all its expressions over labels and fields (metadata.name) must match."""
-
-    expressions: tuple[Requirement, ...]
-    fields: tuple[Requirement, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class PodTerm:
-    """A pod affinity or anti-affinity term.
-
-    `namespaces` None means all namespaces. With `living`, terminating pods are not counted (topology spread).
-    """
-
-    selector: Selector
-    topology_key: str
-    namespaces: frozenset[str] | None
-    namespace_selector: Selector | None = None
-    living: bool = False
-
-    def covers(self, namespace: str, namespace_labels: Mapping[str, str]) -> bool:
-        if self.namespaces is None or namespace in self.namespaces:
-            return True
-        return self.namespace_selector is not None and self.namespace_selector.matches(namespace_labels)
-
-
-@dataclass(frozen=True, slots=True)
-class Spread:
-    """One topology spread constraint (core/v1 TopologySpreadConstraint)."""
-
-    max_skew: int
-    topology_key: str
-    hard: bool
-    selector: Selector
-    min_domains: int = 1
-    honor_affinity: bool = True
-    honor_taints: bool = False
-
-
-@dataclass(frozen=True, slots=True)
+# Nobody changes a PodInfo. It is not frozen only because that would double the cost of compiling a pod.
+@dataclass(slots=True)
 class PodInfo:
-    """One pod as the scheduler sees it."""
+    """One pod. A plugin with cached (*local*) results may read only the fields that the signature covers."""
 
-    key: str
+    # -- this pod's own --------------------------------------------------------------------------------------
+    key: str  # namespace/name
     uid: str
-    namespace: str
     name: str
-    node_name: str
-    claims: tuple[str, ...]
+    node_name: str  # "" while it is pending
+    claims: tuple[str, ...]  # the names of its PersistentVolumeClaims
     ephemeral: tuple[str, ...]  # those of the claims that are made for this pod
-    disks: tuple[tuple[str, bool], ...]  # inline disks: an identity, and True if the pod can share it
-    devices: str  # names of `spec.resourceClaims`
-    owner: tuple[str, str] | None  # kind and name of the controller
+    disks: tuple[InlineDisk, ...]
+    devices: str  # the names of `spec.resourceClaims`
+    owner: tuple[str, str] | None  # kind and name of its controller
     terminating: bool
-    signature: bytes  # determines every field below, up to the next comment line
+
+    # -- covered by the signature ----------------------------------------------------------------------------
+    signature: bytes = field(repr=False)
+    namespace: str
     labels: Mapping[str, str]
     priority: int
-    preempts: bool  # preemptionPolicy is not Never
+    preempts: bool  # it may evict less important pods
     scheduler_name: str
-    requests: Mapping[str, int]  # cpu in millicores, everything else in units
-    scoring_cpu: int
+    requests: Mapping[str, int]  # of the whole pod: cpu in millicores, everything else in units
+    scoring_cpu: int  # the same, with defaults for containers that request nothing
     scoring_memory: int
     node_selector: tuple[Requirement, ...]
-    node_terms: tuple[NodeTerm, ...] | None  # required node affinity: any term
-    preferred_node_terms: tuple[tuple[int, NodeTerm], ...]
+    node_terms: tuple[NodeTerm, ...] | None  # required node affinity: one term must match
+    preferred_node_terms: tuple[tuple[int, NodeTerm], ...]  # each with its weight
     tolerations: tuple[Toleration, ...]
     host_ports: tuple[HostPort, ...]
-    affinity: tuple[PodTerm, ...]
+    affinity: tuple[PodTerm, ...]  # to other pods
     anti_affinity: tuple[PodTerm, ...]
     preferred_affinity: tuple[tuple[int, PodTerm], ...]
     preferred_anti_affinity: tuple[tuple[int, PodTerm], ...]
     spreads: tuple[Spread, ...]
     images: tuple[str, ...]
-    gates: tuple[str, ...]
+    gates: tuple[str, ...]  # it is not scheduled while it has any
     features: frozenset[str]  # its node must declare these
-    # -- status: these fields are ignored when two pods are compared -----------------------------------------
-    started: str = field(default="", compare=False)  # RFC 3339: sorted as text it is sorted by time
-    nominated_node: str = field(default="", compare=False)
-    generation: int = field(default=0, compare=False)
-    version: str = field(default="", compare=False)  # resourceVersion
-    preempted: bool = field(default=False, compare=False)  # it terminates because a scheduler has evicted it
-    unscheduled: Object | None = field(default=None, compare=False)  # the condition PodScheduled, if False
+
+    # -- ignored by `==`: they change often, and make no node fit better or worse ----------------------------
+    source: Pod = field(compare=False, repr=False)  # the informer's object: never change it
+    started: str = field(compare=False)  # RFC 3339, so the order of the texts is that of the times
+    nominated_node: str = field(compare=False)
+    generation: int = field(compare=False)
+    version: str = field(compare=False)  # resourceVersion
+    preempted: bool = field(compare=False)  # it terminates because a scheduler has evicted it
+    unscheduled: PodCondition | None = field(compare=False)  # the last refusal that was reported on it
 
 
-@lru_cache(maxsize=4096)
-def amount(resource: str, text: str) -> int:
-    """A quantity as an integer: millicores for cpu, otherwise units (rounded up)."""
-    parsed = quantity.parse(text)
-    return parsed.milli() if resource == CPU else parsed.value()
+def pod_key(pod: Pod) -> str:
+    """`namespace/name`, by which the queue and the columns know the pod."""
+    metadata = pod["metadata"]
+    return f"{metadata.get('namespace', '')}/{metadata['name']}"
 
 
-def _add(total: dict[str, int], extra: Mapping[str, int]) -> None:
-    for resource, value in extra.items():
-        total[resource] = total.get(resource, 0) + value
-
-
-def _raise_to(total: dict[str, int], floor: Mapping[str, int]) -> None:
-    for resource, value in floor.items():
-        total[resource] = max(total.get(resource, 0), value)
-
-
-def _container_requests(container: Object, scoring: bool) -> dict[str, int]:
-    wanted = (container.get("resources") or {}).get("requests") or {}
-    out = {resource: amount(resource, str(text)) for resource, text in wanted.items()}
-    if scoring:
-        out.setdefault(CPU, DEFAULT_MILLI_CPU)
-        out.setdefault(MEMORY, DEFAULT_MEMORY)
-    return out
-
-
-def pod_requests(spec: Object, *, scoring: bool = False) -> dict[str, int]:
-    """The pod's total requests; `scoring` adds defaults for missing ones.
-
-    Example: a sidecar of 100m, an init container of 500m after it and a container of 200m request 600m.
-    """
-    total: dict[str, int] = {}
-    for container in spec.get("containers") or ():
-        _add(total, _container_requests(container, scoring))
-    sidecars: dict[str, int] = {}
-    peak: dict[str, int] = {}
-    for container in spec.get("initContainers") or ():
-        requests = _container_requests(container, scoring)
-        if container.get("restartPolicy") == "Always":
-            _add(sidecars, requests)
-            _raise_to(peak, sidecars)
-        else:
-            step = dict(requests)
-            _add(step, sidecars)
-            _raise_to(peak, step)
-    _add(total, sidecars)
-    _raise_to(total, peak)
-    whole = (spec.get("resources") or {}).get("requests") or {}
-    total.update({resource: amount(resource, str(text)) for resource, text in whole.items()})
-    for resource, text in (spec.get("overhead") or {}).items():
-        _add(total, {resource: amount(resource, str(text))})
-    return total
-
-
-def _requirements(expressions: Iterable[Object] | None) -> tuple[Requirement, ...]:
-    return tuple(
-        Requirement(item["key"], item.get("operator", "In"), tuple(item.get("values") or ()))
-        for item in expressions or ()
-    )
-
-
-def compile_selector(selector: Object | None, extra: Iterable[Requirement] = ()) -> Selector:
-    """A `meta/v1` LabelSelector. None matches nothing, an empty one everything."""
-    if selector is None:
-        return Selector(None)
-    exact = tuple(
-        Requirement(key, "In", (value,)) for key, value in sorted((selector.get("matchLabels") or {}).items())
-    )
-    return Selector(exact + _requirements(selector.get("matchExpressions")) + tuple(extra))
-
-
-def _node_term(term: Object) -> NodeTerm:
-    return NodeTerm(_requirements(term.get("matchExpressions")), _requirements(term.get("matchFields")))
-
-
-def _label_keys(keys: Iterable[str] | None, operator: str, labels: Mapping[str, str]) -> list[Requirement]:
-    """matchLabelKeys and mismatchLabelKeys: requirements with the pod's own values for these keys."""
-    return [Requirement(key, operator, (labels[key],)) for key in keys or () if key in labels]
-
-
-def _pod_term(term: Object, namespace: str, labels: Mapping[str, str]) -> PodTerm:
-    extra = _label_keys(term.get("matchLabelKeys"), "In", labels)
-    extra += _label_keys(term.get("mismatchLabelKeys"), "NotIn", labels)
-    named = term.get("namespaces") or []
-    by_label = term.get("namespaceSelector")
-    namespaces: frozenset[str] | None = frozenset(named)
-    if not named and by_label is None:
-        namespaces = frozenset((namespace,))
-    elif by_label == {}:
-        namespaces = None
-    return PodTerm(
-        compile_selector(term.get("labelSelector"), extra),
-        term["topologyKey"],
-        namespaces,
-        compile_selector(by_label) if by_label else None,
-    )
-
-
-def compile_spread(constraint: Object, labels: Mapping[str, str]) -> Spread:
-    extra = _label_keys(constraint.get("matchLabelKeys"), "In", labels)
-    return Spread(
-        max_skew=int(constraint["maxSkew"]),
-        topology_key=constraint["topologyKey"],
-        hard=constraint.get("whenUnsatisfiable", "DoNotSchedule") == "DoNotSchedule",
-        selector=compile_selector(constraint.get("labelSelector"), extra),
-        min_domains=int(constraint.get("minDomains") or 1),
-        honor_affinity=constraint.get("nodeAffinityPolicy", "Honor") == "Honor",
-        honor_taints=constraint.get("nodeTaintsPolicy", "Ignore") == "Honor",
-    )
-
-
-def _host_ports(spec: Object) -> tuple[HostPort, ...]:
-    found: list[HostPort] = []
-    sidecars = [each for each in spec["initContainers"] if each["restartPolicy"] == "Always"]
-    for container in [*sidecars, *spec["containers"]]:
-        for port in container.get("ports") or ():
-            if port.get("hostPort"):
-                ip = port.get("hostIP") or "0.0.0.0"
-                found.append(HostPort(ip, port.get("protocol", "TCP"), int(port["hostPort"])))
-    return tuple(found)
-
-
-def _volumes(
-    volumes: Iterable[Object], pod_name: str
-) -> tuple[tuple[str, ...], tuple[str, ...], tuple[tuple[str, bool], ...]]:
-    """All claims of a pod, its ephemeral ones, and its inline disks."""
-    claims: list[str] = []
-    ephemeral: list[str] = []
-    disks: list[tuple[str, bool]] = []
-    for volume in volumes:
-        if "persistentVolumeClaim" in volume:
-            claims.append(volume["persistentVolumeClaim"]["claimName"])
-        elif "ephemeral" in volume:
-            claims.append(f"{pod_name}-{volume['name']}")
-            ephemeral.append(claims[-1])
-        elif "projected" not in volume:  # nearly every pod has one, for its token
-            disks += _disks(volume)
-    return tuple(dict.fromkeys(claims)), tuple(ephemeral), tuple(disks)
-
-
-def _disks(volume: Object) -> Iterator[tuple[str, bool]]:
-    if disk := volume.get("iscsi"):
-        yield f"iscsi/{disk.get('iqn')}", bool(disk.get("readOnly"))
-    elif disk := volume.get("gcePersistentDisk"):
-        yield f"gce/{disk.get('pdName')}", bool(disk.get("readOnly"))
-    elif disk := volume.get("awsElasticBlockStore"):
-        yield f"aws/{disk.get('volumeID')}", False
-    elif disk := volume.get("rbd"):
-        for monitor in disk.get("monitors") or ():
-            yield f"rbd/{monitor}/{disk.get('pool')}/{disk.get('image')}", bool(disk.get("readOnly"))
-
-
-def _weighted(items: Iterable[Object] | None, namespace: str, labels: Mapping[str, str]) -> Any:
-    return tuple(
-        (int(item["weight"]), _pod_term(item["podAffinityTerm"], namespace, labels)) for item in items or ()
-    )
-
-
-def _container_part(container: Object) -> list[Any]:
-    return [
-        (container.get("resources") or {}).get("requests"),
-        [port for port in container.get("ports") or () if port.get("hostPort")],
-        container.get("image"),
-        container.get("restartPolicy"),
-    ]
-
-
-_SHARED = (
-    "nodeSelector",
-    "affinity",
-    "tolerations",
-    "topologySpreadConstraints",
-    "overhead",
-    "priority",
-    "preemptionPolicy",
-    "schedulerName",
-    "schedulingGates",
-)
-
-
-def _signature(namespace: str, labels: Object, spec: Object) -> bytes:
-    """The encoded values that placement depends on and that pods of one template share."""
-    shared = {name: spec[name] for name in _SHARED if spec.get(name) is not None}
-    return orjson.dumps(
-        [
-            namespace,
-            labels,
-            shared,
-            [_container_part(each) for each in spec.get("containers") or ()],
-            [_container_part(each) for each in spec.get("initContainers") or ()],
-            (spec.get("resources") or {}).get("requests"),
-            nodefeatures.for_scheduling(spec),
-        ],
-        option=orjson.OPT_SORT_KEYS,
-    )
-
-
-def _unpacked(part: list[Any]) -> Object:
-    requests, ports, image, restart = part
-    return {"resources": {"requests": requests}, "ports": ports, "image": image, "restartPolicy": restart}
-
-
-@lru_cache(maxsize=8192)
-def _shared_part(signature: bytes) -> Mapping[str, Any]:
-    """The fields of a PodInfo that the signature determines."""
-    namespace, labels, spec, containers, init, whole, features = orjson.loads(signature)
-    spec["containers"] = [_unpacked(part) for part in containers]
-    spec["initContainers"] = [_unpacked(part) for part in init]
-    spec["resources"] = {"requests": whole}
-    scoring = pod_requests(spec, scoring=True)
-    return {
-        "namespace": namespace,
-        "signature": signature,
-        "features": frozenset(features),
-        "labels": labels,
-        "priority": int(spec.get("priority") or 0),
-        "preempts": spec.get("preemptionPolicy") != "Never",
-        "scheduler_name": spec.get("schedulerName", "default-scheduler"),
-        "requests": pod_requests(spec),
-        "scoring_cpu": scoring.get(CPU, 0),
-        "scoring_memory": scoring.get(MEMORY, 0),
-        "node_selector": tuple(
-            Requirement(key, "In", (value,)) for key, value in (spec.get("nodeSelector") or {}).items()
-        ),
-        "tolerations": _tolerations(spec),
-        "host_ports": _host_ports(spec),
-        "spreads": tuple(
-            compile_spread(item, labels) for item in spec.get("topologySpreadConstraints") or ()
-        ),
-        "images": tuple(each["image"] or "" for each in [*spec["initContainers"], *spec["containers"]]),
-        "gates": tuple(gate["name"] for gate in spec.get("schedulingGates") or ()),
-        **_affinities(spec.get("affinity") or {}, namespace, labels),
-    }
-
-
-def _tolerations(spec: Object) -> tuple[Toleration, ...]:
-    return tuple(
-        Toleration(
-            item.get("key", ""), item.get("operator", "Equal"), item.get("value", ""), item.get("effect", "")
-        )
-        for item in spec.get("tolerations") or ()
-    )
-
-
-def _affinities(affinity: Object, namespace: str, labels: Mapping[str, str]) -> Mapping[str, Any]:
-    hard = "requiredDuringSchedulingIgnoredDuringExecution"
-    soft = "preferredDuringSchedulingIgnoredDuringExecution"
-    node = affinity.get("nodeAffinity") or {}
-    near, anti = affinity.get("podAffinity") or {}, affinity.get("podAntiAffinity") or {}
-    return {
-        "node_terms": compile_node_selector(node.get(hard)),
-        "preferred_node_terms": compile_preferences(node.get(soft)),
-        "affinity": tuple(_pod_term(term, namespace, labels) for term in near.get(hard) or ()),
-        "anti_affinity": tuple(_pod_term(term, namespace, labels) for term in anti.get(hard) or ()),
-        "preferred_affinity": _weighted(near.get(soft), namespace, labels),
-        "preferred_anti_affinity": _weighted(anti.get(soft), namespace, labels),
-    }
-
-
-def compile_node_selector(selector: Object | None) -> tuple[NodeTerm, ...] | None:
-    """The terms of a core/v1 NodeSelector, of which one must match; None without a selector."""
-    if not selector:
-        return None
-    return tuple(_node_term(term) for term in selector.get("nodeSelectorTerms") or ())
-
-
-def compile_preferences(items: Iterable[Object] | None) -> tuple[tuple[int, NodeTerm], ...]:
-    """core/v1 PreferredSchedulingTerms."""
-    return tuple((int(item["weight"]), _node_term(item["preference"])) for item in items or ())
-
-
-def _owner(meta: Object) -> tuple[str, str] | None:
-    for each in meta.get("ownerReferences") or ():
-        if each.get("controller"):
-            return each["kind"], each["name"]
-    return None
-
-
-def _condition(status: Object, kind: str, value: str) -> Object | None:
-    found = o.find_condition(status.get("conditions") or (), kind)
-    return found if found is not None and found.get("status") == value else None
-
-
-def compile_pod(pod: Object) -> PodInfo:
-    """The PodInfo of a Pod object."""
-    meta, spec, status = pod["metadata"], pod.get("spec") or {}, pod.get("status") or {}
-    namespace, name = meta.get("namespace", ""), meta["name"]
-    claims, ephemeral, disks = _volumes(spec["volumes"], name) if spec.get("volumes") else ((), (), ())
+def compile_pod(pod: Pod) -> PodInfo:
+    """The PodInfo of a Pod. This runs for every change of every pod, so the shared part is cached."""
+    metadata = pod["metadata"]
+    spec = pod.get("spec") or {}
+    status = pod.get("status") or {}
+    node_name = spec.get("nodeName", "")
+    terminating = bool(metadata.get("deletionTimestamp"))
+    claims, ephemeral, disks = _compile_volumes(spec, metadata["name"])
     return PodInfo(
-        key=f"{namespace}/{name}",
-        uid=meta.get("uid", ""),
-        name=name,
-        node_name=spec.get("nodeName", ""),
+        key=pod_key(pod),
+        uid=metadata.get("uid", ""),
+        name=metadata["name"],
+        node_name=node_name,
         claims=claims,
         ephemeral=ephemeral,
         disks=disks,
-        devices=", ".join(each["name"] for each in spec.get("resourceClaims") or ()),
-        owner=_owner(meta),
-        terminating=bool(meta.get("deletionTimestamp")),
+        devices=", ".join(claim["name"] for claim in spec.get("resourceClaims") or ()),
+        owner=_controller_of(pod),
+        terminating=terminating,
+        source=pod,
         started=status.get("startTime") or "",
         nominated_node=status.get("nominatedNodeName") or "",
-        generation=meta.get("generation") or 0,
-        version=meta.get("resourceVersion", ""),
-        preempted="deletionTimestamp" in meta
-        and (_condition(status, "DisruptionTarget", "True") or {}).get("reason") == PREEMPTED,
-        unscheduled=None if "nodeName" in spec else _condition(status, "PodScheduled", "False"),
-        **_shared_part(_signature(namespace, meta.get("labels") or {}, quota.as_held(pod, "requests"))),
+        generation=metadata.get("generation") or 0,
+        version=metadata.get("resourceVersion", ""),
+        preempted=terminating and _is_marked_as_victim(pod),
+        unscheduled=None if node_name else _reported_refusal(pod),
+        **_compile_signature(_signature_of(pod)),
     )
+
+
+@lru_cache(maxsize=4096)
+def parse_amount(resource: str, text: str) -> int:
+    """A quantity such as `1.5` or `2Gi`, in the unit of the columns."""
+    return _as_integer(resource, quantity.parse(text))
+
+
+def _as_integer(resource: str, amount: Quantity) -> int:
+    """Millicores for cpu, and otherwise whole units, rounded up. Sums of integers stay exact."""
+    return amount.milli() if resource == CPU else amount.value()
+
+
+# -- the pod's own fields ------------------------------------------------------------------------------------
+
+
+def _controller_of(pod: Pod) -> tuple[str, str] | None:
+    """The kind and name of the pod's controller, whose pods are spread by default."""
+    owner = objects.controller_of(pod)
+    if owner is None:
+        return None
+    return owner["kind"], owner["name"]
+
+
+def _is_marked_as_victim(pod: Pod) -> bool:
+    """True if a scheduler has preempted the pod. Its preemptor then waits, and seeks no further victims."""
+    condition = objects.condition(pod, "DisruptionTarget")
+    if condition is None:
+        return False
+    return condition.get("status") == "True" and condition.get("reason") == PREEMPTED
+
+
+def _reported_refusal(pod: Pod) -> PodCondition | None:
+    """The condition PodScheduled, if it is False. The same refusal need not be written again."""
+    condition = objects.condition(pod, "PodScheduled")
+    if condition is None or condition.get("status") != "False":
+        return None
+    return condition
+
+
+def _compile_volumes(
+    spec: PodSpec, pod_name: str
+) -> tuple[tuple[str, ...], tuple[str, ...], tuple[InlineDisk, ...]]:
+    """All claims of a pod, the ephemeral ones among them, and its inline disks.
+
+    Volumes are not in the signature, because each pod of a StatefulSet has claims of its own.
+    """
+    claims: list[str] = []
+    ephemeral: list[str] = []
+    disks: list[InlineDisk] = []
+    for volume in spec.get("volumes") or ():
+        if "projected" in volume:
+            continue  # nearly every pod has one, for its token
+        if "persistentVolumeClaim" in volume:
+            claims.append(volume["persistentVolumeClaim"]["claimName"])
+        elif "ephemeral" in volume:
+            claim = f"{pod_name}-{volume['name']}"  # a controller creates it with this name
+            claims.append(claim)
+            ephemeral.append(claim)
+        else:
+            disks += _inline_disks(volume)
+    distinct_claims = tuple(dict.fromkeys(claims))
+    return distinct_claims, tuple(ephemeral), tuple(disks)
+
+
+def _inline_disks(volume: Volume) -> Iterator[InlineDisk]:
+    """The identities by which this volume can conflict with another pod's (the plugin VolumeRestrictions)."""
+    if iscsi := volume.get("iscsi"):
+        yield InlineDisk(f"iscsi/{iscsi.get('iqn')}", shareable=bool(iscsi.get("readOnly")))
+    elif gce := volume.get("gcePersistentDisk"):
+        yield InlineDisk(f"gce/{gce.get('pdName')}", shareable=bool(gce.get("readOnly")))
+    elif aws := volume.get("awsElasticBlockStore"):
+        yield InlineDisk(f"aws/{aws.get('volumeID')}", shareable=False)
+    elif rbd := volume.get("rbd"):
+        # One common monitor is enough to show that two volumes are in the same Ceph cluster.
+        for monitor in rbd.get("monitors") or ():
+            identity = f"rbd/{monitor}/{rbd.get('pool')}/{rbd.get('image')}"
+            yield InlineDisk(identity, shareable=bool(rbd.get("readOnly")))
+
+
+# -- from the pod to its signature ---------------------------------------------------------------------------
+
+
+def _signature_of(pod: Pod) -> bytes:
+    """The JSON of a reduced pod. Its keys are sorted, so that equal content gives equal bytes."""
+    metadata = pod["metadata"]
+    # During a resize, a pod can hold more than its spec asks for.
+    spec = podresources.spec_as_held(pod)
+    reduced: Pod = {
+        "metadata": {"namespace": metadata.get("namespace", ""), "labels": metadata.get("labels") or {}},
+        "spec": _reduce_spec(spec),
+    }
+    return orjson.dumps(reduced, option=orjson.OPT_SORT_KEYS)
+
+
+def _reduce_spec(spec: PodSpec) -> PodSpec:
+    """Only the fields that the pod's place depends on. Each is present, with its default if need be."""
+    pod_level_resources = spec.get("resources") or {}
+    return {
+        "schedulerName": spec.get("schedulerName") or "default-scheduler",
+        "schedulingGates": spec.get("schedulingGates") or [],
+        "priority": spec.get("priority") or 0,
+        "preemptionPolicy": spec.get("preemptionPolicy") or "PreemptLowerPriority",
+        "nodeSelector": spec.get("nodeSelector") or {},
+        "affinity": spec.get("affinity") or {},
+        "tolerations": spec.get("tolerations") or [],
+        "topologySpreadConstraints": spec.get("topologySpreadConstraints") or [],
+        "overhead": spec.get("overhead") or {},
+        "resources": {"requests": pod_level_resources.get("requests") or {}},
+        "initContainers": [_reduce_container(container) for container in spec.get("initContainers") or ()],
+        "containers": [_reduce_container(container) for container in spec.get("containers") or ()],
+    }
+
+
+def _reduce_container(container: Container) -> Container:
+    """The same for a container. Its mounts must stay out: that of the token has a random name in each pod."""
+    resources = container.get("resources") or {}
+    return {
+        "image": container.get("image") or "",
+        "resources": {"requests": resources.get("requests") or {}},
+        "ports": [port for port in container.get("ports") or () if port.get("hostPort")],
+        "restartPolicy": container.get("restartPolicy") or "",  # marks a sidecar
+        "restartPolicyRules": container.get("restartPolicyRules") or [],  # can need a feature of the node
+    }
+
+
+# -- from the signature to the shared fields -----------------------------------------------------------------
+
+
+@lru_cache(maxsize=8192)
+def _compile_signature(signature: bytes) -> Mapping[str, Any]:
+    """All fields of a PodInfo that the signature covers."""
+    reduced: Pod = orjson.loads(signature)
+    namespace = reduced["metadata"]["namespace"]
+    labels = reduced["metadata"]["labels"]
+    spec = reduced["spec"]
+    affinity = spec["affinity"].get("podAffinity") or {}
+    anti_affinity = spec["affinity"].get("podAntiAffinity") or {}
+    spreads = spec["topologySpreadConstraints"]
+    return {
+        "signature": signature,
+        "namespace": namespace,
+        "labels": labels,
+        "affinity": constraints.compile_required_terms(affinity, namespace, labels),
+        "anti_affinity": constraints.compile_required_terms(anti_affinity, namespace, labels),
+        "preferred_affinity": constraints.compile_preferred_terms(affinity, namespace, labels),
+        "preferred_anti_affinity": constraints.compile_preferred_terms(anti_affinity, namespace, labels),
+        "spreads": tuple(constraints.compile_spread(spread, labels) for spread in spreads),
+        **_compile_spec(orjson.dumps(spec)),
+    }
+
+
+@lru_cache(maxsize=1024)
+def _compile_spec(encoded_spec: bytes) -> Mapping[str, Any]:
+    """The fields that do not depend on labels. So even the pods of a StatefulSet share them."""
+    spec: PodSpec = orjson.loads(encoded_spec)
+    scoring_requests = _total_requests(spec, _SCORING_DEFAULTS)
+    node_affinity = spec["affinity"].get("nodeAffinity") or {}
+    required_nodes = node_affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
+    preferred_nodes = node_affinity.get("preferredDuringSchedulingIgnoredDuringExecution")
+    return {
+        "scheduler_name": spec["schedulerName"],
+        "gates": tuple(gate["name"] for gate in spec["schedulingGates"]),
+        "priority": spec["priority"],
+        "preempts": spec["preemptionPolicy"] != "Never",
+        "requests": _total_requests(spec, defaults={}),
+        "scoring_cpu": scoring_requests.get(CPU, 0),
+        "scoring_memory": scoring_requests.get(MEMORY, 0),
+        "node_selector": constraints.compile_exact_labels(spec["nodeSelector"]),
+        "node_terms": constraints.compile_node_selector(required_nodes),
+        "preferred_node_terms": constraints.compile_preferences(preferred_nodes),
+        "tolerations": tuple(constraints.compile_toleration(entry) for entry in spec["tolerations"]),
+        "host_ports": _compile_host_ports(spec),
+        "images": tuple(container["image"] for container in spec["initContainers"] + spec["containers"]),
+        "features": frozenset(nodefeatures.for_scheduling(spec)),
+    }
+
+
+def _total_requests(spec: PodSpec, defaults: podresources.Amounts) -> dict[str, int]:
+    """The pod's requests as the kubelet counts them too, in the units of the columns."""
+    requests = podresources.pod_requests(spec, defaults=defaults)
+    return {resource: _as_integer(resource, amount) for resource, amount in requests.items()}
+
+
+def _compile_host_ports(reduced_spec: PodSpec) -> tuple[HostPort, ...]:
+    """The host ports that the pod holds while it runs. An ordinary init container has ended by then."""
+    sidecars = [
+        container for container in reduced_spec["initContainers"] if podresources.is_sidecar(container)
+    ]
+    host_ports = []
+    for container in sidecars + reduced_spec["containers"]:
+        for port in container["ports"]:
+            ip = port.get("hostIP") or _ALL_ADDRESSES
+            host_ports.append(HostPort(ip, port.get("protocol", "TCP"), port["hostPort"]))
+    return tuple(host_ports)

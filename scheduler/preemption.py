@@ -14,7 +14,7 @@ from typing import ClassVar
 
 from scheduler.budgets import split_by_violation
 from scheduler.columns import Columns
-from scheduler.core import fits
+from scheduler.core import reasons_against_node
 from scheduler.framework import Failures, Nominated, Outcome, Profile, Rng, fit_error
 from scheduler.podinfo import PodInfo
 
@@ -61,7 +61,7 @@ def victims_on(
         nodes.remove_pod(each.key)
     away = {each.key: each for each in lower}
     try:
-        reasons = fits(profile, pod, nodes, row, nominated)
+        reasons = reasons_against_node(profile, pod, nodes, row, nominated)
         if reasons:
             return reasons
         violating, harmless = split_by_violation(sorted(lower, key=importance), nodes.budgets.values())
@@ -69,7 +69,7 @@ def victims_on(
         violations = 0
         for each in (*violating, *harmless):
             nodes.add_pod(each, name)
-            if fits(profile, pod, nodes, row, nominated):
+            if reasons_against_node(profile, pod, nodes, row, nominated):
                 nodes.remove_pod(each.key)
                 spared_none.append(each)
                 violations += each in violating

@@ -1,13 +1,22 @@
-"""Selects the next pod: active, back-off and unschedulable queues (with the queueing hints of KEP-4247).
+"""The scheduling queue: it decides which pod gets the next attempt, and when a refused pod gets another.
 
-Pure: the clock is an argument. A pod is in exactly one place: active, back-off, unschedulable, gated, or in
-flight (popped and not settled yet). Events during the flight are recorded. So if the reason for a refusal has
-just disappeared, the pod is tried again and not parked.
+To try a refused pod again makes sense only after the cluster has changed. So the pod is *parked* with the
+events that could help it (queueing hints, KEP-4247). It then backs off, so that it cannot starve other pods.
 
-Back-off keeps pods that failed before from delaying others. So when no pod is active, those in back-off need
-not wait until its end (KEP-5142), and the most important goes first. Only those wait that already had a node
-and lost it: the API or a plugin may need the time. When a full cluster frees one place, most of them still
-find none. So after each vain try, the rest wait for EARLY_DELAY.
+    add --> GATED --gates removed--> ACTIVE --pop--> IN_FLIGHT --bound--> (removed)
+                                       ^              |     |
+                               time is over         error   no node fits
+                                       |              |     v
+                                    BACKOFF <---------+--- UNSCHEDULABLE, on an event or after 5 minutes
+
+While no pod is active, there is nobody to starve. Then `pop` takes pods from back-off early (KEP-5142).
+
+Invariants:
+
+* A pod is in exactly one place, and only `_move` changes that.
+* No event is missed. Those that arrive while a pod is in flight count when it is parked.
+
+The queue is pure: the clock is an argument. Upstream: backend/queue/scheduling_queue.go.
 """
 
 from __future__ import annotations
@@ -16,8 +25,8 @@ import heapq
 import itertools
 from collections.abc import Callable
 from dataclasses import dataclass
-from enum import Enum
-from typing import Any
+from enum import StrEnum
+from typing import Generic, TypeVar
 
 from scheduler.framework import NOTHING, ClusterEvent
 from scheduler.plugins.priority_sort import PrioritySort
@@ -26,40 +35,84 @@ from scheduler.podinfo import PodInfo
 
 Gate = Callable[[PodInfo], str | None]
 SortKey = Callable[[PodInfo, float], tuple[float, ...]]
+Rank = TypeVar("Rank", float, tuple[float, ...])
 
+# All in seconds.
 INITIAL_BACKOFF = 1.0
 MAXIMUM_BACKOFF = 10.0
-EARLY_DELAY = 0.1
-UNSCHEDULABLE_TIMEOUT = 300.0  # seconds after which a parked pod is tried again even without an event
+EARLY_DELAY = 0.1  # after a pod has left its back-off early in vain, the others wait this long
+UNSCHEDULABLE_TIMEOUT = 300.0  # the last resort, for a plugin that has not named all of its events
+
+# Why a pod enters a place, if no event of the cluster is the cause. These are upstream's labels for metrics.
+_POD_ADDED = "UnschedulablePodAdd"
+_POD_UPDATED = "UnschedulablePodUpdate"
+_GATES_REMOVED = "UnschedulablePodUpdatePodSchedulingGatesEliminated"
+_ATTEMPT_FAILED = "ScheduleAttemptFailure"
+_BACKOFF_COMPLETE = "BackoffComplete"
+_POPPED_EARLY = "PopFromBackoffQ"
+_PARKED_TOO_LONG = "UnschedulableTimeout"
 
 
-class Place(Enum):
-    ACTIVE = "active"
-    BACKOFF = "backoff"
-    UNSCHEDULABLE = "unschedulable"
-    GATED = "gated"
-    IN_FLIGHT = "in-flight"
+class Place(StrEnum):
+    """Where a pod is, and so what it waits for."""
+
+    GATED = "gated"  # for the consent of the PreEnqueue plugins
+    ACTIVE = "active"  # for its turn
+    IN_FLIGHT = "in-flight"  # for the end of its attempt
+    UNSCHEDULABLE = "unschedulable"  # for a change of the cluster
+    BACKOFF = "backoff"  # for time to pass
 
 
 @dataclass(slots=True)
 class QueuedPod:
-    """A waiting pod and its history."""
+    """A pod without a node, and its history in the queue."""
 
     info: PodInfo
     place: Place
-    added: float
+    added_at: float
+    ticket: int = 0  # new with each move, so that a heap can tell its outdated entries
+
     attempts: int = 0
-    since: float = 0.0
-    ready_at: float = 0.0
-    ticket: int = 0
-    lost_node: bool = False
-    early: bool = False  # taken before the end of its back-off
+    first_attempt_at: float = 0.0
+
+    # About the last attempt.
+    popped_early: bool = False  # it began before the end of the back-off
+    events_in_flight: ClusterEvent = NOTHING
+    failed_at: float = 0.0
+    needs_full_backoff: bool = False  # it failed at the API or in a plugin, and those may need the time
     wakes_on: ClusterEvent = NOTHING
-    seen: ClusterEvent = NOTHING
+
+
+class _PodHeap(Generic[Rank]):
+    """Pods of one place, the lowest rank first. Those of equal rank keep the order of their arrival.
+
+    To remove a pod from the middle of a heap is slow. So its entry stays, and is dropped at the top.
+    """
+
+    def __init__(self, pods_in_place: dict[str, QueuedPod]) -> None:
+        self._pods_in_place = pods_in_place
+        self._entries: list[tuple[Rank, int, str]] = []
+
+    def push(self, rank: Rank, queued: QueuedPod) -> None:
+        """Add a pod. It counts until it moves again, or is deleted."""
+        heapq.heappush(self._entries, (rank, queued.ticket, queued.info.key))
+
+    def first(self) -> QueuedPod | None:
+        """The pod with the lowest rank, or None."""
+        while self._entries:
+            _, ticket, key = self._entries[0]
+            queued = self._pods_in_place.get(key)
+            if queued is not None and queued.ticket == ticket:
+                return queued
+            heapq.heappop(self._entries)
+        return None
+
+    def clear(self) -> None:
+        self._entries.clear()
 
 
 class SchedulingQueue:
-    """Pods in the order of the QueueSort plugin. Pods that a PreEnqueue plugin holds back wait separately."""
+    """All pods that wait for a node, by their key `namespace/name`."""
 
     def __init__(
         self,
@@ -68,171 +121,199 @@ class SchedulingQueue:
         sort_key: SortKey | None = None,
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAXIMUM_BACKOFF),
     ) -> None:
-        self._now = now
-        self._initial_backoff, self._maximum_backoff = backoff
+        """`gate` runs the PreEnqueue plugins, and `sort_key` the QueueSort plugin."""
+        self.now = now
         self._gate = gate or SchedulingGates().pre_enqueue
         self._sort_key = sort_key or PrioritySort().sort_key
+        self._initial_backoff, self._maximum_backoff = backoff
+        # For metrics. It gets the place where a pod begins to wait, and the cause.
+        self.on_arrival: Callable[[Place, str], None] = lambda place, cause: None
+
         self._pods: dict[str, QueuedPod] = {}
-        self._parked: dict[str, QueuedPod] = {}
-        self._in_flight: dict[str, QueuedPod] = {}
-        self._active: list[tuple[tuple[float, ...], int, str]] = []
-        self._backoff: list[tuple[float, int, str]] = []
-        self._early: list[tuple[tuple[float, ...], int, str]] = []  # the same pods, in the queue's order
-        self._lost_node: list[tuple[float, int, str]] = []  # those in back-off that must wait until its end
+        self._pods_in: dict[Place, dict[str, QueuedPod]] = {place: {} for place in Place}  # oldest first
         self._tickets = itertools.count(1)
-        self._delayed_until = 0.0
+        self._active_by_priority = _PodHeap[tuple[float, ...]](self._pods_in[Place.ACTIVE])
+        self._backoff_by_end = _PodHeap[float](self._pods_in[Place.BACKOFF])
+        # Only the pods that may leave their back-off early.
+        self._backoff_by_priority = _PodHeap[tuple[float, ...]](self._pods_in[Place.BACKOFF])
+        self._no_early_pop_until = 0.0
 
     def __len__(self) -> int:
         return len(self._pods)
 
-    @property
-    def backlog(self) -> int:
-        """The length of the active queue. Deleted pods count until their turn."""
-        return len(self._active)
-
-    def depths(self) -> dict[str, int]:
-        """The number of pods per place, for metrics."""
-        out = {place.value: 0 for place in Place}
-        for queued in self._pods.values():
-            out[queued.place.value] += 1
-        return out
+    def count_in(self, place: Place) -> int:
+        """The number of pods in one place."""
+        return len(self._pods_in[place])
 
     def get(self, key: str) -> QueuedPod | None:
+        """The pod with this key, wherever it is."""
         return self._pods.get(key)
 
+    def is_current(self, queued: QueuedPod) -> bool:
+        """False if the watch has shown the pod bound, deleted or replaced since it was popped."""
+        return self._pods.get(queued.info.key) is queued
+
+    # -- news from the watch ---------------------------------------------------------------------------------
+
     def add(self, info: PodInfo) -> None:
-        """Add a pod that needs a node, or update it."""
+        """Add a pod that needs a node, or take a newer version of it."""
         queued = self._pods.get(info.key)
-        if queued is not None and queued.info.uid == info.uid:
-            self._update(queued, info)
-            return
-        queued = QueuedPod(info, Place.GATED, self._now())
+        if queued is not None:
+            if queued.info.uid == info.uid:
+                self._update(queued, info)
+                return
+            self.delete(info.key)  # a new pod with an old name does not inherit the history
+        queued = QueuedPod(info, Place.GATED, added_at=self.now())
         self._pods[info.key] = queued
+        self._pods_in[Place.GATED][info.key] = queued
         if self._gate(info) is None:
-            self._activate(queued)
+            self._move_to_active(queued, _POD_ADDED)
+        else:
+            self.on_arrival(Place.GATED, _POD_ADDED)
 
     def _update(self, queued: QueuedPod, info: PodInfo) -> None:
-        changed = info != queued.info
+        """Take the new version, and let the pod go on if its own change may have removed the obstacle."""
+        # The comparison ignores the status. Otherwise the scheduler's report of a refusal would wake the pod.
+        has_changed = info != queued.info
         queued.info = info
         if queued.place is Place.GATED and self._gate(info) is None:
-            self._activate(queued)
-        elif queued.place is Place.UNSCHEDULABLE and changed:
-            self._wake(queued)
+            self._move_to_active(queued, _GATES_REMOVED)
+        elif queued.place is Place.UNSCHEDULABLE and has_changed:
+            self._unpark(queued, _POD_UPDATED)
 
     def delete(self, key: str) -> None:
-        self._pods.pop(key, None)
-        self._parked.pop(key, None)
-        self._in_flight.pop(key, None)
+        """Forget a pod, if it is here."""
+        queued = self._pods.pop(key, None)
+        if queued is not None:
+            del self._pods_in[queued.place][key]
+
+    def wake_pods(self, event: ClusterEvent, cause: str) -> None:
+        """Give another attempt to the parked pods that this change may help. `cause` is for `on_arrival`."""
+        for queued in self._pods_in[Place.IN_FLIGHT].values():
+            queued.events_in_flight |= event
+        for queued in list(self._pods_in[Place.UNSCHEDULABLE].values()):
+            if queued.wakes_on & event:
+                self._unpark(queued, cause)
+
+    # -- an attempt: `pop` begins it, and `finish`, `park` or `retry_after_backoff` ends it ------------------
 
     def pop(self) -> QueuedPod | None:
-        """The next pod, which is now in flight; None when none is ready."""
-        self.flush()
-        queued, early = self._take(self._active, Place.ACTIVE), False
-        if queued is None and self._now() >= self._delayed_until:
-            queued, early = self._take(self._early, Place.BACKOFF), True
-        if queued is not None:
-            queued.place, queued.early = Place.IN_FLIGHT, early
-            self._in_flight[queued.info.key] = queued
-            queued.attempts += 1
-            queued.seen = NOTHING
+        """The pod whose turn it is, which is in flight from now on. None if all have to wait."""
+        now = self.now()
+        self._activate_after_backoff(now)
+        self._unpark_after_timeout(now)
+        queued = self._active_by_priority.first()
+        if queued is None and now >= self._no_early_pop_until:
+            queued = self._backoff_by_priority.first()
+        if queued is None:
+            return None
+
+        queued.popped_early = queued.place is Place.BACKOFF
+        if queued.popped_early:
+            self.on_arrival(Place.ACTIVE, _POPPED_EARLY)  # upstream counts it as passing through
+        if queued.attempts == 0:
+            queued.first_attempt_at = now
+        queued.attempts += 1
+        queued.events_in_flight = NOTHING
+        self._move(queued, Place.IN_FLIGHT)
         return queued
 
-    def _take(self, heap: list[tuple[Any, int, str]], place: Place) -> QueuedPod | None:
-        """Remove the first pod of a heap. Entries of pods that have left this place are dropped."""
-        while heap:
-            _, ticket, key = heapq.heappop(heap)
-            queued = self._pods.get(key)
-            if queued is not None and queued.place is place and queued.ticket == ticket:
-                return queued
-        return None
+    def finish(self, queued: QueuedPod) -> None:
+        """Remove a pod that needs no further attempt."""
+        if self.is_current(queued):
+            self.delete(queued.info.key)
 
-    def settle(self, key: str, uid: str) -> None:
-        """Remove the pod in flight, because it has its node."""
-        queued = self._pods.get(key)
-        if queued is not None and queued.info.uid == uid:
-            self.delete(key)
-
-    def park(self, queued: QueuedPod, wakes_on: ClusterEvent, *, lost_node: bool = False) -> None:
-        """No node fits, or a plugin has taken it away: wait for an event that may change this."""
-        if self._pods.get(queued.info.key) is not queued:
+    def park(self, queued: QueuedPod, wakes_on: ClusterEvent, *, needs_full_backoff: bool = False) -> None:
+        """Let a refused pod wait for one of the events `wakes_on`."""
+        if not self.is_current(queued):
             return
-        queued.lost_node = lost_node
-        if queued.early:
-            self._delayed_until = self._now() + EARLY_DELAY
-        if queued.seen & wakes_on:
-            self._back_off(queued, self._now())
-            return
-        del self._in_flight[queued.info.key]
-        self._parked[queued.info.key] = queued
-        queued.place, queued.since, queued.wakes_on = Place.UNSCHEDULABLE, self._now(), wakes_on
+        queued.failed_at = self.now()
+        queued.needs_full_backoff = needs_full_backoff
+        queued.wakes_on = wakes_on
+        if queued.popped_early:
+            # In a full cluster, one deleted pod wakes all the waiting ones. The rest would fail too.
+            self._no_early_pop_until = queued.failed_at + EARLY_DELAY
+        if queued.events_in_flight & wakes_on:
+            self._move_to_backoff(queued, _ATTEMPT_FAILED)  # its event has come already, and may not repeat
+        else:
+            self._move(queued, Place.UNSCHEDULABLE)
+            self.on_arrival(Place.UNSCHEDULABLE, _ATTEMPT_FAILED)
 
-    def retry(self, queued: QueuedPod) -> None:
-        """Try again after back-off. The cause lies outside the pod (a conflict, a lost connection)."""
-        if self._pods.get(queued.info.key) is queued:
-            queued.lost_node = True
-            self._back_off(queued, self._now())
+    def retry_after_backoff(self, queued: QueuedPod) -> None:
+        """Try again after an error, such as a lost connection. No event would announce the end of that."""
+        if self.is_current(queued):
+            queued.failed_at = self.now()
+            queued.needs_full_backoff = True
+            self._move_to_backoff(queued, _ATTEMPT_FAILED)
 
-    def on_event(self, event: ClusterEvent) -> None:
-        """Wake the parked pods for which this event may matter."""
-        for queued in self._in_flight.values():
-            queued.seen |= event
-        for queued in list(self._parked.values()):
-            if queued.wakes_on & event:
-                self._wake(queued)
-
-    def flush(self) -> None:
-        """Activate pods whose back-off or parking time is over."""
-        now = self._now()
-        for heap in (self._backoff, self._lost_node):
-            while heap and heap[0][0] <= now:
-                _, ticket, key = heapq.heappop(heap)
-                queued = self._pods.get(key)
-                if queued is not None and queued.place is Place.BACKOFF and queued.ticket == ticket:
-                    self._activate(queued)
-        if not self._backoff:
-            self._early.clear()
-        while self._parked:
-            oldest = next(iter(self._parked.values()))  # the dict is in order of parking time
-            if now - oldest.since < UNSCHEDULABLE_TIMEOUT:
-                break
-            self._wake(oldest)
+    # -- the passing of time ---------------------------------------------------------------------------------
 
     def next_deadline(self) -> float | None:
-        """The time when `pop` may return a pod without any event; None if never."""
-        times = [self._lost_node[0][0]] if self._lost_node else []
-        if self._backoff and self._early:
-            times.append(min(self._backoff[0][0], self._delayed_until))
-        if self._parked:
-            times.append(next(iter(self._parked.values())).since + UNSCHEDULABLE_TIMEOUT)
-        return min(times, default=None)
+        """When `pop` may next return a pod although nothing has happened. None means never."""
+        deadlines = []
+        if first_in_backoff := self._backoff_by_end.first():
+            deadlines.append(self._backoff_end(first_in_backoff))
+        if self._backoff_by_priority.first():
+            deadlines.append(self._no_early_pop_until)
+        if longest_parked := self._longest_parked():
+            deadlines.append(longest_parked.failed_at + UNSCHEDULABLE_TIMEOUT)
+        return min(deadlines, default=None)
 
-    def _wake(self, queued: QueuedPod) -> None:
-        """Activate the pod at once if its back-off ended while it was parked, else when it ends."""
-        if queued.since + self._backoff_of(queued) <= self._now():
-            self._activate(queued)
+    def _activate_after_backoff(self, now: float) -> None:
+        """Make the pods active whose back-off is over."""
+        while queued := self._backoff_by_end.first():
+            if self._backoff_end(queued) > now:
+                return
+            self._move_to_active(queued, _BACKOFF_COMPLETE)
+        # Nobody is in back-off. A busy scheduler never looks at this heap, so its old entries would pile up.
+        self._backoff_by_priority.clear()
+
+    def _unpark_after_timeout(self, now: float) -> None:
+        """Give another attempt to the pods that no event has woken for a long time."""
+        while queued := self._longest_parked():
+            if now - queued.failed_at < UNSCHEDULABLE_TIMEOUT:
+                return
+            self._unpark(queued, _PARKED_TOO_LONG)
+
+    def _longest_parked(self) -> QueuedPod | None:
+        """The unschedulable pod that was parked first. A dict keeps the order of arrival."""
+        parked = self._pods_in[Place.UNSCHEDULABLE].values()
+        return next(iter(parked), None)
+
+    def _backoff_end(self, queued: QueuedPod) -> float:
+        """When the pod's back-off ends. It doubles with each attempt, and the time while parked counts."""
+        doublings = min(queued.attempts - 1, 63)  # without a limit, the power would overflow in the end
+        seconds = min(self._initial_backoff * 2.0**doublings, self._maximum_backoff)
+        return queued.failed_at + seconds
+
+    # -- transitions -----------------------------------------------------------------------------------------
+
+    def _unpark(self, queued: QueuedPod, cause: str) -> None:
+        """Make an unschedulable pod active, or let it serve the rest of its back-off first."""
+        if self._backoff_end(queued) <= self.now():
+            self._move_to_active(queued, cause)
         else:
-            self._back_off(queued, queued.since)
+            self._move_to_backoff(queued, cause)
 
-    def _backoff_of(self, queued: QueuedPod) -> float:
-        doublings = min(max(queued.attempts - 1, 0), 63)  # more would overflow a float in the end
-        return float(min(self._initial_backoff * 2**doublings, self._maximum_backoff))
+    def _move_to_active(self, queued: QueuedPod, cause: str) -> None:
+        """Line the pod up. It keeps its age, so younger pods of its priority do not overtake it."""
+        self._move(queued, Place.ACTIVE)
+        self._active_by_priority.push(self._sort_key(queued.info, queued.added_at), queued)
+        self.on_arrival(Place.ACTIVE, cause)
 
-    def _back_off(self, queued: QueuedPod, since: float) -> None:
-        self._leave(queued)
-        queued.place, queued.ticket = Place.BACKOFF, next(self._tickets)
-        queued.ready_at = since + self._backoff_of(queued)
-        heap = self._lost_node if queued.lost_node else self._backoff
-        heapq.heappush(heap, (queued.ready_at, queued.ticket, queued.info.key))
-        if not queued.lost_node:
-            order = self._sort_key(queued.info, queued.ready_at)
-            heapq.heappush(self._early, (order, queued.ticket, queued.info.key))
+    def _move_to_backoff(self, queued: QueuedPod, cause: str) -> None:
+        """Let the pod wait until its back-off ends or, if that is allowed, until the scheduler is idle."""
+        self._move(queued, Place.BACKOFF)
+        end = self._backoff_end(queued)
+        self._backoff_by_end.push(end, queued)
+        if not queued.needs_full_backoff:
+            self._backoff_by_priority.push(self._sort_key(queued.info, end), queued)
+        self.on_arrival(Place.BACKOFF, cause)
 
-    def _leave(self, queued: QueuedPod) -> None:
-        self._parked.pop(queued.info.key, None)
-        self._in_flight.pop(queued.info.key, None)
-
-    def _activate(self, queued: QueuedPod) -> None:
-        self._leave(queued)
-        queued.place, queued.ticket = Place.ACTIVE, next(self._tickets)
-        order = self._sort_key(queued.info, queued.added)
-        heapq.heappush(self._active, (order, queued.ticket, queued.info.key))
+    def _move(self, queued: QueuedPod, place: Place) -> None:
+        """Change the pod's place. Its new ticket takes it out of all heaps."""
+        key = queued.info.key
+        del self._pods_in[queued.place][key]
+        self._pods_in[place][key] = queued
+        queued.place = place
+        queued.ticket = next(self._tickets)

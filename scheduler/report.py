@@ -9,6 +9,7 @@ import time
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.resources import PODS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
@@ -88,6 +89,8 @@ class Reporter:
         return done
 
     def _preempted(self, victim: PodInfo, by: PodInfo, node: str) -> None:
+        fields = {"preemptor": by.key, "victim": victim.key, "node": node}
+        log.log(V2, "Preemptor Pod preempted victim Pod", extra=fields)
         self._recorder.event(
             reference(victim),
             "Normal",

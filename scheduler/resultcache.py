@@ -14,7 +14,7 @@ from collections import OrderedDict
 import numpy as np
 
 from scheduler.columns import Columns, Rows
-from scheduler.framework import Profile, Scores
+from scheduler.framework import Lap, Profile, Scores, untimed
 from scheduler.podinfo import PodInfo
 
 MAX_ENTRIES = 256
@@ -28,32 +28,35 @@ class CacheEntry:
         self.ranked: Scores = np.zeros(0)
         self._position = -1
 
-    def refresh(self, profile: Profile, pod: PodInfo, nodes: Columns) -> Scores:
+    def refresh(self, profile: Profile, pod: PodInfo, nodes: Columns, lap: Lap = untimed) -> Scores:
         """Update the entry. The result belongs to the entry and must not be changed."""
         changed = nodes.journal.since(self._position) if len(self.ranked) == nodes.top else None
         if changed is None or len(changed) > nodes.top // 2:
-            self.ranked = evaluate(profile, pod, nodes, nodes.every)
+            self.ranked = evaluate(profile, pod, nodes, nodes.every, lap)
         elif changed:
             rows = np.array(changed, dtype=np.intp)
-            self.ranked[rows] = evaluate(profile, pod, nodes, rows)
+            self.ranked[rows] = evaluate(profile, pod, nodes, rows, lap)
         self._position = nodes.journal.position
         return self.ranked
 
 
-def evaluate(profile: Profile, pod: PodInfo, nodes: Columns, rows: Rows) -> Scores:
+def evaluate(profile: Profile, pod: PodInfo, nodes: Columns, rows: Rows, lap: Lap) -> Scores:
     """Evaluate the local filters and scores for these rows."""
     passes = nodes.live[rows].copy()
     for plugin in profile.local_filters:
         result = plugin.filter(pod, nodes, rows)
         if result is not None:
             passes &= result.passes
+    lap("Filter")
+    skipped = profile.scores_to_skip(pod, nodes)
+    lap("PreScore")
     totals = np.zeros(passes.size)
-    idle = {plugin.name for plugin in profile.pre_scores if not plugin.pre_score(pod, nodes)}
     for scorer, weight in profile.local_scores:
-        scores = None if scorer.name in idle else scorer.score(pod, nodes, rows)
+        scores = None if scorer.name in skipped else scorer.score(pod, nodes, rows)
         if scores is not None:
             totals += weight * scores
     totals[~passes] = UNFIT
+    lap("Score")
     return totals
 
 

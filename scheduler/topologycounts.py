@@ -11,8 +11,9 @@ from collections.abc import Callable, Hashable
 
 import numpy as np
 
+from scheduler.constraints import PodTerm
 from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask
-from scheduler.podinfo import PodInfo, PodTerm
+from scheduler.podinfo import PodInfo
 
 Eligible = Callable[[], Mask]
 MAX_KNOWN = 4096  # cached results per kind of pod

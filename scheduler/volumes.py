@@ -12,8 +12,10 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery import quantity
+from apimachinery.api import LabelSelector
 from apimachinery.objects import Object
-from scheduler.podinfo import NodeTerm, PodInfo, Requirement, compile_node_selector, compile_selector
+from scheduler.constraints import NodeTerm, Requirement, compile_node_selector, compile_selector
+from scheduler.podinfo import PodInfo
 
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
@@ -143,7 +145,7 @@ class Volumes:
     def available(self, claim: Object) -> list[str]:
         """The free volumes that suit a claim, the smallest first."""
         spec = claim["spec"]
-        selector = compile_selector(spec.get("selector") or {})
+        selector = compile_selector(spec.get("selector") or LabelSelector())
         found = [
             (_size(volume), name)
             for name, volume in self.volumes.items()

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from apimachinery.objects import Object
-from scheduler.podinfo import PodInfo, Requirement, Selector, compile_selector
+from scheduler.constraints import Requirement, Selector, compile_selector
+from scheduler.podinfo import PodInfo
 
 KINDS = ("ReplicaSet", "StatefulSet", "ReplicationController")
 
@@ -29,7 +30,8 @@ class Workloads:
         self._known.clear()
 
     def set_owner(self, kind: str, owner: Object) -> None:
-        meta, selector = owner["metadata"], (owner.get("spec") or {}).get("selector") or {}
+        meta = owner["metadata"]
+        selector: Any = (owner.get("spec") or {}).get("selector") or {}
         if kind == "ReplicationController":
             selector = {"matchLabels": selector}
         compiled = compile_selector(selector)

@@ -11,11 +11,11 @@ import itertools
 import random
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 
-from apimachinery.objects import Object
+from apimachinery.api import Container, Node, Pod, PodSpec
 from bench.scheduling import binding
 from scheduler.columns import Columns
 from scheduler.config import default_profile
@@ -30,7 +30,7 @@ ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 TARGETS = {"plain": 4_000, "spread and affinity": 2_000}  # at 5,000 nodes
 
 
-def _node(index: int) -> Object:
+def _node(index: int) -> Node:
     name = f"node-{index}"
     return {
         "metadata": {"name": name, "labels": {HOST: name, ZONE: f"zone-{index % 3}"}},
@@ -41,30 +41,33 @@ def _node(index: int) -> Object:
     }
 
 
-def _pod(index: int, labels: dict[str, str], **spec: Any) -> Object:
-    container = {"image": "registry/app:1", "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}}}
+def _pod(index: int, labels: dict[str, str], **spec: Any) -> Pod:
+    container: Container = {
+        "image": "registry/app:1",
+        "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}},
+    }
     return {
         "metadata": {"name": f"pod-{index}", "namespace": "default", "uid": str(index), "labels": labels},
-        "spec": {"containers": [container], **spec},
+        "spec": cast("PodSpec", {"containers": [container], **spec}),
     }
 
 
-def plain(index: int) -> Object:
+def plain(index: int) -> Pod:
     """Replicas of one Deployment that request CPU and memory."""
     return _pod(index, {"app": "web"})
 
 
-def distinct(index: int) -> Object:
+def distinct(index: int) -> Pod:
     """Like `plain`, but no two pods are alike (an indexed Job, a StatefulSet)."""
     return _pod(index, {"app": "web", "index": str(index)})
 
 
-def mixed(index: int) -> Object:
+def mixed(index: int) -> Pod:
     """Pods of twenty Deployments in turn."""
     return _pod(index, {"app": f"app-{index % 20}"})
 
 
-def constrained(index: int) -> Object:
+def constrained(index: int) -> Pod:
     """Hard spread over zones, soft spread over nodes, preferred affinity and anti-affinity."""
     labels = {"app": f"app-{index % 5}"}
     selector = {"matchLabels": labels}
@@ -85,7 +88,7 @@ def constrained(index: int) -> Object:
     return _pod(index, labels, topologySpreadConstraints=spreads, affinity=affinity)
 
 
-def exclusive(index: int) -> Object:
+def exclusive(index: int) -> Pod:
     """Hard spread over zones and required anti-affinity between nodes, for forty Deployments in turn."""
     labels = {"app": f"app-{index % 40}"}
     selector = {"matchLabels": labels}
@@ -110,7 +113,7 @@ def exclusive(index: int) -> Object:
     )
 
 
-KINDS: dict[str, Callable[[int], Object]] = {
+KINDS: dict[str, Callable[[int], Pod]] = {
     "plain": plain,
     "plain, 20 kinds in turn": mixed,
     "plain, all different": distinct,
@@ -119,7 +122,7 @@ KINDS: dict[str, Callable[[int], Object]] = {
 }
 
 
-def decisions(nodes: int, make: Callable[[int], Object]) -> Iterator[None]:
+def decisions(nodes: int, make: Callable[[int], Pod]) -> Iterator[None]:
     """Make one decision per step, from the Pod object to its place in the columns."""
     columns, profile, cache, rng = Columns(), default_profile(), ResultCache(), random.Random(1)
     for index in range(nodes):

@@ -1,53 +1,48 @@
-"""Compares node selector terms with many nodes at once, and normalises scores."""
+"""Compares node selector terms with many nodes at once, and normalises scores.
+
+`apimachinery/nodeaffinity.py` says what an expression means. This file applies that to columns.
+"""
 
 from __future__ import annotations
 
 import numpy as np
 
+from apimachinery import selectors
 from scheduler.columns import Columns, Rows
+from scheduler.constraints import NodeTerm, Requirement
 from scheduler.framework import MAX_SCORE, Scores
-from scheduler.labelcolumn import ABSENT, LabelColumn, Mask
-from scheduler.podinfo import NodeTerm, PodInfo, Requirement
-
-
-def _numeric(column: LabelColumn, rows: Rows, operator: str, bound: str) -> Mask:
-    """Gt and Lt compare integers. A label that is absent or not an integer does not match."""
-    results: Mask = np.zeros(len(column.values), dtype=np.bool_)
-    try:
-        limit = int(bound)
-    except ValueError:
-        return results[column.ids[rows] * 0]
-    for index, text in enumerate(column.values):
-        try:
-            number = int(text)
-        except ValueError:
-            continue
-        results[index] = number > limit if operator == "Gt" else number < limit
-    out: Mask = results[column.ids[rows]]
-    return out
+from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask
+from scheduler.podinfo import PodInfo
 
 
 def expression(requirement: Requirement, nodes: Columns, rows: Rows) -> Mask:
-    """Compare one label expression with the rows (core/v1 NodeSelectorOperator)."""
+    """Compare one label expression with the rows. A malformed one matches no node."""
     column = nodes.label_column(requirement.key)
     ids = column.ids[rows]
-    match requirement.operator:
-        case "Exists":
-            present: Mask = ids != ABSENT
-            return present
-        case "DoesNotExist":
-            absent: Mask = ids == ABSENT
-            return absent
-        case "Gt" | "Lt":
-            return _numeric(column, rows, requirement.operator, requirement.values[0])
-        case "In" | "NotIn":
-            if len(requirement.values) == 1:
-                among: Mask = ids == column.id_of(requirement.values[0])
-            else:
-                among = np.isin(ids, [column.id_of(value) for value in requirement.values])
-            return among if requirement.operator == "In" else ~among
-        case operator:
-            raise ValueError(f"unknown node selector operator {operator!r}")
+    rule = requirement.rule_for_nodes
+    matches: Mask
+    if rule is None:
+        matches = np.zeros(ids.size, dtype=np.bool_)
+    elif rule.operator == selectors.EXISTS:
+        matches = ids != ABSENT
+    elif rule.operator == selectors.NOT_EXISTS:
+        matches = ids == ABSENT
+    elif rule.operator == selectors.IN:
+        matches = _has_any_value(column, ids, requirement.values)
+    elif rule.operator == selectors.NOT_IN:
+        matches = ~_has_any_value(column, ids, requirement.values)
+    else:
+        # Gt and Lt need the text, so the rule sees each distinct value once. That of ABSENT is no number.
+        by_value = np.array([rule.matches({rule.key: value}) for value in column.values], dtype=np.bool_)
+        matches = by_value[ids]
+    return matches
+
+
+def _has_any_value(column: LabelColumn, ids: Ids, values: tuple[str, ...]) -> Mask:
+    if len(values) > 1:
+        return np.isin(ids, [column.id_of(value) for value in values])
+    matches: Mask = ids == column.id_of(values[0])  # far faster than `isin`
+    return matches
 
 
 def _field(requirement: Requirement, nodes: Columns, rows: Rows) -> Mask:

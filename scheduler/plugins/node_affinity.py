@@ -8,9 +8,10 @@ from __future__ import annotations
 import numpy as np
 
 from scheduler.columns import Columns, Rows
+from scheduler.constraints import NodeTerm
 from scheduler.framework import ClusterEvent, FilterResult, Refusal, Scores
 from scheduler.plugins import matching
-from scheduler.podinfo import NodeTerm, PodInfo
+from scheduler.podinfo import PodInfo
 
 _REASON = ("node(s) didn't match Pod's node affinity/selector",)
 _ENFORCED = ("node(s) didn't match scheduler-enforced node affinity",)
@@ -36,7 +37,9 @@ class NodeAffinity:
                 return None
             names |= set.intersection(*named)
         if names:
-            return Refusal(self.name, f"node(s) didn't satisfy plugin(s) [{self.name}]", but=frozenset(names))
+            return Refusal(
+                self.name, f"node(s) didn't satisfy plugin(s) [{self.name}]", except_nodes=frozenset(names)
+            )
         return Refusal(self.name, "pod affinity terms conflict") if pod.node_terms else None
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import numpy as np
+
 from scheduler.columns import Columns, Rows
 from scheduler.framework import ClusterEvent, FilterResult
 from scheduler.podinfo import PodInfo
@@ -17,7 +19,7 @@ class NodeUnschedulable:
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
         cordoned = nodes.unschedulable[rows]
-        if not cordoned.any():
+        if np.count_nonzero(cordoned) == 0:  # faster than `any`
             return None
         if any(toleration.tolerates(_TAINT, "", "NoSchedule") for toleration in pod.tolerations):
             return None

@@ -1,23 +1,32 @@
-"""NodeResourcesFit: the requested resources must be free; the score depends on the node's utilisation.
+"""NodeResourcesFit: a node must have room for the pod's requests, and its score says how full it would be.
 
-The three scoring strategies are those of NodeResourcesFitArgs: LeastAllocated (the
-default), MostAllocated and RequestedToCapacityRatio.
+Only requests count, never limits or what pods really use. A request is a promise, so an idle node can be
+full. Free room is the node's `status.allocatable`, less the requests of the pods that are bound or assumed.
+
+Invariant: the scheduler never raises the sum of a node's requests above what is allocatable.
+
+The arithmetic rounds where Go's integers do, so that the same nodes tie as in kube-scheduler.
+Upstream: framework/plugins/noderesources.
 """
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable
 from dataclasses import dataclass
 
 import numpy as np
 
-from scheduler.columns import Columns, Ints, Rows
+from scheduler.columns import SCORING_CPU, SCORING_MEMORY, Columns, Ints, Rows
 from scheduler.framework import MAX_SCORE, ClusterEvent, FilterResult, Scores
 from scheduler.labelcolumn import Mask
 from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, PodInfo
 
 _NATIVE = frozenset((CPU, MEMORY, EPHEMERAL, PODS))
-Strategy = Callable[[Ints, Ints], Ints]  # capacity, used with the pod -> 0..MAX_SCORE
+_SHAPE_SCALE = 10  # the points of a shape have scores up to 10, and a plugin's go up to 100
+
+# It scores one resource on many nodes, from their allocatable amounts and their requests including the pod's.
+Strategy = Callable[[Ints, Ints], Ints]
 
 
 def is_scalar(resource: str) -> bool:
@@ -25,38 +34,101 @@ def is_scalar(resource: str) -> bool:
     return resource not in _NATIVE
 
 
-def least_allocated(capacity: Ints, used: Ints) -> Ints:
-    out: Ints = np.maximum(capacity - used, 0) * MAX_SCORE // np.maximum(capacity, 1)
-    return out
+# -- the strategies of NodeResourcesFitArgs ------------------------------------------------------------------
 
 
-def most_allocated(capacity: Ints, used: Ints) -> Ints:
-    out: Ints = np.minimum(used, capacity) * MAX_SCORE // np.maximum(capacity, 1)
-    return out
+def _percent_of(amount: Ints, allocatable: Ints) -> Ints:
+    """The share in whole percent. The divisor is at least 1, for nodes that lack the resource."""
+    percent: Ints = amount * MAX_SCORE // np.maximum(allocatable, 1)
+    return percent
+
+
+def least_allocated(allocatable: Ints, requested: Ints) -> Ints:
+    """The share that stays free. This default spreads pods, and leaves each some room to burst."""
+    free = np.maximum(allocatable - requested, 0)
+    return _percent_of(free, allocatable)
+
+
+def most_allocated(allocatable: Ints, requested: Ints) -> Ints:
+    """The share that is taken. It packs pods tightly, so that an autoscaler can remove empty nodes."""
+    taken = np.minimum(requested, allocatable)
+    return _percent_of(taken, allocatable)
 
 
 @dataclass(frozen=True, slots=True)
 class RequestedToCapacityRatio:
-    """A line through points (utilisation 0..100, score 0..10), constant outside of them."""
+    """The administrator's own curve: straight lines between points, and level outside of them."""
 
-    shape: tuple[tuple[int, int], ...]
+    shape: tuple[tuple[int, int], ...]  # utilisation from 0 to 100, ascending, and its score from 0 to 10
 
-    def __call__(self, capacity: Ints, used: Ints) -> Ints:
-        share = used * MAX_SCORE // np.maximum(capacity, 1)
-        share = np.where(used > capacity, MAX_SCORE, share)
-        first = self.shape[0]
-        out: Ints = np.full_like(share, self.shape[-1][1] * 10)
-        done = share <= first[0]
-        out[done] = first[1] * 10
-        for (x0, y0), (x1, y1) in zip(self.shape, self.shape[1:], strict=False):
-            here = ~done & (share <= x1)
-            rise = 10 * (y1 - y0) * (share[here] - x0)
-            out[here] = 10 * y0 + np.trunc(rise / (x1 - x0)).astype(np.int64)  # Go's division truncates
-            done |= here
-        return out
+    def __call__(self, allocatable: Ints, requested: Ints) -> Ints:
+        """Read each node's score from the curve."""
+        utilisation = _percent_of(requested, allocatable)
+        utilisation[requested > allocatable] = MAX_SCORE
+        _, first_score = self.shape[0]
+        scores: Ints = np.full_like(utilisation, first_score * _SHAPE_SCALE)
+        # Each line adds the part of its rise that a node has passed.
+        for (left, left_score), (right, right_score) in itertools.pairwise(self.shape):
+            passed = np.clip(utilisation, left, right) - left
+            rise = (right_score - left_score) * _SHAPE_SCALE
+            # Go's division rounds towards zero. On a falling line, `//` would give one less.
+            scores += np.trunc(rise * passed / (right - left)).astype(np.int64)
+        return scores
+
+
+# -- the plugin ----------------------------------------------------------------------------------------------
+
+
+class _Comparison:
+    """The pod's requests, compared with the room on some nodes. A *position* counts within those nodes."""
+
+    def __init__(self, requests: dict[str, int], nodes: Columns, rows: Rows) -> None:
+        self._requests = requests
+        self._allocatable: dict[str, Ints] = {}
+        self._has_room: dict[str, Mask] = {}
+        for resource, request in requests.items():
+            index = nodes.resource_row(resource)
+            allocatable = nodes.allocatable[index][rows]
+            free = allocatable - nodes.requested[index][rows]
+            self._allocatable[resource] = allocatable
+            self._has_room[resource] = free >= request
+
+    def has_room_for_all(self) -> Mask:
+        """The nodes that lack no resource."""
+        passes, *other_masks = self._has_room.values()
+        for has_room in other_masks:
+            passes = passes & has_room
+        return passes
+
+    def reasons(self, position: int) -> list[str]:
+        """One reason for each resource that this node lacks."""
+        lacking = [resource for resource, has_room in self._has_room.items() if not has_room[position]]
+        return ["Too many pods" if resource == PODS else f"Insufficient {resource}" for resource in lacking]
+
+    def is_unresolvable(self, position: int) -> bool:
+        """True if the node would be too small even if it were empty. Preemption then skips it."""
+        for resource, request in self._requests.items():
+            if resource != PODS and request > self._allocatable[resource][position]:
+                return True
+        return False
+
+    def kinds_of_failure(self, positions: Rows) -> Ints:
+        """A number for each node. Nodes with equal numbers get the same results from the two methods above.
+
+        A resource has one of three states: it has room (0), is taken (1), or is too small anyway (2). These
+        are the digits of the number, in base 3. With pods 0, cpu 2 and memory 1, it is 0 * 9 + 2 * 3 + 1.
+        """
+        kinds = np.zeros_like(self._allocatable[PODS][positions])
+        for resource, request in self._requests.items():
+            digits = np.where(self._has_room[resource][positions], 0, 1)
+            digits[self._allocatable[resource][positions] < request] = 2
+            kinds = kinds * 3 + digits
+        return kinds
 
 
 class ResourcesFit:
+    """A Filter and a Score plugin."""
+
     name = "NodeResourcesFit"
     events = ClusterEvent.NODE_ADDED | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.POD_REMOVED
     local_filter = True
@@ -69,73 +141,73 @@ class ResourcesFit:
         ignored: frozenset[str] = frozenset(),
         ignored_groups: frozenset[str] = frozenset(),
     ) -> None:
+        """`resources` are scored, each with its weight. The filter skips the ignored ones."""
         self._strategy = strategy
-        self._resources = resources
+        self._scored_resources = resources
         self._ignored = ignored
         self._ignored_groups = ignored_groups
 
-    def _checked(self, resource: str) -> bool:
-        if not is_scalar(resource):
-            return True
-        return resource not in self._ignored and resource.partition("/")[0] not in self._ignored_groups
-
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
-        wanted = {PODS: 1}
-        wanted.update((name, value) for name, value in pod.requests.items() if value and self._checked(name))
-        names = list(wanted)
-        free: list[Mask] = []
-        passes: Mask | None = None
-        for name, value in wanted.items():
-            index = nodes.resource_row(name)
-            enough = nodes.allocatable[index][rows] - nodes.requested[index][rows] >= value
-            free.append(enough)
-            passes = enough if passes is None else passes & enough
-        assert passes is not None
+        """Refuse the nodes that lack room for any of the pod's requests."""
+        requests = {PODS: 1}  # a node also limits the number of its pods
+        for resource, request in pod.requests.items():
+            if request == 0:
+                continue  # that fits even on a node that is overcommitted
+            if not self._is_ignored(resource):
+                requests[resource] = request
+        comparison = _Comparison(requests, nodes, rows)
+        return FilterResult(
+            comparison.has_room_for_all(),
+            comparison.reasons,
+            final=comparison.is_unresolvable,
+            kinds=comparison.kinds_of_failure,
+        )
 
-        def reasons(position: int) -> list[str]:
-            short = [name for name, enough in zip(names, free, strict=True) if not enough[position]]
-            return ["Too many pods" if name == PODS else f"Insufficient {name}" for name in short]
-
-        def hopeless(position: int) -> bool:
-            """True if even the empty node would be too small."""
-            row = rows.start + position if isinstance(rows, slice) else rows[position]
-            short = [name for name, enough in zip(names, free, strict=True) if not enough[position]]
-            return any(
-                name != PODS and wanted[name] > nodes.allocatable[nodes.resource_row(name), row]
-                for name in short
-            )
-
-        def kinds(fallen: Rows) -> Ints:
-            out = np.zeros(passes[fallen].size, dtype=np.int64)
-            for (name, value), enough in zip(wanted.items(), free, strict=True):
-                total = nodes.allocatable[nodes.resource_row(name)][rows][fallen]
-                out = out * 3 + np.where(enough[fallen], 0, np.where(total < value, 2, 1))
-            return out
-
-        return FilterResult(passes, reasons, final=hopeless, kinds=kinds)
+    def _is_ignored(self, resource: str) -> bool:
+        """True if the configuration leaves this resource to some other component."""
+        if not is_scalar(resource):
+            return False
+        group, _, _ = resource.partition("/")
+        return resource in self._ignored or group in self._ignored_groups
 
     def score(self, pod: PodInfo, nodes: Columns, rows: Rows) -> Scores | float | None:
-        sums = np.zeros(nodes.live[rows].size, dtype=np.int64)
-        weights = np.zeros_like(sums)
-        ratio = isinstance(self._strategy, RequestedToCapacityRatio)
-        for resource, weight in self._resources:
+        """For each node, the weighted mean of the strategy's scores for its resources."""
+        # Upstream's mean for a curve differs in two ways: it leaves out scores of 0, and rounds to nearest.
+        follows_curve = isinstance(self._strategy, RequestedToCapacityRatio)
+        row_count = nodes.live[rows].size
+        weighted_sum = np.zeros(row_count, dtype=np.int64)
+        weight_sum = np.zeros(row_count, dtype=np.int64)
+        for resource, weight in self._scored_resources:
             if is_scalar(resource) and not pod.requests.get(resource):
-                continue
-            capacity, used = self._usage(pod, nodes, rows, resource)
-            scores = self._strategy(capacity, used)
-            counted = (capacity > 0) & (scores > 0) if ratio else capacity > 0
-            sums += np.where(counted, scores * weight, 0)
-            weights += np.where(counted, weight, 0)
-        out = sums / np.maximum(weights, 1)
-        result: Scores = np.floor(out + 0.5) if ratio else np.floor(out)
-        return result
+                continue  # free GPUs must not attract a pod that needs none
+            index = nodes.resource_row(resource)
+            allocatable = nodes.allocatable[index][rows]
+            scores = self._strategy(allocatable, _requested_with_pod(pod, nodes, rows, resource))
+            # A resource that a node lacks must not lower its mean. Its weight is 0 there.
+            weights = np.sign(allocatable) * weight
+            if follows_curve:
+                weights[scores == 0] = 0
+            weighted_sum += scores * weights
+            weight_sum += weights
+        mean = weighted_sum / np.maximum(weight_sum, 1)
+        if follows_curve:
+            mean += 0.5
+        rounded: Scores = np.floor(mean)
+        return rounded
 
-    def _usage(self, pod: PodInfo, nodes: Columns, rows: Rows, resource: str) -> tuple[Ints, Ints]:
-        """Capacity, and usage including the pod. Missing requests of cpu and memory count with defaults."""
+
+def _requested_with_pod(pod: PodInfo, nodes: Columns, rows: Rows, resource: str) -> Ints:
+    """The sum of the requests on each node, if the pod went there.
+
+    A container without a request for cpu or memory counts with a default. Otherwise such pods would never
+    change a score, and all would go to the same node.
+    """
+    requested: Ints
+    if resource == CPU:
+        requested = nodes.scoring[SCORING_CPU][rows] + pod.scoring_cpu
+    elif resource == MEMORY:
+        requested = nodes.scoring[SCORING_MEMORY][rows] + pod.scoring_memory
+    else:
         index = nodes.resource_row(resource)
-        capacity = nodes.allocatable[index][rows]
-        if resource == CPU:
-            return capacity, nodes.scoring[0][rows] + pod.scoring_cpu
-        if resource == MEMORY:
-            return capacity, nodes.scoring[1][rows] + pod.scoring_memory
-        return capacity, nodes.requested[index][rows] + pod.requests.get(resource, 0)
+        requested = nodes.requested[index][rows] + pod.requests.get(resource, 0)
+    return requested

@@ -9,10 +9,11 @@ from __future__ import annotations
 import numpy as np
 
 from scheduler.columns import Columns, Rows, Taint
+from scheduler.constraints import Toleration
 from scheduler.framework import MAX_SCORE, ClusterEvent, FilterResult, Scores
 from scheduler.labelcolumn import Mask
 from scheduler.plugins.matching import normalise
-from scheduler.podinfo import PodInfo, Toleration
+from scheduler.podinfo import PodInfo
 
 _HARD = ("NoSchedule", "NoExecute")
 _REASON = ("node(s) had untolerated taint(s)",)  # not named: whoever reads pods may not read nodes

@@ -16,11 +16,12 @@ from dataclasses import replace
 import numpy as np
 
 from scheduler.columns import Columns, Rows
+from scheduler.constraints import PodTerm, Selector, Spread
 from scheduler.framework import MAX_SCORE, ClusterEvent, FilterResult, Scores
 from scheduler.labelcolumn import ABSENT, Mask
 from scheduler.plugins import matching
 from scheduler.plugins.taint_toleration import admitted
-from scheduler.podinfo import PodInfo, PodTerm, Selector, Spread
+from scheduler.podinfo import PodInfo
 from scheduler.topologycounts import TopologyCounter
 
 _SKEW = ("node(s) didn't match pod topology spread constraints",)
@@ -44,7 +45,7 @@ def _labelled(keys: tuple[str, ...], nodes: Columns, rows: Rows) -> Mask:
 
 def _term(pod: PodInfo, spread: Spread) -> PodTerm:
     selector = spread.selector if spread.selector.requirements else Selector(None)  # an empty one counts none
-    return PodTerm(selector, "", frozenset((pod.namespace,)), living=True)
+    return PodTerm(selector, "", frozenset((pod.namespace,)), skips_terminating=True)
 
 
 def _counter(pod: PodInfo, spread: Spread, keys: tuple[str, ...], nodes: Columns) -> TopologyCounter:

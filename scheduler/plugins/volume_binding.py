@@ -17,10 +17,11 @@ from apimachinery.objects import Object
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import ConnectionFailed
 from scheduler.columns import Columns, Rows
+from scheduler.constraints import NodeTerm, Requirement
 from scheduler.framework import ClusterEvent, FilterResult, Handle, PluginError, Refusal
 from scheduler.labelcolumn import Mask
 from scheduler.plugins import matching
-from scheduler.podinfo import NodeTerm, PodInfo, Requirement
+from scheduler.podinfo import PodInfo
 from scheduler.volumes import NO_PROVISIONER, SELECTED_NODE, Plan, class_of, is_bound, refers_to
 
 _MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"

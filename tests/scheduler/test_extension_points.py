@@ -87,9 +87,9 @@ def run(
     `meddle` is called at every step.
     """
     api, made = Api(created), Cluster(Columns(), SchedulingQueue(lambda: 0.0), {"default-scheduler"})
-    made.node_added(node("n1", cpu="2"))
+    made.add_node(node("n1", cpu="2"))
     for each in pods or (pod("p", cpu="1"),):
-        made.pod_added(each)
+        made.add_pod(each)
 
     async def drive() -> None:
         async with RestClient(Target("http://api"), transport=Scripted(api)) as client:
@@ -232,5 +232,5 @@ def test_every_post_filter_adds_its_message() -> None:
 
 def test_the_gates_of_the_profile_hold_a_pod_back() -> None:
     gated = compile_pod(pod("p", schedulingGates=[{"name": "example.com/wait"}]))
-    assert default_profile().gate(gated) == "waiting for scheduling gates: ['example.com/wait']"
-    assert default_profile().gate(replace(gated, gates=())) is None
+    assert default_profile().reason_to_gate(gated) == "waiting for scheduling gates: ['example.com/wait']"
+    assert default_profile().reason_to_gate(replace(gated, gates=())) is None

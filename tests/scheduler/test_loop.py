@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import random
+import time
 from collections.abc import Callable
 from typing import Any
 
 import orjson
 import pytest
 
+from componentbase import tracing
+from componentbase.tracing.objects import stamp
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.http1.message import Request, Response
 from kubeclient.rest import RestClient
@@ -19,11 +22,12 @@ from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import default_profile
 from scheduler.framework import ClusterEvent, Decision, Failures
-from scheduler.loop import SchedulingLoop, wakes_on
+from scheduler.loop import SchedulingLoop, events_that_may_help
 from scheduler.queue import Place, SchedulingQueue
 from tests.kubeclient.scripted import Scripted, json
 from tests.scheduler.objects import node, pod
 from tests.scheduler.test_volumes import claim, storage_class
+from tests.traces import traced
 
 Bind = Callable[[Request], Response]
 
@@ -82,13 +86,13 @@ async def drive(api: Api, cluster: Cluster, until: Callable[[], bool]) -> None:
 def cluster(*names: str) -> Cluster:
     made = Cluster(Columns(), SchedulingQueue(lambda: 0.0), {"default-scheduler"})
     for name in names:
-        made.node_added(node(name, cpu="2"))
+        made.add_node(node(name, cpu="2"))
     return made
 
 
 def test_a_pod_is_bound_with_its_uid() -> None:
     api, made = Api(created), cluster("n1")
-    made.pod_added(pod("p", cpu="1"))
+    made.add_pod(pod("p", cpu="1"))
     asyncio.run(drive(api, made, lambda: len(made.queue) == 0))
     assert api.bound == [
         {
@@ -104,9 +108,26 @@ def test_a_pod_is_bound_with_its_uid() -> None:
 def test_decisions_see_the_pods_whose_binding_is_on_its_way() -> None:
     api, made = Api(created), cluster("n1", "n2")
     for name in "abcd":
-        made.pod_added(pod(name, cpu="1"))
+        made.add_pod(pod(name, cpu="1"))
     asyncio.run(drive(api, made, lambda: len(api.bound) == 4))
     assert sorted(each["target"]["name"] for each in api.bound) == ["n1", "n1", "n2", "n2"]
+
+
+def test_an_attempt_continues_the_trace_of_its_pod() -> None:
+    api, made, traced_pod = Api(created), cluster("n1"), pod("p")
+    with traced() as spans:
+        with tracing.begin("create"):
+            traced_pod["metadata"]["annotations"] = stamp(tracing.current(), time.time())
+        made.add_pod(traced_pod)
+        made.add_pod(pod("untraced"))
+        asyncio.run(drive(api, made, lambda: len(made.queue) == 0))
+    names = {span.id: span.name for span in spans}
+    ours = [span for span in spans if span.name in ("scheduleOne", "schedulingCycle", "bindingCycle")]
+    assert [(names[span.parent], span.name) for span in ours] == [
+        ("scheduleOne", "schedulingCycle"),
+        ("scheduleOne", "bindingCycle"),
+        ("create", "scheduleOne"),
+    ]
 
 
 def nonsense(_: Request) -> Response:
@@ -116,7 +137,7 @@ def nonsense(_: Request) -> Response:
 @pytest.mark.parametrize("bind", [conflict, nonsense])
 def test_a_failed_binding_backs_off_and_frees_the_node(bind: Bind) -> None:
     api, made = Api(bind), cluster("n1")
-    made.pod_added(pod("p", cpu="1"))
+    made.add_pod(pod("p", cpu="1"))
     queued = made.queue.get("default/p")
     assert queued is not None
     asyncio.run(drive(api, made, lambda: queued.place is Place.BACKOFF))
@@ -125,14 +146,14 @@ def test_a_failed_binding_backs_off_and_frees_the_node(bind: Bind) -> None:
 
 def test_a_vanished_pod_is_dropped() -> None:
     api, made = Api(gone), cluster("n1")
-    made.pod_added(pod("p", cpu="1"))
+    made.add_pod(pod("p", cpu="1"))
     asyncio.run(drive(api, made, lambda: len(made.queue) == 0))
     assert not made.columns.pods
 
 
 def test_an_unschedulable_pod_is_parked_and_its_condition_has_the_reason() -> None:
     api, made = Api(created), cluster("n1")
-    made.pod_added(pod("p", cpu="8"))
+    made.add_pod(pod("p", cpu="8"))
     asyncio.run(drive(api, made, lambda: bool(api.patched)))
     queued = made.queue.get("default/p")
     assert queued is not None
@@ -149,7 +170,7 @@ def test_an_unschedulable_pod_is_parked_and_its_condition_has_the_reason() -> No
 
 def test_a_pod_that_requests_devices_is_refused_by_name() -> None:
     api, made = Api(created), cluster("n1")
-    made.pod_added(pod("p", resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}]))
+    made.add_pod(pod("p", resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}]))
     asyncio.run(drive(api, made, lambda: bool(api.patched)))
     message = api.patched[0]["status"]["conditions"][0]["message"]
     assert message.startswith("0/1 nodes are available: this scheduler allocates no devices")
@@ -158,10 +179,10 @@ def test_a_pod_that_requests_devices_is_refused_by_name() -> None:
 
 def test_a_refusal_wakes_on_the_events_of_the_plugins_that_refused() -> None:
     profile = default_profile()
-    by_taint = wakes_on(profile, Decision(None, 0, 1, Failures(rejected_by={"TaintToleration"})))
+    by_taint = events_that_may_help(profile, Decision(None, 0, 1, Failures(rejected_by={"TaintToleration"})))
     assert by_taint & ClusterEvent.NODE_TAINTS
     assert not by_taint & ClusterEvent.POD_REMOVED
-    assert wakes_on(profile, Decision(None, 0, 0, Failures())) == ClusterEvent.NODE_ADDED
+    assert events_that_may_help(profile, Decision(None, 0, 0, Failures())) == ClusterEvent.NODE_ADDED
 
 
 def test_a_pod_keeps_its_node_until_its_last_victim_has_terminated() -> None:
@@ -169,16 +190,16 @@ def test_a_pod_keeps_its_node_until_its_last_victim_has_terminated() -> None:
     victims = [pod(name, cpu="1", node_name="n1", priority=1) for name in ("v1", "v2")]
     important = pod("important", cpu="2", priority=9)
     for each in (*victims, important):
-        made.pod_added(each)
+        made.add_pod(each)
     asyncio.run(drive(api, made, lambda: api.methods.count("DELETE") == 2))
-    made.pod_updated(important, important)  # a version from before the nomination
-    made.pod_deleted(victims[0])
+    made.update_pod(important, important)  # a version from before the nomination
+    made.delete_pod(victims[0])
     evicted = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
     terminating = {**victims[1]["metadata"], "deletionTimestamp": "x"}
-    made.pod_updated(victims[1], {**victims[1], "metadata": terminating, "status": {"conditions": [evicted]}})
+    made.update_pod(victims[1], {**victims[1], "metadata": terminating, "status": {"conditions": [evicted]}})
     made.queue.delete("default/important")
-    made.pod_added(important)  # without back-off
-    made.pod_added(pod("replacement", cpu="1", priority=1))
+    made.add_pod(important)  # without back-off
+    made.add_pod(pod("replacement", cpu="1", priority=1))
     api.patched.clear()
     asyncio.run(drive(api, made, lambda: len(api.patched) + len(api.bound) == 2))
     assert not api.bound
@@ -188,7 +209,7 @@ def test_a_pod_keeps_its_node_until_its_last_victim_has_terminated() -> None:
 def test_the_condition_names_the_generation_that_was_refused() -> None:
     api, made, waiting = Api(created), cluster("n1"), pod("p", cpu="8")
     waiting["metadata"]["generation"] = 3
-    made.pod_added(waiting)
+    made.add_pod(waiting)
     asyncio.run(drive(api, made, lambda: bool(api.patched)))
     assert api.patched[0]["status"]["conditions"][0]["observedGeneration"] == 3
 
@@ -196,11 +217,11 @@ def test_the_condition_names_the_generation_that_was_refused() -> None:
 def test_pods_that_wait_for_volumes_hold_up_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(binding, "STALLED", 3600.0)
     api, made = Api(created), cluster("n1")
-    made.class_seen(storage_class("csi.example.com"))
+    made.set_storage_class(storage_class("csi.example.com"))
     for name in map(str, range(binding.MAX_BINDINGS + 1)):
-        made.claim_seen(claim(name))
-        made.pod_added(pod(name, volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": name}}]))
-    made.pod_added(pod("plain"))
+        made.set_claim(claim(name))
+        made.add_pod(pod(name, volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": name}}]))
+    made.add_pod(pod("plain"))
     asyncio.run(drive(api, made, lambda: bool(api.bound)))
     assert [each["metadata"]["name"] for each in api.bound] == ["plain"]
     assert all(each["status"] == {"nominatedNodeName": "n1"} for each in api.patched)
@@ -212,7 +233,7 @@ def test_requests_that_hang_lose_their_slots(monkeypatch: pytest.MonkeyPatch) ->
     async def test() -> int:
         slots = binding.Slots()
         for number in range(3 * binding.MAX_BINDINGS):
-            await slots.wait()
+            await slots.wait_until_free()
             slots.take(str(number))
         return len(slots._holders)
 
@@ -221,7 +242,7 @@ def test_requests_that_hang_lose_their_slots(monkeypatch: pytest.MonkeyPatch) ->
 
 def test_a_refused_binding_is_reported_on_the_pod() -> None:
     api, made = Api(conflict), cluster("n1")
-    made.pod_added(pod("p"))
+    made.add_pod(pod("p"))
     asyncio.run(drive(api, made, lambda: bool(api.patched)))
     condition = api.patched[0]["status"]["conditions"][0]
     assert (condition["status"], condition["reason"]) == ("False", "SchedulerError")
@@ -230,8 +251,8 @@ def test_a_refused_binding_is_reported_on_the_pod() -> None:
 
 def test_a_pod_that_was_deleted_while_its_node_was_gone_does_not_come_back() -> None:
     made, gone = cluster("n1"), pod("p", node_name="n1")
-    made.pod_added(gone)
-    made.node_deleted(node("n1"))
-    made.pod_deleted(gone)
-    made.node_added(node("n1"))
+    made.add_pod(gone)
+    made.delete_node(node("n1"))
+    made.delete_pod(gone)
+    made.add_node(node("n1"))
     assert not made.columns.pods

@@ -11,6 +11,7 @@ import pytest
 from apimachinery.objects import Object
 from scheduler.columns import Columns
 from scheduler.config import default_profile
+from scheduler.constraints import compile_node_selector
 from scheduler.core import decide
 from scheduler.plugins.balanced_allocation import BalancedAllocation
 from scheduler.plugins.image_locality import ImageLocality, canonical
@@ -22,7 +23,7 @@ from scheduler.plugins.node_unschedulable import NodeUnschedulable
 from scheduler.plugins.resources_fit import RequestedToCapacityRatio, ResourcesFit, most_allocated
 from scheduler.plugins.taint_toleration import TaintToleration
 from scheduler.plugins.topology_spread import TopologySpread
-from scheduler.podinfo import compile_node_selector, compile_pod
+from scheduler.podinfo import compile_pod
 from tests.scheduler.objects import node, pod
 
 GPU, WEB = "example.com/gpu", {"app": "web"}
@@ -103,7 +104,7 @@ def test_node_terms(term: Object, expected: str) -> None:
 )
 def test_terms_that_name_nodes_narrow_the_search(terms: list[Object], reason: str | None, left: str) -> None:
     refusal = NodeAffinity().pre_filter(compile_pod(pod("p", affinity=on_nodes(*terms))), Columns())
-    assert (refusal and (refusal.reason, refusal.but)) == (reason and (reason, set(left)))
+    assert (refusal and (refusal.reason, refusal.except_nodes)) == (reason and (reason, set(left)))
 
 
 def test_the_affinity_of_the_profile_adds_to_that_of_the_pod() -> None:

@@ -46,9 +46,9 @@ def test_a_parked_pod_wakes_only_for_its_events_and_lets_others_go_first() -> No
         queued = queue.pop()
         assert queued is not None and queued.info.name == "a"
         queue.park(queued, ClusterEvent.NODE_ADDED)
-        queue.on_event(ClusterEvent.POD_REMOVED)
+        queue.wake_pods(ClusterEvent.POD_REMOVED, "Test")
         assert queued.place is Place.UNSCHEDULABLE and queue.pop() is None
-        queue.on_event(ClusterEvent.NODE_ADDED)
+        queue.wake_pods(ClusterEvent.NODE_ADDED, "Test")
         assert queued.place is Place.BACKOFF
         queue.add(info(f"new-{number}"))
         assert popped(queue) == f"new-{number}"
@@ -63,9 +63,9 @@ def test_back_off_ends_early_while_pods_find_their_nodes() -> None:
     for queued in [queue.pop() for _ in range(4)]:
         assert queued is not None
         queue.park(queued, ClusterEvent.NODE_ADDED)
-    queue.on_event(ClusterEvent.NODE_ADDED)
+    queue.wake_pods(ClusterEvent.NODE_ADDED, "Test")
     assert [popped(queue), popped(queue)] == ["a", "b"]
-    queue.settle("default/a", "uid-a")
+    queue.finish(queue.get("default/a"))
     vain = queue.get("default/b")
     assert vain is not None
     queue.park(vain, ClusterEvent.NODE_ADDED)
@@ -83,10 +83,10 @@ def test_a_pod_that_had_a_node_waits_until_the_end_of_its_back_off(refused: bool
         queued = queue.pop()
         assert queued is not None
         if refused:
-            queue.park(queued, ~NOTHING, lost_node=True)
-            queue.on_event(ClusterEvent.NODE_ADDED)
+            queue.park(queued, ~NOTHING, needs_full_backoff=True)
+            queue.wake_pods(ClusterEvent.NODE_ADDED, "Test")
         else:
-            queue.retry(queued)
+            queue.retry_after_backoff(queued)
         assert queue.next_deadline() == clock.now + wait
         clock.now += wait - 0.1
         assert queue.pop() is None
@@ -99,7 +99,7 @@ def test_an_event_during_the_flight_is_not_missed() -> None:
     queue.add(info("a"))
     queued = queue.pop()
     assert queued is not None
-    queue.on_event(ClusterEvent.NODE_TAINTS)
+    queue.wake_pods(ClusterEvent.NODE_TAINTS, "Test")
     queue.park(queued, ClusterEvent.NODE_TAINTS)
     assert queued.place is Place.BACKOFF
 
@@ -131,7 +131,7 @@ def test_deleted_and_settled_pods_are_gone() -> None:
     queue.add(info("b"))
     queue.delete("default/a")
     assert popped(queue) == "b"
-    queue.settle("default/b", "uid-b")
+    queue.finish(queue.get("default/b"))
     assert len(queue) == 0
 
 
@@ -157,6 +157,41 @@ def test_the_most_important_pod_leaves_its_back_off_first() -> None:
         assert queued is not None
         queue.park(queued, ClusterEvent.POD_REMOVED)
         clock.now += 0.25
-    queue.on_event(ClusterEvent.POD_REMOVED)
+    queue.wake_pods(ClusterEvent.POD_REMOVED, "Test")
     assert [popped(queue) for _ in range(3)] == ["high", "low", None]
     assert queue.next_deadline() is None
+
+
+def test_a_gated_pod_is_not_woken_in_place_of_an_earlier_pod_of_its_name() -> None:
+    queue = SchedulingQueue(Clock())
+    queue.add(info("a"))
+    queue.park(queue.pop(), ClusterEvent.NODE_ADDED)
+    queue.add(replace(info("a", gates=("wait",)), uid="other"))
+    assert queue.next_deadline() is None
+    queue.wake_pods(ClusterEvent.NODE_ADDED, "NodeAdd")
+    assert {place for place in Place if queue.count_in(place)} == {Place.GATED}
+
+
+def test_each_arrival_is_reported_with_its_cause() -> None:
+    clock = Clock()
+    queue = SchedulingQueue(clock)
+    arrivals: list[str] = []
+    queue.on_arrival = lambda place, cause: arrivals.append(f"{place} {cause}")
+    queue.add(info("a"))
+    queue.park(queue.pop(), ClusterEvent.NODE_ADDED)
+    queue.wake_pods(ClusterEvent.NODE_ADDED, "NodeAdd")
+    queue.retry_after_backoff(queue.pop())
+    clock.now += 2
+    queue.park(queue.pop(), NOTHING)
+    clock.now += 300
+    queue.pop()
+    assert arrivals == [
+        "active UnschedulablePodAdd",
+        "unschedulable ScheduleAttemptFailure",
+        "backoff NodeAdd",
+        "active PopFromBackoffQ",
+        "backoff ScheduleAttemptFailure",
+        "active BackoffComplete",
+        "unschedulable ScheduleAttemptFailure",
+        "active UnschedulableTimeout",
+    ]

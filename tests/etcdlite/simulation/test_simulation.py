@@ -17,6 +17,7 @@ from etcdlite.raft.state import Raft, ReadState
 from etcdlite.raft.types import Entry, HardState, Index, NodeId, Role, Term
 from etcdlite.wal.memory import MemoryDisk, MemoryFile
 from etcdlite.wal.records import WalCorrupt
+from tests.etcdlite.simulation import lostwrite
 from tests.etcdlite.simulation.leases import LeaseScenario
 from tests.etcdlite.simulation.rules import Violation
 from tests.etcdlite.simulation.scenario import Scenario
@@ -223,3 +224,11 @@ def test_a_broken_lease_is_caught(breakage: Callable[[pytest.MonkeyPatch], None]
         with pytest.raises(Violation, match="acknowledged was"):
             for seed in range(30):
                 LeaseScenario(seed).run()
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_only_the_election_restriction_saves_a_write(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A lab prints these stories, so they must not depend on the seed."""
+    assert list(lostwrite.tell(seed))[-2:] == ["member 2 has: p1 p2", "member 3 has: p1 p2"]
+    anyone_may_lead(monkeypatch)
+    assert list(lostwrite.tell(seed))[-2:] == ["member 2 has: p2", "member 3 has: p2"]
