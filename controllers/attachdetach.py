@@ -19,6 +19,7 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2
 from controllers import pods
 from controllers import taints as tt
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace, on_node
@@ -200,6 +201,7 @@ class AttachDetachController(Controller):
             await self._attach(volume, key)
         for attachment in plan.detach:
             options = {"preconditions": {"uid": o.uid(attachment)}}
+            self.log.log(V2, "attacherDetacher.DetachVolume started", extra=_log_fields(attachment))
             await ignore_not_found(self.client.delete(VOLUMEATTACHMENTS, o.name(attachment), options=options))
         for volume in (*plan.blocked, *taken):
             self._report_blocked(key, volume)
@@ -263,6 +265,7 @@ class AttachDetachController(Controller):
         body = {"metadata": {"name": attachment_name(volume, node)}, "spec": spec}
         try:
             self._created.append(await self.client.create(VOLUMEATTACHMENTS, body))
+            self.log.log(V2, "attacherDetacher.AttachVolume started", extra=_log_fields(body))
         except errors.StatusError as error:
             if not errors.is_already_exists(error):
                 raise
@@ -321,3 +324,8 @@ def is_csi(attachment: Object) -> bool:
 
 def _by_name(informer: Informer) -> dict[str, Object]:
     return {o.name(each): each for each in informer.store.list()}
+
+
+def _log_fields(attachment: Object) -> Object:
+    spec = o.spec(attachment)
+    return {"volumeName": o.dig(spec, "source", "persistentVolumeName"), "node": spec.get("nodeName")}

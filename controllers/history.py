@@ -132,5 +132,7 @@ async def ensure_current(client: RestClient, owner: Object, gvr: GVR, history: H
 async def drop_surplus(client: RestClient, owner: Object, history: History, written: Written) -> None:
     """The next sync has to wait for `written`, or it would count these again and delete too many."""
     for revision in history.surplus:
-        await ignore_not_found(client.delete(CONTROLLERREVISIONS, o.name(revision), o.namespace(revision)))
+        options = {"preconditions": {"uid": o.uid(revision)}}
+        request = client.delete(CONTROLLERREVISIONS, o.name(revision), o.namespace(revision), options=options)
+        await ignore_not_found(request)
         written.deleted(o.key(owner), revision)

@@ -10,6 +10,7 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2
 from controllers.discovery import Discovered, discover
 from controllers.runtime import (
     Context,
@@ -151,17 +152,28 @@ class NamespaceController(Controller):
         namespace = self.namespaces.store.get(key)
         if namespace is None or not is_due(namespace):
             return None
+        # Content is deleted by the namespace's name. If the cache lags, a new namespace may have it by now.
+        if await self._read_if_still_due(namespace) is None:
+            return None
         found = await self._delete_content(key)
         if not found.empty or len(o.spec(namespace)["finalizers"]) > 1 or o.finalizers(namespace):
             await self._write_conditions(namespace, found)  # the namespace stays, so users will read them
         if not found.empty:
             return next_check(o.parse_time(o.meta(namespace)["deletionTimestamp"]), found, self.clock.now())
-        fresh = await ignore_not_found(self.client.get(NAMESPACES, key))
-        if fresh is None or o.uid(fresh) != o.uid(namespace) or not is_due(fresh):
+        fresh = await self._read_if_still_due(namespace)
+        if fresh is None:
             return None
         call = self.client.update(NAMESPACES, without_finalizer(fresh), subresource="finalize")
         updated = await ignore_not_found(call)
+        self.log.info("Namespace is empty, removed its finalizer", extra={"namespace": key})
         return RETRY if updated is not None and is_due(updated) else None
+
+    async def _read_if_still_due(self, cached: Object) -> Object | None:
+        """This very namespace as the API has it now; None if it is gone, or needs no more work."""
+        fresh = await ignore_not_found(self.client.get(NAMESPACES, o.name(cached)))
+        if fresh is None or o.uid(fresh) != o.uid(cached) or not is_due(fresh):
+            return None
+        return fresh
 
     async def _delete_content(self, namespace: str) -> Found:
         """Delete the pods first.
@@ -201,6 +213,11 @@ class NamespaceController(Controller):
 
     async def _delete_items(self, namespace: str, resource: Discovered, items: Sequence[Object]) -> None:
         gvr, background = resource.gvr, {"propagationPolicy": "Background"}
+        self.log.log(
+            V2,
+            "Deleting content of namespace",
+            extra={"namespace": namespace, "resource": gvr.qualified, "items": len(items)},
+        )
         if "deletecollection" in resource.verbs:
             await self.client.delete_collection(gvr, namespace, options=background)
             return

@@ -10,6 +10,7 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2, kobj
 from controllers import pods, taints
 from controllers.runtime import Context, Periodic, gather_limited, ignore_not_found
 from kubeclient.resources import NODES, PODS
@@ -99,6 +100,8 @@ class PodGarbageCollector(Periodic):
         nodes = {o.name(node): node for node in self.nodes.store.list()}
         vanished = await self._vanished({pods.node_name(p) for p in everyone} - {""}, nodes)
         plan = compute_plan(everyone, nodes, vanished, self.ctx.options.terminated_pod_gc_threshold)
+        if plan.terminated:
+            self.log.info("Garbage collecting pods", extra={"numPods": len(plan.terminated)})
         victims = {o.uid(p): p for p in (*plan.terminated, *plan.unscheduled, *plan.out_of_service)}
         orphans = {o.uid(p): p for p in plan.orphaned}
         await gather_limited(
@@ -124,6 +127,8 @@ class PodGarbageCollector(Periodic):
         """Mark the pod as Failed, which no kubelet will do, and delete it. An error affects only this pod."""
         status = {"conditions": None, **o.status(pod), "phase": "Failed"}
         if orphaned:
+            fields = {"pod": kobj(pod), "node": pods.node_name(pod)}
+            self.log.log(V2, "Found orphaned Pod assigned to the Node, deleting", extra=fields)
             status = failed_status(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock.now())
         try:
             if pods.is_finished(pod) or await patch_status(self.client, pod, status):
@@ -134,5 +139,5 @@ class PodGarbageCollector(Periodic):
     async def _remove(self, pod: Object) -> None:
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}
         where = {"pod": o.key(pod), "node": pods.node_name(pod), "phase": pods.phase(pod)}
-        self.log.info("removing pod", extra=where)
+        self.log.info("PodGC is force deleting Pod", extra=where)
         await ignore_not_found(self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options))

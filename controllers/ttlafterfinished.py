@@ -7,6 +7,7 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import JOBS
 
@@ -43,6 +44,7 @@ class TTLAfterFinishedController(Controller):
         left = seconds_left(fresh, self.clock.now()) if fresh is not None else None
         if fresh is None or left is None or left > 0:
             return left
+        self.log.log(V2, "Cleaning up Job", extra={"job": key})
         version = {"uid": o.uid(fresh), "resourceVersion": o.meta(fresh)["resourceVersion"]}
         options = {"propagationPolicy": "Foreground", "preconditions": version}
         try:

@@ -9,6 +9,7 @@ from typing import ClassVar
 from apimachinery import errors, selectors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import kobj
 from controllers.autoscaling import behavior as hb
 from controllers.autoscaling.calculator import NoMetric, Proposal, Tuning
 from controllers.autoscaling.metrics import MetricsClient
@@ -224,6 +225,8 @@ class HorizontalPodAutoscalerController(Controller):
         self._remember(self._memory[o.key(hpa)], wanted - current)
         text = f"New size: {wanted}; reason: {reason}"
         self.event(hpa, HORIZONTALPODAUTOSCALERS, "SuccessfulRescale", text)
+        fields = {"HPA": kobj(hpa), "currentReplicas": current, "desiredReplicas": wanted, "reason": reason}
+        self.log.info("Successfully rescaled", extra=fields)
         status = {**status, "desiredReplicas": wanted, "lastScaleTime": o.format_time(self.clock.now())}
         text = f"the HPA controller was able to update the target scale to {wanted}"
         return self._with(status, "AbleToScale", "True", "SucceededRescale", text)

@@ -11,6 +11,8 @@ from typing import ClassVar
 from apimachinery import cron, errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import metrics
+from componentbase.log import V2, kobj
 from controllers.cronjob import plan as cp
 from controllers.podcontrol import enqueue_owner, namespace_terminating
 from controllers.runtime import SETTLE_RETRY, Context, Controller, controlled, ignore_not_found
@@ -19,6 +21,12 @@ from kubeclient.resources import CRONJOBS, JOBS
 TOO_MANY = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
 NEVER = "time difference between two schedules is less than 1 second"  # the real words for 31 February
 FORBIDDEN = "Not starting job because prior execution is running and concurrency policy is Forbid"
+
+_creation_skew = metrics.histogram(
+    "cronjob_controller_job_creation_skew_duration_seconds",
+    "Seconds from a scheduled time to the creation of its Job.",
+    buckets=[2**doublings for doublings in range(10)],
+)
 
 
 class CronJobController(Controller):
@@ -135,6 +143,8 @@ class CronJobController(Controller):
             job = await self.client.get(JOBS, o.name(body), o.namespace(cj))
             return job if o.is_controlled_by(job, cj) else None
         self.wrote_jobs.wrote(o.key(cj), job)
+        _creation_skew.observe(o.created_at(job) - at)
+        self.log.log(V2, "Created Job", extra={"job": kobj(job), "cronjob": kobj(cj)})
         self.event(cj, CRONJOBS, "SuccessfulCreate", f"Created job {o.name(job)}")
         return job
 
@@ -148,6 +158,7 @@ class CronJobController(Controller):
                 raise
             return
         self.wrote_jobs.deleted(o.key(cj), job)
+        self.log.log(V2, "Deleted Job", extra={"job": kobj(job), "cronjob": kobj(cj)})
         self.event(cj, CRONJOBS, "SuccessfulDelete", f"Deleted job {o.name(job)}")
 
     async def _write_status(self, cj: Object, status: Object) -> Object | None:

@@ -9,6 +9,7 @@ from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.objects import Object
 from componentbase.backoff import Backoff
+from componentbase.log import V2, kobj
 from controllers import history, pods
 from controllers.claims import Claimer
 from controllers.daemonset import plan as dp
@@ -103,6 +104,9 @@ class DaemonSetController(Controller):
 
     async def _execute(self, ds: Object, plan: dp.Plan, current: str) -> None:
         """Pods are deleted even if a creation fails: that may free the quota which it needs."""
+        if plan.create:
+            fields = {"daemonset": kobj(ds), "createCount": len(plan.create)}
+            self.log.log(V2, "Nodes needing daemon pods for daemon set, creating", extra=fields)
         templates = [dp.template_for(ds, node, current) for node in plan.create]
         writes = self.control.create_pods(ds, templates), self.control.delete_pods(ds, plan.delete)
         await run_for_all(writes, lambda write: write)

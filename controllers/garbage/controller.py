@@ -11,6 +11,7 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2, kobj
 from controllers.discovery import Surface, discover
 from controllers.garbage.graph import FOREGROUND, ORPHAN, Graph, Identity, Node, Work, decide
 from controllers.runtime import Context, TryAgain, gather_limited, ignore_not_found
@@ -147,7 +148,10 @@ class GarbageCollector:
                 await act(uid)
                 queue.forget(uid)
             except (errors.StatusError, ConnectionFailed, TimeoutError, TryAgain) as error:
-                self.log.debug("trying again: %s", error, extra={"uid": uid})
+                # Conflicts and owners of unknown kinds are routine. A refusal keeps garbage for ever.
+                conflict = isinstance(error, errors.StatusError) and errors.is_conflict(error)
+                level = logging.DEBUG if conflict or isinstance(error, TryAgain) else logging.WARNING
+                self.log.log(level, "error syncing item", extra={"uid": uid, "err": str(error)})
                 queue.add_rate_limited(uid)
             except Exception:
                 self.log.exception("failed", extra={"uid": uid})
@@ -190,13 +194,14 @@ class GarbageCollector:
         gvr = node.identity.resource
         assert gvr is not None
         if decision.drop:
+            self._log_decision("remove dangling references and waiting references for item", gvr, live)
             kept = [r for r in o.owner_references(live) if r["uid"] not in decision.drop]
             await self._write_owners(gvr, live, kept)
         if decision.unblock:
             freed = [{**r, "blockOwnerDeletion": False} for r in o.owner_references(live)]
             live = await self._write_owners(gvr, live, freed) or live
         if decision.delete:
-            self.log.info("deleting %s", node.identity, extra={"policy": decision.delete})
+            self._log_decision("Deleting item", gvr, live, propagationPolicy=decision.delete)
             # The version is a precondition too: an owner reference may have been added in the meantime.
             options = {
                 "preconditions": {"uid": o.uid(live), "resourceVersion": o.meta(live)["resourceVersion"]},
@@ -266,9 +271,13 @@ class GarbageCollector:
             return
         kept = [r for r in o.owner_references(live) if r["uid"] != owner_uid]
         if len(kept) != len(o.owner_references(live)):
+            self._log_decision("Orphaning item", dependent.identity.resource, live)
             await self._write_owners(dependent.identity.resource, live, kept)
 
     # -- writes ----------------------------------------------------------------------------------------------
+
+    def _log_decision(self, message: str, gvr: GVR, item: Object, **fields: str) -> None:
+        self.log.log(V2, message, extra={"kind": gvr.kind, "item": kobj(item), **fields})
 
     async def _live(self, identity: Identity) -> Object | None:
         """The current object from the API; None when it was deleted or another object has its name."""
@@ -293,6 +302,7 @@ class GarbageCollector:
             return
         kept = [f for f in o.finalizers(live) if f != finalizer]
         assert identity.resource is not None
+        self._log_decision("remove finalizer for item", identity.resource, live, finalizer=finalizer)
         metadata = {
             "uid": o.uid(live),
             "resourceVersion": o.meta(live)["resourceVersion"],

@@ -9,8 +9,9 @@ from typing import ClassVar
 from apimachinery import errors, selectors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2, kobj
 from controllers.claims import Claimer
-from controllers.job import backoff
+from controllers.job import backoff, metrics
 from controllers.job import plan as jp
 from controllers.job import tracking as jt
 from controllers.podcontrol import PodControl, enqueue_owner, owner_key, run_for_all
@@ -64,6 +65,10 @@ class JobController(Controller):
             return None
         if jp.is_finished(job) or _is_external(job):
             return None
+        with metrics.measure_sync(job, self.clock) as record:
+            return await self._claim_and_sync(key, job, record)
+
+    async def _claim_and_sync(self, key: str, job: Object, record: metrics.SyncRecord) -> float | None:
         if not (self.wrote_jobs.settled(key) and self.wrote_pods.settled(key)):
             return SETTLE_RETRY
         selector = selectors.label_selector_from(o.spec(job).get("selector"))
@@ -72,9 +77,11 @@ class JobController(Controller):
         )
         if self.jobs.store.get(key) is not job:  # it has changed meanwhile, and is in the queue again
             return None
-        return await self._sync_job(job, mine)
+        return await self._sync_job(job, mine, record)
 
-    async def _sync_job(self, job: Object, mine: Sequence[Object]) -> float | None:
+    async def _sync_job(
+        self, job: Object, mine: Sequence[Object], record: metrics.SyncRecord
+    ) -> float | None:
         now = self.clock.now()
         counts = jt.compute_counts(job, mine)
         outcome = jp.compute_outcome(job, counts, mine, now)
@@ -82,6 +89,7 @@ class JobController(Controller):
             counts = jt.compute_counts(job, mine, outcome.kind)
         failures = self._failures[o.uid(job)] = backoff.record(self._failures.get(o.uid(job)), job, mine)
         plan = jp.compute_plan(job, counts, mine, outcome, backoff.seconds_left(failures, now), now)
+        record.note_plan(job, outcome, plan)
         failure: Exception | None = None
         try:
             await self._execute(job, plan, mine)
@@ -99,11 +107,15 @@ class JobController(Controller):
 
     async def _execute(self, job: Object, plan: jp.Plan, mine: Sequence[Object]) -> None:
         if plan.discard:
+            self.log.log(
+                V2, "Too many pods running for job", extra={"job": kobj(job), "deleted": len(plan.discard)}
+            )
             await self._release(o.key(job), plan.discard)
             await self.control.delete_pods(job, plan.discard)
         if plan.fail:
             await self.control.delete_pods(job, plan.fail)
         if plan.create:
+            self.log.log(V2, "Too few pods running", extra={"job": kobj(job), "creating": plan.create})
             before = jt.last_failed(job, mine) if jt.per_index(job) else {}
             numbers: Sequence[int | None] = plan.indexes or [None] * plan.create
             templates = [jp.build_template(job, index, before.get(index or 0)) for index in numbers]
@@ -120,14 +132,17 @@ class JobController(Controller):
         if written is None:
             return
         self.wrote_jobs.wrote(o.key(job), written)
+        metrics.count_finished_pods(job, new)
         self._announce(job, old, new)
 
     def _announce(self, job: Object, old: Object, new: Object) -> None:
-        """Record events for changed conditions."""
+        """Report changed conditions: in the log, by events and in the metrics."""
         before = {(c["type"], c["status"]) for c in old.get("conditions") or ()}
         for condition in new.get("conditions") or ():
             if (condition["type"], condition["status"]) in before:
                 continue
+            fields = {field: condition.get(field) for field in ("type", "status", "reason")}
+            self.log.log(V2, "Job condition changed", extra={"job": kobj(job), **fields})
             match condition["type"], condition["status"]:
                 case "Suspended", "True":
                     self.event(job, JOBS, "Suspended", "Job suspended")
@@ -138,8 +153,10 @@ class JobController(Controller):
                         text = "Too many succeeded pods running after completion count reached"
                         self.warn(job, JOBS, "TooManySucceededPods", text)
                     self.event(job, JOBS, "Completed", "Job completed")
+                    metrics.count_finished_job(job, "succeeded", condition.get("reason", ""))
                 case "Failed", "True":
                     self.warn(job, JOBS, condition["reason"], condition["message"])
+                    metrics.count_finished_job(job, "failed", condition["reason"])
 
     # -- finalizers ------------------------------------------------------------------------------------------
 

@@ -12,7 +12,9 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V1, V2
 from controllers.nodelifecycle import health as hp
+from controllers.nodelifecycle import metrics
 from controllers.nodelifecycle.readiness import PodReadinessController
 from controllers.nodelifecycle.tainting import NodeTaintController
 from controllers.runtime import Context, Periodic, gather_limited
@@ -22,6 +24,22 @@ from kubeclient.rest import ConnectionFailed
 
 LEASE_NAMESPACE = "kube-node-lease"
 WORKERS = 8  # nodes written in parallel
+
+
+def _all_zones_down(states: dict[str, hp.ZoneState]) -> bool:
+    return bool(states) and all(state is hp.ZoneState.FULL for state in states.values())
+
+
+def _describe_taints(node: Object) -> str:
+    """The log message for a node whose NoExecute taints have just changed."""
+    ready = hp.ready_status(node)
+    if ready == "True":
+        return "Node is healthy again, removed all taints"
+    if not hp.is_marked(node):
+        return "Evictions are suspended, removed all taints"
+    if ready == "False":
+        return "Node is NotReady. Added the NoExecute taint"
+    return "Node is unresponsive. Added the NoExecute taint"
 
 
 class NodeLifecycleController(Periodic):
@@ -43,6 +61,7 @@ class NodeLifecycleController(Periodic):
         )
         self._seen: dict[str, hp.Seen] = {}
         self._ready: dict[str, str] = {}
+        self._zone_states: dict[str, hp.ZoneState] = {}
         self._all_down_at = -math.inf  # the last time at which no node was ready
         self._buckets: dict[str, tuple[float, TokenBucket]] = {}
 
@@ -78,6 +97,10 @@ class NodeLifecycleController(Periodic):
         conditions = self._unknown(node)
         if conditions is None:
             return node
+        silence = self.clock.monotonic() - self._seen[o.name(node)].at
+        self.log.log(
+            V2, "Node hasn't been updated", extra={"node": o.name(node), "duration": f"{silence:.0f}s"}
+        )
         status = {**o.status(node), "conditions": conditions}
         return await self.client.update(NODES, o.with_status(node, status), subresource="status")
 
@@ -102,6 +125,8 @@ class NodeLifecycleController(Periodic):
         """Record an event when a node stops being ready. `readiness.py` takes care of its pods."""
         name, ready = o.name(node), hp.ready_status(node)
         if ready != "True" and self._ready.get(name) == "True":
+            fields = {"status": "NodeNotReady", "node": name}
+            self.log.log(V2, "Recording status change event message for node", extra=fields)
             self.event(node, NODES, "NodeNotReady", f"Node {name} status is now: NodeNotReady")
         self._ready[name] = ready
 
@@ -114,7 +139,8 @@ class NodeLifecycleController(Periodic):
         counted = [node for node in nodes if hp.EXCLUDED not in o.labels(node)]
         states = hp.zone_states(counted, self.rates.unhealthy_threshold)
         allowed = hp.eviction_rates(states, hp.zone_sizes(counted), self.rates)
-        evicting = not states or not all(state is hp.ZoneState.FULL for state in states.values())
+        self._report_zones(states, counted)
+        evicting = not _all_zones_down(states)
         if not evicting:
             self._all_down_at = self.clock.monotonic()
         due = [
@@ -128,7 +154,27 @@ class NodeLifecycleController(Periodic):
 
     async def _write_execute_taints(self, node: Object, *, evicting: bool) -> Object:
         taints = hp.execute_taints(node, self.clock.now(), evicting=evicting)
-        return node if taints is None else await self.client.update(NODES, hp.with_taints(node, taints))
+        if taints is None:
+            return node
+        stored = await self.client.update(NODES, hp.with_taints(node, taints))
+        if hp.is_marked(stored) and not hp.is_marked(node):
+            metrics.count_eviction(node)
+        self.log.log(V2, _describe_taints(stored), extra={"node": o.name(node)})
+        return stored
+
+    def _report_zones(self, states: dict[str, hp.ZoneState], nodes: Sequence[Object]) -> None:
+        """Log the changes that speed up, slow down or stop evictions, and set the gauges."""
+        before = self._zone_states
+        self._zone_states = states
+        metrics.report_zones(states.keys() | before.keys(), nodes)
+        if _all_zones_down(states) and not _all_zones_down(before):
+            self.log.info("Controller detected that all Nodes are not-Ready. Entering master disruption mode")
+        elif states and _all_zones_down(before) and not _all_zones_down(states):
+            self.log.info("Controller detected that some Nodes are Ready. Exiting master disruption mode")
+        for zone, state in states.items():
+            if state is not before.get(zone):
+                fields = {"zone": zone.strip(":"), "newState": state.value}
+                self.log.info("Controller detected that zone is now in new state", extra=fields)
 
     def _may_evict(self, node: Object, allowed: dict[str, float]) -> bool:
         zone = hp.zone_of(node)
@@ -144,9 +190,11 @@ class NodeLifecycleController(Periodic):
     def _note_arrivals(self, nodes: Sequence[Object]) -> None:
         current = {o.name(node): node for node in nodes}
         for name in current.keys() - self._seen.keys():
+            self.log.log(V1, "Controller observed a new Node", extra={"node": name})
             text = f"Node {name} event: Registered Node {name} in Controller"
             self.event(current[name], NODES, "RegisteredNode", text)
         for name in self._seen.keys() - current.keys():
+            self.log.log(V1, "Controller observed a Node deletion", extra={"node": name})
             text = f"Node {name} event: Removing Node {name} from Controller"
             self.event({"metadata": {"name": name}}, NODES, "RemovingNode", text)
             self._seen.pop(name)

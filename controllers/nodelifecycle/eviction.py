@@ -14,6 +14,7 @@ from typing import ClassVar
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.tolerations import tolerates
+from componentbase.log import V2
 from controllers import pods
 from controllers import taints as tt
 from controllers.nodelifecycle.health import is_marked
@@ -80,9 +81,13 @@ class TaintEvictionController(Controller):
         now, seconds = self.clock.now(), tolerated_for(pod, tt.taints(node))
         if seconds == math.inf:
             if self._since.pop(key, None) is not None:
+                self.log.log(V2, "Cancelling deletion of pod", extra={"pod": key})
                 self.event(pod, PODS, "TaintManagerEviction", f"Cancelling deletion of Pod {key}")
             return None
         monotonic, waited = self.clock.monotonic(), now - tainted_since(pod, tt.taints(node), now)
+        if key not in self._since:
+            fields = {"pod": key, "node": o.name(node), "tolerationSeconds": seconds}
+            self.log.log(V2, "Not all taints are tolerated for ever for pod on node", extra=fields)
         due = self._since.setdefault(key, monotonic - waited) + seconds
         if is_marked(node):
             leading_since = max(self._started, self.ctx.leading_since)
@@ -98,6 +103,9 @@ class TaintEvictionController(Controller):
         marked = {**failed_status(pod, reason, text, self.clock.now()), "phase": pods.phase(pod)}
         if await patch_status(self.client, pod, marked) is None:
             return
+        self.log.info(
+            "Deleting pod", extra={"controller": self.name, "pod": key, "node": pods.node_name(pod)}
+        )
         options = {"preconditions": {"uid": o.uid(pod)}}
         await ignore_not_found(self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options))
 

@@ -10,6 +10,7 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, on_node
 from kubeclient.resources import NODES, PODS
@@ -54,6 +55,7 @@ class PodReadinessController(Controller):
         conditions = compute_not_ready(pod, self.nodes.store.get(pods.node_name(pod)), self.clock.now())
         if conditions is None:
             return None
+        self.log.log(V2, "Updating ready status of pod to false", extra={"pod": key})
         body = o.with_status(pod, {**o.status(pod), "conditions": conditions})
         if await ignore_not_found(self.client.update(PODS, body, subresource="status")):
             self.warn(pod, PODS, "NodeNotReady", "Node is not ready")

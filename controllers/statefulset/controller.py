@@ -8,6 +8,7 @@ from typing import ClassVar
 from apimachinery import errors, selectors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2, kobj
 from controllers import history, pods
 from controllers.claims import Claimer
 from controllers.podcontrol import enqueue_owner, namespace_terminating, run_with_slow_start
@@ -119,13 +120,17 @@ class StatefulSetController(Controller):
     async def _execute(self, view: View, plan: Plan, by_name: dict[str, Object]) -> None:
         for pod in plan.repair:
             await self._repair(view, pod)
-        await run_with_slow_start(plan.restart[:BURST], lambda pod: self._delete(view.sts, pod))
+        await run_with_slow_start(plan.restart[:BURST], lambda pod: self._delete(view.sts, pod, "recreation"))
         for pod in plan.claim_for:
             await self._create_claims(view, identity.ordinal_of(pod))
         await run_with_slow_start(plan.create[:BURST], lambda ordinal: self._create(view, ordinal, by_name))
         for pod in plan.condemned:  # it has to own its claims before it is deleted
             await self._update_claims(view, pod)
-        await run_with_slow_start(plan.delete[:BURST], lambda pod: self._delete(view.sts, pod))
+        condemned = {o.uid(pod) for pod in plan.condemned}
+        await run_with_slow_start(
+            plan.delete[:BURST],
+            lambda pod: self._delete(view.sts, pod, "scale down" if o.uid(pod) in condemned else "update"),
+        )
 
     async def _repair(self, view: View, pod: Object) -> None:
         """Repair the labels of a pod and the owners of its claims."""
@@ -163,6 +168,7 @@ class StatefulSetController(Controller):
             raise
         for claim in pvc.conflicting(sts, ordinal, view.claims):
             self.warn(sts, STATEFULSETS, "ConflictingController", CONFLICT.format(claim))
+        self.log.log(V2, "Created Pod of StatefulSet", extra={"statefulSet": kobj(sts), "pod": kobj(pod)})
         self._record(sts, "Create", name)
 
     async def _create_claims(self, view: View, ordinal: int) -> None:
@@ -185,7 +191,9 @@ class StatefulSetController(Controller):
         if name := pvc.terminating(sts, ordinal, view.claims):
             raise TryAgain(f"pvc {name} is being deleted")
 
-    async def _delete(self, sts: Object, pod: Object) -> None:
+    async def _delete(self, sts: Object, pod: Object, purpose: str) -> None:
+        fields = {"statefulSet": kobj(sts), "pod": kobj(pod)}
+        self.log.log(V2, "Pod of StatefulSet is terminating for %s", purpose, extra=fields)
         options = {"preconditions": {"uid": o.uid(pod)}}
         try:
             await self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options)

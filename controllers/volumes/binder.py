@@ -11,6 +11,7 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.log import V2, kobj
 from controllers import pods
 from controllers.mutationcache import MutationCache
 from controllers.runtime import SETTLE_RETRY, Context, Controller, ignore_not_found, in_namespace
@@ -92,6 +93,9 @@ class VolumeBinderController(Controller):
         volume = await self._set_phase(volume, "Bound", "")
         if (new := p.named(claim, volume)) is not None:
             claim = await self._update_claim(new)
+            self.log.log(
+                V2, "Volume bound to claim", extra={"volumeName": o.name(volume), "PVC": kobj(claim)}
+            )
         if (status := p.claim_status(claim, "Bound", volume)) is not None:
             await self._set_claim_status(claim, status)
 

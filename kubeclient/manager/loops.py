@@ -28,7 +28,7 @@ from apimachinery import errors, objects
 from apimachinery.objects import AnyObject, ObjectT
 from componentbase import tracing
 from componentbase.clock import RealClock, TimerClock
-from componentbase.log import V1
+from componentbase.log import V1, V2, V3, kobj
 from kubeclient.events import EventRecorder
 from kubeclient.fence import Fence
 from kubeclient.informer import Informer, InformerFactory
@@ -121,6 +121,11 @@ class Loop(abc.ABC, Generic[OptionsT]):
         """Record an event about `obj`. Items of lists have no kind, so it is filled in from `gvr`."""
         with_kind = {**obj, "apiVersion": gvr.api_version, "kind": gvr.kind}
         self.recorder.event(with_kind, type, reason, message)
+        # Events expire and are rate-limited, so the reason of a failure is in the default log too.
+        level = V2 if type == "Warning" else V3
+        if self.log.isEnabledFor(level):
+            fields = {"object": kobj(obj), "kind": gvr.kind, "type": type, "reason": reason, "note": message}
+            self.log.log(level, "Event occurred", extra=fields)
 
     def warn(self, obj: AnyObject, gvr: GVR, reason: str, message: str) -> None:
         self.event(obj, gvr, reason, message, "Warning")
