@@ -29,6 +29,7 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from bench.harness import plane
 from bench.harness.load import Row, calls, heading, show
+from bench.harness.objects import container
 from bench.harness.progress import Progress
 from kubeclient.informer import Informer
 from kubeclient.leaderelection import LeaseLost
@@ -249,10 +250,6 @@ class Crowd:
         leases = (await self.client.list(LEASES, "kube-node-lease"))["items"]
         now = time.time()
         return max(now - _unix(lease["spec"]["renewTime"]) for lease in leases), share
-
-
-def container(image: str) -> Object:
-    return {"name": "c", "image": image, "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}}}
 
 
 def deployment(name: str, replicas: int) -> Object:

@@ -16,8 +16,8 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from bench.harness import plane
 from bench.harness.load import Row, heading, show
+from bench.harness.objects import container
 from bench.harness.progress import spent
-from bench.scale.hollow import container
 from kubeclient.informer import Informer
 from kubeclient.resources import DEPLOYMENTS, NAMESPACES, NODES, PODS
 from kubeclient.rest import RestClient
