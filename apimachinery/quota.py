@@ -96,36 +96,6 @@ def as_held(pod: Object, part: str) -> Object:
     return out
 
 
-def pod_total(pod: Object, part: str) -> Usage:
-    """The requests or limits of a pod (KEP-753).
-
-    It is the larger of two values: the sum of all containers and sidecars, or the largest init container
-    together with the sidecars that start before it. Resources of the pod itself replace those of its
-    containers (KEP-2837). The pod's overhead is added. Example: a sidecar of 100m,
-    an init container of 500m after it and a container of 200m need 600m.
-    """
-    spec = o.spec(pod)
-
-    def of(holder: Object) -> Usage:
-        stated = (holder.get("resources") or {}).get(part) or {}
-        return {name: quantity.parse(value) for name, value in stated.items()}
-
-    sidecars: Usage = {}
-    peak: Usage = {}
-    for container in spec.get("initContainers") or ():
-        if container.get("restartPolicy") == "Always":
-            sidecars = add(sidecars, of(container))
-            peak = _largest(peak, sidecars)
-        else:
-            peak = _largest(peak, add(sidecars, of(container)))
-    total = sidecars
-    for container in spec.get("containers") or ():
-        total = add(total, of(container))
-    total = _largest(total, peak) | of(spec)
-    overhead = {name: quantity.parse(value) for name, value in (spec.get("overhead") or {}).items()}
-    return add(total, {n: v for n, v in overhead.items() if part == "requests" or n in total})
-
-
 def _crosses_namespaces(pod: Object) -> bool:
     affinity = o.spec(pod).get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):

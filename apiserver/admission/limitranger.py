@@ -10,8 +10,8 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.objects import Object
+from apimachinery.podresources import pod_limits, pod_requests
 from apimachinery.quantity import Quantity
-from apimachinery.quota import pod_total
 from apiserver.admission.base import Plugin, forbid, is_create
 from apiserver.registry.call import Call
 
@@ -93,7 +93,9 @@ def violations(obj: Object, limit_range: Object, *, is_pod: bool) -> Iterator[st
                 resources = container.get("resources") or {}
                 yield from _check(item, amounts(resources, "requests"), amounts(resources, "limits"))
         elif is_pod and kind == "Pod":
-            yield from _check(item, pod_total(obj, "requests"), pod_total(obj, "limits"))
+            # The range is for what the user asks for. The runtime's overhead does not count.
+            asked = {**(obj.get("spec") or {}), "overhead": None}
+            yield from _check(item, pod_requests(asked), pod_limits(asked))
         elif not is_pod and kind == "PersistentVolumeClaim":
             resources = (obj.get("spec") or {}).get("resources") or {}
             yield from _check(item, amounts(resources, "requests"), {})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from apimachinery import nodefeatures, quantity, quota
+from apimachinery import nodefeatures, podresources, quantity
 from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
@@ -64,7 +64,9 @@ class PodResizeValidator(Plugin):
 
 def _lacking(pod: Object, node: Object) -> str:
     """The resources of which the pod requests more than the whole node has."""
-    requests, allocatable, out = quota.pod_total(pod, "requests"), o.status(node).get("allocatable") or {}, []
+    requests = podresources.pod_requests(o.spec(pod))
+    allocatable = o.status(node).get("allocatable") or {}
+    out = []
     for name, unit in UNITS.items():
         requested = math.ceil(requests.get(name, quantity.ZERO).amount * unit)
         given = math.ceil(quantity.parse(allocatable.get(name, "0")).amount * unit)

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from apimachinery import quota
+from apimachinery import podresources, quota
 from apimachinery.objects import Object
 from apiserver.storage.interface import Stored
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, harness, pod, run
@@ -87,6 +87,18 @@ def test_a_limit_range_refuses(item: Object, requests: Object, bounds: Object, w
     run(body)
 
 
+def test_a_limit_range_leaves_out_the_overhead() -> None:
+    async def body(api: Harness) -> None:
+        await prepare(api, "LimitRange", {"limits": [{"type": "Pod", "max": {"cpu": "1"}}]})
+        runtime = {"metadata": {"name": "vm"}, "handler": "vm", "overhead": {"podFixed": {"cpu": "1"}}}
+        await api.ok("POST", "/apis/node.k8s.io/v1/runtimeclasses", runtime)
+        wanted = sized("a", None, {"cpu": "1"})
+        wanted["spec"]["runtimeClassName"] = "vm"
+        assert (await api.ok("POST", PODS, wanted))["spec"]["overhead"] == {"cpu": "1"}
+
+    run(body)
+
+
 def test_the_largest_init_container_counts() -> None:
     spec = {
         "initContainers": [
@@ -95,7 +107,7 @@ def test_the_largest_init_container_counts() -> None:
         ],
         "containers": [{"resources": {"requests": {"cpu": "2"}}}],
     }
-    assert str(quota.pod_total({"spec": spec}, "requests")["cpu"]) == "6"
+    assert str(podresources.pod_requests(spec)["cpu"]) == "6"
 
 
 def test_a_quota_counts_and_refuses() -> None:
