@@ -5,9 +5,6 @@ It blocks because `up` has a single thread and must not start an event loop befo
 
 from __future__ import annotations
 
-import email.utils
-import http.client
-import json
 import ssl
 import time
 import urllib.parse
@@ -16,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubeclient import transport
+from kubeclient import blocking, transport
 from pki.kubeconfig import Kubeconfig, load
 
 TIMEOUT = 5.0
@@ -75,7 +72,7 @@ class Api:
     address: str
     port: int
     context: ssl.SSLContext
-    _connection: http.client.HTTPSConnection | None = None
+    _connection: blocking.Connection | None = None
     date: float = 0.0  # the server's time at its last response, in seconds since the epoch
     timeout: float = TIMEOUT
 
@@ -90,27 +87,24 @@ class Api:
         self, method: str, path: str, body: object = None, content_type: str = "application/json"
     ) -> Any:
         """Send one request. Returns the JSON (or text) of a 2xx response. Raises Unreachable, APIError."""
-        return _decode(*self._exchange(method, path, body, content_type))
+        return self._exchange(method, path, body, content_type).decode()
 
-    def _exchange(self, method: str, path: str, body: object, content_type: str) -> tuple[int, bytes]:
+    def _exchange(self, method: str, path: str, body: object, content_type: str) -> blocking.Response:
         if self._connection is None:
-            self._connection = http.client.HTTPSConnection(
-                self.address, self.port, timeout=self.timeout, context=self.context
+            self._connection = blocking.Connection(
+                self.address, self.port, self.context, timeout=self.timeout, user_agent="hardway"
             )
-        data = None if body is None else json.dumps(body).encode()
-        headers = {"Accept": "application/json", "User-Agent": "hardway"}
-        if data is not None:
-            headers["Content-Type"] = content_type
         try:
-            self._connection.request(method, path, body=data, headers=headers)
-            response = self._connection.getresponse()
-            payload = response.read()
-        except (OSError, http.client.HTTPException) as error:
+            response = self._connection.request(method, path, body, content_type)
+        except blocking.FAILURES as error:
             self.close()
             raise Unreachable(str(error) or type(error).__name__) from error
-        date = email.utils.parsedate_tz(response.getheader("Date", ""))
-        self.date = email.utils.mktime_tz(date) if date else time.time()
-        return response.status, payload
+        self.date = response.date or time.time()
+        if not 200 <= response.status < 300:
+            refusal = response.decode()
+            message = refusal.get("message", "") if isinstance(refusal, dict) else response.text[:200]
+            raise APIError(response.status, message)
+        return response
 
     def get(self, path: str) -> Any:
         """GET. Raises Unreachable, APIError."""
@@ -118,22 +112,10 @@ class Api:
 
     def text(self, path: str) -> str:
         """GET a text that may look like JSON, such as a log. Raises Unreachable, APIError."""
-        status, payload = self._exchange("GET", path, None, "")
-        return payload.decode(errors="replace") if status == 200 else str(_decode(status, payload))
+        return self._exchange("GET", path, None, "").text
 
     def close(self) -> None:
         """Close the connection."""
         if self._connection is not None:
             self._connection.close()
             self._connection = None
-
-
-def _decode(status: int, payload: bytes) -> Any:
-    try:
-        document = json.loads(payload)
-    except ValueError:
-        document = payload.decode(errors="replace")
-    if 200 <= status < 300:
-        return document
-    message = document.get("message", "") if isinstance(document, dict) else str(document)[:200]
-    raise APIError(status, message)

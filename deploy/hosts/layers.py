@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy.plan.mounts import Mount
+from componentbase.mountinfo import Mount
 
 ROOT = Path("/")
 # Views of the kernel, and folders that mount something when they are entered. They have no files to read.

@@ -16,14 +16,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NoReturn
 
-from componentbase import installed, linux
+from componentbase import installed, linux, mountinfo
 from deploy import systemd
 from deploy.access.control import Control, HostDown
 from deploy.hosts import files, network, programs, shares, started, storage
 from deploy.hosts.staticpods import MANIFESTS
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
-from deploy.plan import mounts
 from deploy.plan.configs import CNI_BIN
 from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.plan.units import ETC, ROUTER_NETNS, Unit
@@ -242,7 +241,7 @@ def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchie
         path.chmod(0o600)
         os.chown(path, state.run.stat().st_uid, -1)  # the user of the cluster, who may not be root
         shared = 0 if plan.own_network else linux.CLONE_NEWNET
-        table = os.open(mounts.OWN, os.O_RDONLY | os.O_CLOEXEC)  # it stays that of the machine
+        table = os.open(mountinfo.MOUNTS, os.O_RDONLY | os.O_CLOEXEC)  # it stays that of the machine
         lent = [os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)] if plan.initiator else []
         linux.unshare(namespaces.HOST_NAMESPACES & ~shared)
         pid = os.fork()

@@ -8,8 +8,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from componentbase import linux
-from deploy.plan import mounts
+from componentbase import linux, mountinfo
 
 MACHINE_NETWORK = Path("/run/hardway/machine.netns")
 OWN_SYSFS = Path("/run/hardway/sysfs")
@@ -65,7 +64,7 @@ def leave_nfs() -> None:
     """
     if os.getpid() != 1 or not MACHINE_NFS.is_dir():
         return
-    if places := [mount.place for mount in mounts.read() if mount.kind in ("nfs", "nfs4")]:
+    if places := [mount.place for mount in mountinfo.read() if mount.kind in ("nfs", "nfs4")]:
         with contextlib.suppress(ProcessLookupError):
             os.kill(-1, signal.SIGKILL)  # as pid 1: the processes of this host, so that none writes on
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):

@@ -28,11 +28,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import deploy
-from componentbase import linux
+from componentbase import linux, mountinfo
+from componentbase.mountinfo import Mount
 from deploy.hosts import layers
 from deploy.hosts.layers import ROOT, Layer, Way
-from deploy.plan import mounts
-from deploy.plan.mounts import Mount
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc", "/dev", "/sys")
 DEV = Path("/dev")
@@ -88,7 +87,7 @@ class Tree:
         """The present mounts of the machine."""
         with open(self.table, "rb", closefd=False) as file:
             file.seek(0)
-            return mounts.parse(file.read())
+            return mountinfo.parse(file.read())
 
     def refresh(self) -> None:
         """Show files that the machine has made, replaced or removed since the host last looked for them.
@@ -347,7 +346,7 @@ def _attach(path: Path, bind: Bind) -> None:
         return
     # A later mount of the machine would be writable there.
     linux.mount("none", path, flags=linux.MS_REC | linux.MS_PRIVATE)
-    for mount in layers.visible(mounts.read()):
+    for mount in layers.visible(mountinfo.read()):
         if mount.writable and mount.place.is_relative_to(path.resolve()):
             make_read_only(mount.place)
 

@@ -16,7 +16,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from deploy.plan import folder, mounts
+from componentbase import mountinfo
+from deploy.plan import folder
 
 RUN = Path("/run/hardway")
 # On a host: the folder of images, and the socket of its pid 1, which has the name INIT.
@@ -44,7 +45,7 @@ def running_from(root: Path) -> str | None:
         with contextlib.suppress(OSError):
             is_host = (process / "comm").read_bytes() == f"{INIT}\n".encode()
             if is_host and (root / "images").samefile(f"{process}/root{IMAGES}"):
-                table = mounts.read(process / "mountinfo")
+                table = mountinfo.read(process / "mountinfo")
                 # The kernel appends "//deleted" to the path of a socket that was removed.
                 paths = (mount.root for mount in table if str(mount.place) == INIT_SOCKET)
                 return next((path.parts[-3 if path.name == "deleted" else -2] for path in paths), None)

@@ -1,9 +1,8 @@
-"""A small client for the API on `http.client`, so that test processes import little."""
+"""The API as tests see it: objects, or an `ApiError`."""
 
 from __future__ import annotations
 
-import http.client
-import json
+import contextlib
 import ssl
 import threading
 from collections.abc import Callable
@@ -13,6 +12,7 @@ from urllib.parse import urlsplit
 
 from apimachinery.objects import Object
 from componentbase import tlsutil
+from kubeclient import blocking
 
 TIMEOUT = 30.0
 SERVER_NAME = "server-name"  # a file beside the certificates, with the tls-server-name of an existing cluster
@@ -38,13 +38,13 @@ class Api:
         self, server: str, pki: Path, agent: str = "hardway-testing", check: Callable[[], None] = lambda: None
     ) -> None:
         self._agent, self._check = agent, check
-        self._address = urlsplit(server).netloc
+        self._url = urlsplit(server)
         name = (pki / SERVER_NAME).read_text() if (pki / SERVER_NAME).exists() else ""
         self._tls = tlsutil.client_context(
             pki / "ca.pem", pki / "admin.pem", pki / "admin-key.pem", server_name=name
         )
         self._local = threading.local()
-        self._open: list[http.client.HTTPSConnection] = []
+        self._open: list[blocking.Connection] = []
 
     def close(self) -> None:
         """Close the connections of all threads."""
@@ -78,53 +78,35 @@ class Api:
         accept: str = "application/json",
     ) -> Object:
         """Send a request and return the object of the response. Raises ApiError, OSError."""
-        data = None if body is None else json.dumps(body)
-        headers = {
-            "Content-Type": content_type,
-            "Accept": accept,
-            "User-Agent": self._agent,
-        }
         try:
-            status, body = self._exchange(method, path, data, headers)
-        except (OSError, http.client.HTTPException):
+            response = self._exchange(method, path, body, content_type, accept)
+        except blocking.FAILURES:
             self._check()
             raise
-        if status >= 500:
+        if response.status >= 500:
             self._check()
-        try:
-            content = json.loads(body or "{}")
-        except ValueError:  # paths that the API does not have are refused in plain text
-            content = {"message": body.decode(errors="replace").strip()}
-        if status >= 400:
-            raise ApiError(status, content)
-        found: Object = content
-        return found
+        content = response.decode() if response.text else {}
+        obj: Object = {"message": content.strip()} if isinstance(content, str) else content
+        if response.status >= 400:
+            raise ApiError(response.status, obj)
+        return obj
 
     def _exchange(
-        self, method: str, path: str, data: str | None, headers: dict[str, str]
-    ) -> tuple[int, bytes]:
+        self, method: str, path: str, body: object, content_type: str, accept: str
+    ) -> blocking.Response:
         """Use the thread's connection. If the server has closed it meanwhile, it is opened again."""
-        connection: http.client.HTTPSConnection | None = getattr(self._local, "connection", None)
+        connection: blocking.Connection | None = getattr(self._local, "connection", None)
         if connection is None:
-            connection = http.client.HTTPSConnection(self._address, timeout=TIMEOUT, context=self._tls)
+            connection = blocking.Connection(
+                self._url.hostname or "",
+                self._url.port or 443,
+                self._tls,
+                timeout=TIMEOUT,
+                user_agent=self._agent,
+            )
             self._local.connection = connection
             self._open.append(connection)
-        was_open = connection.sock is not None
-        try:
-            return _round_trip(connection, method, path, data, headers)
-        except (ConnectionError, ssl.SSLEOFError):
-            if not was_open:
-                raise
-        return _round_trip(connection, method, path, data, headers)
-
-
-def _round_trip(
-    connection: http.client.HTTPSConnection, method: str, path: str, data: str | None, headers: dict[str, str]
-) -> tuple[int, bytes]:
-    try:
-        connection.request(method, path, data, headers)
-        response = connection.getresponse()
-        return response.status, response.read()
-    except BaseException:
-        connection.close()  # otherwise the next request could not be sent
-        raise
+        if connection.is_open:
+            with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
+                return connection.request(method, path, body, content_type, accept)
+        return connection.request(method, path, body, content_type, accept)

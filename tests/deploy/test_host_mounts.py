@@ -7,10 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from componentbase import linux
+from componentbase import linux, mountinfo
 from deploy.gateway.plan import router_host
 from deploy.hosts import start
-from deploy.plan import mounts
 from deploy.plan import state as state_module
 from deploy.plan.state import State
 from deploy.system import preflight
@@ -35,10 +34,10 @@ def test_all_mounts_of_a_host_are_shared_and_none_of_the_router(
     start.prepare(state, plan)
 
     def look() -> None:
-        table = os.open(mounts.OWN, os.O_RDONLY)
+        table = os.open(mountinfo.MOUNTS, os.O_RDONLY)
         linux.unshare(linux.CLONE_NEWNS)
         start._mount_tree(state, plan, table)
-        lines = mounts.OWN.read_text().splitlines()
+        lines = mountinfo.MOUNTS.read_text().splitlines()
         assert lines and [line for line in lines if (" shared:" in line) != shared] == []
 
     assert preflight.in_child(look) == ""
@@ -58,7 +57,7 @@ def test_a_host_does_not_see_the_static_pods_of_the_machine(
     own = (state.host("worker-0") / "etc/kubernetes/manifests").stat()
 
     def look() -> None:
-        table = os.open(mounts.OWN, os.O_RDONLY)
+        table = os.open(mountinfo.MOUNTS, os.O_RDONLY)
         linux.unshare(linux.CLONE_NEWNS)
         start._mount_tree(state, plan, table)
         assert os.path.ismount("/etc/kubernetes")

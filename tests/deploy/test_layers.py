@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 import yaml
 
+from componentbase import mountinfo
 from deploy import topology
 from deploy.hosts import layers
-from deploy.plan import mounts
 
-LAPTOP = mounts.parse(rb"""
+LAPTOP = mountinfo.parse(rb"""
 29 1 8:2 / / rw,relatime shared:1 - ext4 /dev/sda2 rw
 30 29 0:5 / /proc rw shared:2 - proc proc rw
 31 29 8:3 / /home rw,relatime shared:3 - btrfs /dev/sda3 rw

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy.plan import folder, mounts
+from componentbase import mountinfo
+from deploy.plan import folder
 from deploy.plan import state as state_module
 from deploy.plan.state import Busy, State
 
@@ -125,7 +126,7 @@ def test_nothing_is_removed_while_something_is_mounted_in_it(
     root = tmp_path / "my state"
     folder.claim(root)
     line = f"7 1 8:1 /home {root}/hosts/worker-0/etc-work rw shared:1 - ext4 /dev/sda1 rw"
-    monkeypatch.setattr(mounts, "read", lambda: mounts.parse(line.replace("my s", "my\\040s").encode()))
+    monkeypatch.setattr(mountinfo, "read", lambda: mountinfo.parse(line.replace("my s", "my\\040s").encode()))
     with pytest.raises(folder.NotOurs, match="etc-work is a mount"):
         folder.empty(fill(root, CLUSTER_FILES))
     assert files(root) == set(CLUSTER_FILES)

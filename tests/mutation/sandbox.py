@@ -17,9 +17,8 @@ from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
 from typing import Any
 
-from componentbase import linux
+from componentbase import linux, mountinfo
 from deploy.hosts import layers, tree
-from deploy.plan import mounts
 
 UNSHARE = ("unshare", "--map-root-user", "--pid", "--mount-proc", "--kill-child", "--net", "--ipc", "--uts")
 """The whole run is below this command. So it sees no other process, and leaves none behind."""
@@ -79,7 +78,7 @@ def _confine() -> None:
     resource.setrlimit(resource.RLIMIT_DATA, (MEMORY, MEMORY))
     linux.unshare(linux.CLONE_NEWNS | linux.CLONE_NEWNET)
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
-    for mount in layers.visible(mounts.read()):
+    for mount in layers.visible(mountinfo.read()):
         if not mount.place.is_relative_to("/proc"):  # tests set the sysctls of their own network there
             tree.make_read_only(mount.place)
     checkout = Path.cwd()
