@@ -124,10 +124,11 @@ simulate: $(CHECKS) ## Run 10,000 seeds of the consensus simulation
 robustness: $(TESTS) ## Test etcdlite under faults for 36 minutes; every sixth round is for the real etcd
 	@$(BIN)/python -m tests.robustness --minutes 36
 
-verify: $(CHECKS) ## Check formatting, lint, types and import contracts
+verify: $(CHECKS) ## Check formatting, lint, types, field names and import contracts
 	@$(AS_OWNER) $(BIN)/ruff format --check .
 	@$(AS_OWNER) $(BIN)/ruff check .
 	@$(AS_OWNER) $(BIN)/mypy
+	@$(AS_OWNER) $(BIN)/python -m tests.fieldnames
 	@$(AS_OWNER) $(BIN)/lint-imports
 
 fix: $(CHECKS) ## Apply formatting and the linter's safe fixes
