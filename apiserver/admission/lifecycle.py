@@ -28,6 +28,10 @@ class NamespaceLifecycle(Plugin):
         self._namespaces = context.objects("", "namespaces")
         self._terminating: dict[str, float] = {}  # deleted through this server -> end of that time
 
+    def handles(self, call: Call) -> bool:
+        """Updates always pass: a terminating namespace waits for those that remove finalizers."""
+        return call.old is None or call.verb == "delete"
+
     async def mutate(self, call: Call) -> None:
         if (
             call.is_for("", "namespaces")

@@ -92,6 +92,8 @@ class Priority(PodPlugin):
         """The class with globalDefault. Two can be created at the same moment; then the lower one counts."""
         defaults = []
         for entry in self.context.objects("scheduling.k8s.io", "priorityclasses").scan():
+            if b"globalDefault" not in entry.rest:  # spares nearly every new pod the decoding
+                continue
             priority_class = cast("PriorityClass", entry.decoded())
             if priority_class.get("globalDefault"):
                 defaults.append(priority_class)

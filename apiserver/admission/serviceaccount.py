@@ -22,6 +22,7 @@ from apiserver.registry.call import Call
 MOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"  # where every client library looks
 TOKEN_SECONDS = 3607  # the odd number tells the issuer that no user chose it, so it may be extended
 VOLUME_PREFIX = "kube-api-access-"
+_RANDOM = random.Random()
 
 
 class ServiceAccount(Plugin):
@@ -97,7 +98,7 @@ def _ensure_token_volume(spec: PodSpec) -> str:
     for volume in volumes:
         if volume.get("name", "").startswith(VOLUME_PREFIX):
             return volume["name"]
-    name = meta.generate_name(VOLUME_PREFIX, random.Random())
+    name = meta.generate_name(VOLUME_PREFIX, _RANDOM)
     volumes.append({"name": name, "projected": projected_token()})
     return name
 

@@ -58,6 +58,7 @@ class Request:
     status: int = 0  # of the response, once it has started
     # For the metrics.
     routed: bool = False  # it has reached the handler of a resource
+    counted_as_open: bool = False  # it is long-running too
     terminated: bool = False  # flow control has dropped it, or its time was up
     response_size: int = 0
 

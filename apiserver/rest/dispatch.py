@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import Any, NamedTuple, Protocol
 
 from apimachinery import selectors
@@ -154,11 +154,7 @@ class Dispatcher:
         left_behind = []
         for attribute, by_value in self._sleepers.items():
             for value, topic_events in _group_by_value(events, attribute, by_value).items():
-                shared: SharedChunks = {}
-                for watcher in by_value[value]:
-                    pushed = _push_without_raising(watcher, topic_events, shared)
-                    if not pushed:
-                        left_behind.append(watcher)
+                left_behind += _push_to_group(by_value[value], topic_events)
         return left_behind
 
     def _all_sleepers(self) -> Iterator[Sleeper]:
@@ -187,12 +183,19 @@ def _group_by_value(
     return groups
 
 
-def _push_without_raising(watcher: Sleeper, events: list[Event], shared: SharedChunks) -> bool:
-    """The error of one watcher must not cost the others their events."""
-    try:
-        return watcher.try_push_events(events, shared)
-    except Exception:
-        return False  # its task encodes the same events next, meets the same error, and reports it
+def _push_to_group(group: Iterable[Sleeper], events: list[Event]) -> list[Sleeper]:
+    """Give the events to the sleepers of one topic. Returns those that did not get them."""
+    shared: SharedChunks = {}
+    left_behind = []
+    for watcher in group:
+        try:
+            pushed = watcher.try_push_events(events, shared)
+        except Exception:
+            # The others must still get their events. This one's task meets the same error, and reports it.
+            pushed = False
+        if not pushed:
+            left_behind.append(watcher)
+    return left_behind
 
 
 class Watches:

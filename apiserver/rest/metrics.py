@@ -127,7 +127,7 @@ class RequestMetrics:
 
     def record(self, request: Request, seconds: float, excused_seconds: float) -> None:
         info = request.info
-        if request.routed and is_long_running(info):
+        if request.counted_as_open:
             OPEN.labels(*_make_labels(request)).dec()
         if request.terminated:
             self._record_termination(request)
@@ -175,6 +175,7 @@ def note_routed(request: Request, *, deprecated: bool) -> None:
     request.routed = True
     info = request.info
     if is_long_running(info):
+        request.counted_as_open = True
         OPEN.labels(*_make_labels(request)).inc()
     if deprecated:
         DEPRECATED_APIS.labels(info.group, info.version, info.resource, info.subresource, "").set(1)

@@ -78,13 +78,14 @@ class Resources:
         if request.method == "HEAD" and info.subresource != "proxy":
             info = request.info = replace(info, verb="head")
         requested = (info.group, info.version, info.resource)
-        if requested in DEPRECATED:
+        deprecated = requested in DEPRECATED
+        if deprecated:
             request.warnings.append(DEPRECATED[requested])
         virtual = self._virtual.get(requested)
         if virtual is not None and not info.subresource:
             if info.verb not in virtual:
                 raise errors.method_not_supported(info.group, info.resource, info.verb)
-            note_routed(request, deprecated=requested in DEPRECATED)
+            note_routed(request, deprecated=deprecated)
             return await virtual[info.verb](request)
         kind = self._scheme.resource(*requested) or await self._find_new(info)
         if kind is None or not _scope_fits(kind, info):
@@ -93,19 +94,16 @@ class Resources:
             raise unknown_resource()
         if isinstance(kind, CustomKind) and kind.deprecation:
             request.warnings.append(kind.deprecation)
+            deprecated = True
         if info.subresource:
-            return await self._subresource(request, kind)
+            return await self._subresource(request, kind, deprecated=deprecated)
         endpoint = self._verbs.get(info.verb)
-        if (
-            info.name
-            and not info.namespace
-            and kind.namespaced
-            and info.verb in ("get", "update", "patch", "delete")
-        ):
+        lacks_namespace = kind.namespaced and not info.namespace
+        if lacks_namespace and info.name and info.verb in ("get", "update", "patch", "delete"):
             raise unknown_resource()
         if endpoint is None or info.verb not in kind.verbs or not _addressed(kind, info):
             raise not_allowed()
-        note_routed(request, deprecated=_is_deprecated(kind))
+        note_routed(request, deprecated=deprecated)
         response = await endpoint(request, kind)
         if kind.group == EXTENSIONS and info.verb in ("update", "patch"):
             with contextlib.suppress(errors.StatusError):  # the write has succeeded
@@ -119,7 +117,7 @@ class Resources:
         await self._settle()
         return self._scheme.resource(info.group, info.version, info.resource)
 
-    async def _subresource(self, request: Request, kind: Kind) -> AnyResponse:
+    async def _subresource(self, request: Request, kind: Kind, *, deprecated: bool) -> AnyResponse:
         info = request.info
         if info.subresource not in kind.subresources or not info.name:
             raise unknown_resource()
@@ -132,7 +130,7 @@ class Resources:
                 raise errors.method_not_supported(
                     kind.group, f"{kind.resource}/{info.subresource}", info.verb
                 )
-            note_routed(request, deprecated=_is_deprecated(kind))
+            note_routed(request, deprecated=deprecated)
             return await endpoint(request, kind)
         raise errors.status(
             501,
@@ -140,12 +138,6 @@ class Resources:
             f"{kind.resource}/{info.subresource} is not supported by this server",
             details={},
         )
-
-
-def _is_deprecated(kind: Kind) -> bool:
-    if isinstance(kind, CustomKind):
-        return bool(kind.deprecation)
-    return (kind.group, kind.version, kind.resource) in DEPRECATED
 
 
 def _scope_fits(kind: Kind, info: RequestInfo) -> bool:
