@@ -103,7 +103,7 @@ def spec_as_held(pod: AnyObject, *, with_pod_level: bool = True) -> PodSpec:
 
     def as_held(container: Container) -> Container:
         report = report_of.get(container["name"])
-        if report is None:
+        if report is None or _is_applied(container, report):
             return container
         return {**container, "resources": _held_resources(container, report, infeasible=infeasible)}
 
@@ -121,6 +121,12 @@ def spec_as_held(pod: AnyObject, *, with_pod_level: bool = True) -> PodSpec:
             "limits": {name: whole["limits"].get(name, "0") for name in stated_by(spec, "limits")},
         }
     return held
+
+
+def _is_applied(container: Container, report: ContainerStatus) -> bool:
+    """True if no resize is under way. That holds for nearly all containers, and spares the arithmetic."""
+    wanted = container.get("resources") or {}
+    return report["resources"] == wanted and report.get("allocatedResources") == wanted.get("requests")
 
 
 def _held_resources(

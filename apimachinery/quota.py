@@ -64,38 +64,6 @@ def pod_usage(pod: Object, now: float) -> Usage:
     return out
 
 
-def as_held(pod: Object, part: str) -> Object:
-    """The spec of a pod with the requests or limits that it holds on its node.
-
-    During a resize these are the largest of the wanted, the allocated and the applied ones. Those of an
-    infeasible resize do not count, because the node never grants them.
-    """
-    spec, status = o.spec(pod), o.status(pod)
-    if not status.get("containerStatuses"):
-        return spec
-    infeasible = (o.condition(pod, "PodResizePending") or {}).get("reason") == "Infeasible"
-
-    def held(holder: Object, reported: Object) -> Object:
-        if "resources" not in reported:
-            return holder
-        sources = [(reported["resources"] or {}).get(part)]
-        if part == "requests":
-            sources.append(reported.get("allocatedResources"))
-        if not infeasible:
-            sources.append((holder.get("resources") or {}).get(part))
-        pairs = [pair for source in sources for pair in (source or {}).items()]
-        largest = dict(sorted(pairs, key=lambda pair: quantity.parse(pair[1])))
-        return {**holder, "resources": {part: largest}}
-
-    statuses = {
-        s["name"]: s for s in (*status["containerStatuses"], *(status.get("initContainerStatuses") or ()))
-    }
-    out = dict(held(spec, status) if spec.get("resources") else spec)
-    for kind in ("containers", "initContainers"):
-        out[kind] = [held(each, statuses.get(each["name"], {})) for each in spec.get(kind) or ()]
-    return out
-
-
 def _crosses_namespaces(pod: Object) -> bool:
     affinity = o.spec(pod).get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):

@@ -58,6 +58,16 @@ INFEASIBLE = [{"type": "PodResizePending", "reason": "Infeasible"}]
             {"containerStatuses": [sized("2", allocatedResources={"cpu": "4"})]},
             "4",
         ),
+        (
+            {"containers": [sized("2")]},
+            {"containerStatuses": [sized("2", allocatedResources={"cpu": "4"})]},
+            "4",
+        ),
+        (
+            {"containers": [sized("2")]},
+            {"containerStatuses": [sized("2", allocatedResources={"cpu": "2"})]},
+            "2",
+        ),
         ({"initContainers": [sidecar("1")]}, {"initContainerStatuses": [sized("2")]}, "2"),
         ({"initContainers": [sized("1")]}, {"initContainerStatuses": [sized("2")]}, "1"),
         (sized("1"), sized("2", allocatedResources=BOTH), "2"),

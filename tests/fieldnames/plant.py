@@ -28,7 +28,7 @@ MAIN_PATHS = {
     "apiserver": "rest/verbs rest/watch* registry/* storage/cache* storage/etcd admission/pods",
     "kubeclient": "informer reflector store manager/loops",
     "controllers": "replicaset podcontrol claims pods runtime deployment/*",
-    "scheduler": "binding cluster loop podinfo report plugins/*",
+    "scheduler": "binding cluster columns constraints loop podinfo report plugins/*",
     "kubelet": "agent sync/* pods/*",
 }
 CHECKS = {"mypy": ["-m", "mypy"], "literals": ["-m", "tests.fieldnames"]}
