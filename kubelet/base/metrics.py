@@ -47,3 +47,14 @@ EXITS = metrics.counter(
     ("container_type", "exit_code", "reason"),
 )
 REJECTIONS = metrics.counter("kubelet_admission_rejections_total", "Pods that were rejected.", ("reason",))
+
+# These counters are older than the suffix `_total`, which prometheus_client gives every counter. So they are
+# kept as gauges, and `/metrics` corrects their type.
+UNSUFFIXED_COUNTERS = (
+    "kubelet_evictions",
+    "kubelet_certificate_manager_client_expiration_renew_errors",
+    "kubelet_server_expiration_renew_errors",
+)
+EVICTIONS = metrics.gauge(UNSUFFIXED_COUNTERS[0], "Pods that were evicted.", ("eviction_signal",))
+CLIENT_RENEW_ERRORS = metrics.gauge(UNSUFFIXED_COUNTERS[1], "Failed requests for a client certificate.")
+SERVER_RENEW_ERRORS = metrics.gauge(UNSUFFIXED_COUNTERS[2], "Failed requests for a serving certificate.")

@@ -12,6 +12,7 @@ import base64
 import hashlib
 import ipaddress
 import logging
+import math
 import os
 import random
 from collections.abc import Callable, Sequence
@@ -31,6 +32,7 @@ from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS
 from kubeclient.rest import ConnectionFailed, RestClient
+from kubelet.base import metrics
 
 log = logging.getLogger(__name__)
 
@@ -144,6 +146,14 @@ class CertificateStore:
         moment = datetime.fromtimestamp(now, UTC)
         return found if found.not_valid_before_utc <= moment < found.not_valid_after_utc else None
 
+    def seconds_left(self, now: float) -> float:
+        """The time until the certificate expires: negative afterwards, and infinite if there is none."""
+        try:
+            current = x509.load_pem_x509_certificate(self.current.read_bytes())
+        except (OSError, ValueError):
+            return math.inf
+        return math.trunc(current.not_valid_after_utc.timestamp() - now)
+
     def pending_key(self) -> ec.EllipticCurvePrivateKey:
         """The private key of the pending request. It is created if there is none."""
         try:
@@ -219,22 +229,26 @@ async def obtain(client: RestClient, store: CertificateStore, node: str, clock: 
     key = store.pending_key()
     wanted = signing_request(key, node, store.purpose)
     name, backoff, began = wanted["metadata"]["name"], Backoff(0.2, 5.0), clock.monotonic()
+    errors = metrics.CLIENT_RENEW_ERRORS if store.purpose == CLIENT else metrics.SERVER_RENEW_ERRORS
     log.info("requesting a certificate", extra={"request": name, "signer": store.purpose.signer})
     while True:
         try:
             found = await _find_or_create(client, wanted)
             chain = decision(found)
         except CertificateRefused:
+            errors.inc()
             store.drop_pending()
             raise
         except (StatusError, ConnectionFailed) as error:
             log.warning("certificate request: %s", error, extra={"request": name})
+            errors.inc()
             chain = None
         if chain is not None:
             store.store(chain, key, clock.now())
             log.info("certificate issued", extra={"request": name, "signer": store.purpose.signer})
             return
         if clock.monotonic() - began > WAIT:
+            errors.inc()
             store.drop_pending()
             raise CertificateRefused(f"certificate request {name} was not decided within {WAIT:g}s")
         await clock.sleep(backoff.next())

@@ -135,7 +135,7 @@ def _make(hierarchy: Path, path: str, version: int) -> Path:
     for part in Path(path.lstrip("/")).parts:
         if version == 2:
             # Enable each controller by itself: one that is not available must not prevent the others.
-            for name in ("cpu", "memory", "pids"):
+            for name in ("cpu", "io", "memory", "pids"):
                 with contextlib.suppress(OSError):
                     (directory / "cgroup.subtree_control").write_text(f"+{name}")
         directory /= part

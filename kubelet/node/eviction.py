@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from apimachinery import quantity
 from apimachinery.qos import BEST_EFFORT, qos_class
@@ -179,8 +179,15 @@ def admits(pod: Pod, pressures: frozenset[str]) -> bool:
     return pressures == {MEMORY} and (willing or qos_class(pod) != BEST_EFFORT)
 
 
-def storage_excess(pod: Pod, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:
-    """The reason for evicting a pod that exceeds its storage limits; "" if it does not.
+class Excess(NamedTuple):
+    """A storage limit that a pod has exceeded. `signal` names its kind in the metrics."""
+
+    signal: str
+    message: str
+
+
+def storage_excess(pod: Pod, volumes: Mapping[str, int], containers: Mapping[str, int]) -> Excess | None:
+    """The reason for evicting a pod that exceeds its storage limits.
 
     `volumes` has the bytes of its emptyDirs, `containers` those of writable layers and logs, both by name.
     """
@@ -188,12 +195,15 @@ def storage_excess(pod: Pod, volumes: Mapping[str, int], containers: Mapping[str
     for volume in spec.get("volumes", []):
         limit = (volume.get("emptyDir") or {}).get("sizeLimit")
         if limit is not None and whole(limit) > 0 and volumes.get(volume["name"], 0) > whole(limit):
-            return f'Usage of EmptyDir volume "{volume["name"]}" exceeds the limit "{limit}". '
+            message = f'Usage of EmptyDir volume "{volume["name"]}" exceeds the limit "{limit}". '
+            return Excess("emptydirfs.limit", message)
     for container in spec.get("containers", []):
         limit = storage_limit(container)
         if containers.get(container["name"], 0) > whole(limit) > 0:
-            return f'Container {container["name"]} exceeded its local ephemeral storage limit "{limit}". '
+            message = f'Container {container["name"]} exceeded its local ephemeral storage limit "{limit}". '
+            return Excess("ephemeralcontainerfs.limit", message)
     total = pod_storage_limit(spec)
     if total and sum(volumes.values()) + sum(containers.values()) > total:
-        return f"Pod ephemeral local storage usage exceeds the total limit of containers {binary(total)}. "
-    return ""
+        message = f"Pod ephemeral local storage usage exceeds the total limit of containers {binary(total)}. "
+        return Excess("ephemeralpodfs.limit", message)
+    return None

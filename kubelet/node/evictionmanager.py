@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from componentbase.clock import Clock
+from kubelet.base import metrics
 from kubelet.base.directories import tree_size
 from kubelet.config.thresholds import DISK
 from kubelet.cri.interface import Filesystems, Runtime, RuntimeFailure
@@ -163,10 +164,12 @@ class EvictionManager:
         if not _limited(pod):
             return False
         volumes = await asyncio.to_thread(empty_dirs, self._root / "pods" / uid, pod)
-        message = storage_excess(pod, volumes, await self._written(uid, stats.get(uid, [])))
-        if message:
-            self._pods.evict_pod(pod, message, MINIMUM_GRACE, over_limit=True)
-        return bool(message)
+        exceeded = storage_excess(pod, volumes, await self._written(uid, stats.get(uid, [])))
+        if exceeded is None:
+            return False
+        self._pods.evict_pod(pod, exceeded.message, MINIMUM_GRACE, over_limit=True)
+        metrics.EVICTIONS.labels(exceeded.signal).inc()
+        return True
 
     async def _written(self, uid: str, stats: Iterable[pb.ContainerStats]) -> dict[str, int]:
         """The bytes in the writable layer and logs of each container."""
@@ -201,6 +204,7 @@ class EvictionManager:
         self._record_event("EvictionThresholdMet", f"Attempting to reclaim {threshold.resource}")
         for pod in rank(pods, usage, threshold.resource)[:1]:
             self._pods.evict_pod(pod, eviction_message(threshold, pod, usage[pod["metadata"]["uid"]]), 0.0)
+            metrics.EVICTIONS.labels(threshold.signal).inc()
             self._terminating.add(pod["metadata"]["uid"])
 
     async def _disk_usage(

@@ -171,7 +171,7 @@ def _measured(group: Group, root: str, now: float) -> Group:
     else:
         account = accounting.of_group(group.path)
         interfaces = {} if group.container else accounting.network_of_pod(group.path)
-    disks = accounting.disks(group.path) if group.container else {}
+    disks = accounting.disks(group.path)
     return replace(
         group,
         account={**group.account, **account, "seen": int(now)},

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 from prometheus_client import CollectorRegistry, Gauge
 
 from componentbase import metrics, version
+from kubelet.base.metrics import UNSUFFIXED_COUNTERS
+from kubelet.config.certificates import CLIENT, CertificateStore, serving
 from kubelet.pods.spec import used_volumes
 from kubelet.pods.static import is_static
 
@@ -70,11 +72,31 @@ async def _of_claims(kubelet: Kubelet) -> list[Sample]:
     ]
 
 
+def _of_certificates(kubelet: Kubelet) -> list[Sample]:
+    """As in Kubernetes, only the certificates that the kubelet renews itself have a gauge. Blocking."""
+    settings = kubelet.settings
+    purposes = {}
+    if settings.config.rotate_certificates:
+        purposes["client"] = CLIENT
+    if settings.config.server_tls_bootstrap:
+        purposes["server"] = serving(settings.node_name, settings.node_ips)
+    samples: list[Sample] = []
+    for side, purpose in purposes.items():
+        seconds = CertificateStore(settings.certificates, purpose).seconds_left(kubelet.clock.now())
+        name = f"kubelet_certificate_manager_{side}_ttl_seconds"
+        samples.append((name, "The time until the certificate expires.", {}, seconds))
+    return samples
+
+
 async def kubelet_metrics(kubelet: Kubelet) -> bytes:
     """All metrics in the Prometheus format."""
     registry, gauges = CollectorRegistry(), dict[str, Gauge]()
-    for name, text, labels, value in [*await _of_claims(kubelet), *_of_pods(kubelet)]:
+    certificates = await asyncio.to_thread(_of_certificates, kubelet)
+    for name, text, labels, value in [*certificates, *await _of_claims(kubelet), *_of_pods(kubelet)]:
         if name not in gauges:
             gauges[name] = Gauge(name, text, tuple(labels), registry=registry)
         (gauges[name].labels(**labels) if labels else gauges[name]).set(value)
-    return metrics.render() + metrics.render(registry)
+    counters = metrics.render()
+    for name in UNSUFFIXED_COUNTERS:
+        counters = counters.replace(f"# TYPE {name} gauge".encode(), f"# TYPE {name} counter".encode())
+    return counters + metrics.render(registry)

@@ -161,6 +161,7 @@ def test_the_renewed_certificate_is_noticed_in_its_file(tmp_path: Path) -> None:
         end = expiry_of(tmp_path / "kubeconfig")
         held = x509.load_pem_x509_certificate(store.current.read_bytes())
         assert end == held.not_valid_after_utc.timestamp()
+        assert (store.seconds_left(end - 60), store.seconds_left(end + 5)) == (60, -5)
 
 
 def test_the_first_stops_the_others() -> None:

@@ -192,7 +192,8 @@ TOTAL = "Pod ephemeral local storage usage exceeds the total limit of containers
 def test_local_storage_limits(
     made: dict[str, Any], volume: int, containers: dict[str, int], message: str
 ) -> None:
-    assert storage_excess(made, {"v": volume}, containers) == message
+    exceeded = storage_excess(made, {"v": volume}, containers)
+    assert (exceeded.message if exceeded else "") == message
 
 
 def image(name: str, size: int = 10, **fields: Any) -> pb.Image:

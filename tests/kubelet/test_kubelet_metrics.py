@@ -119,6 +119,7 @@ def test_a_kubelet_reports_its_pods_probes_and_volumes(play: Callable[..., None]
         kubelet = world.kubelet
         assert kubelet is not None
         text = await kubelet_metrics(kubelet)
+        assert b"# TYPE kubelet_evictions counter" in text
         assert value(text, "kubelet_running_pods") == 1
         assert value(text, "kubelet_running_containers", container_state="running") == 1
         assert value(text, "kubelet_terminated_containers_total", **ended) == before + 1

@@ -10,6 +10,7 @@ from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from prometheus_client import REGISTRY
 
 from componentbase.clock import FakeClock
 from kubelet.config.thresholds import DEFAULT_HARD
@@ -183,3 +184,12 @@ def test_only_the_large_log_of_a_running_container_is_rotated(tmp_path: Path) ->
     )
     asyncio.run(node.keeping.rotate_logs())
     node.runtime.reopen_log.assert_called_once_with("large-0")
+
+
+def test_an_eviction_is_counted_by_its_signal(tmp_path: Path) -> None:
+    def count() -> float:
+        return REGISTRY.get_sample_value("kubelet_evictions", {"eviction_signal": "memory.available"}) or 0
+
+    before = count()
+    Node(tmp_path).once(NO_MEMORY)
+    assert count() == before + 1
