@@ -21,6 +21,7 @@ from componentbase.flags import Flags
 from componentbase.tasks import Background, run
 from componentbase.version import VERSION_LINE
 from kubeclient.rest import RestClient
+from kubeclient.transport import Target, from_kubeconfig
 from kubelet.agent import Kubelet
 from kubelet.base import defaults
 from kubelet.base.supervisor import supervise
@@ -35,12 +36,14 @@ from kubelet.embedded.endpoint import NAME as EMBEDDED
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.node import preflight, watchdog
+from kubelet.node.address import choose_node_ips
 from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
 
 log = logging.getLogger(__name__)
 
+QUICK_BOOTSTRAP = 2.0  # seconds; most certificates are issued by then, which saves a restart of the agent
 THREADS = 128  # enough that calls stuck on a dead file system do not take all of them
 
 
@@ -54,9 +57,7 @@ def declare_flags() -> Flags:
     )
     made.string("cert-dir", defaults.CERTIFICATES, "directory for requested and self-signed certificates")
     made.string("hostname-override", "", "the node's name, instead of the host name")
-    made.string(
-        "node-ip", "", "the node's addresses, separated by commas (default: that of the default route)"
-    )
+    made.string("node-ip", "", "the node's addresses, separated by commas (default: by its name or route)")
     made.strings(
         "node-labels", (), "labels for the node when it is registered: KEY=VALUE, separated by commas"
     )
@@ -92,8 +93,8 @@ def settings_from(values: Any) -> Settings:
     config = flags.configuration(values)
     if not values.kubeconfig:
         raise ConfigurationError("--kubeconfig is required: standalone mode is not supported")
-    name = values.hostname_override or socket.gethostname().lower()
-    ips = tuple(ip for ip in values.node_ip.split(",") if ip) or (_own_address(),)
+    name = (values.hostname_override or socket.gethostname()).strip().lower()
+    ips = choose_node_ips(values.node_ip, name)
     external = values.cloud_provider == "external"
     return Settings(
         config,
@@ -120,16 +121,6 @@ def _node_labels(pairs: Sequence[str]) -> dict[str, str]:
     for cause in meta.validate_labels(labels, "--node-labels"):
         raise ConfigurationError(f"--node-labels: {cause.message}")
     return labels
-
-
-def _own_address() -> str:
-    """The source address of the default route, as in Kubernetes. No packet is sent."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.connect(("192.0.2.1", 9))
-        except OSError as error:
-            raise ConfigurationError("no default route: give --node-ip") from error
-        return str(probe.getsockname()[0])
 
 
 def hollow_nodes_from(values: Any) -> HollowNodes:
@@ -168,12 +159,19 @@ async def serve_for_ever(settings: Settings, credentials: Credentials) -> None:
     """Run the kubelet. When its credentials change, restart it inside the process; pods keep running."""
     clock, node = RealClock(), settings.node_name
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS, "kubelet"))
-    await credentials.had(node, clock)
+
+    async def serve_static_pods(anonymous: Target) -> None:
+        # With `kubeadm join --control-plane`, the API server that issues the certificate is one of them.
+        await clock.sleep(QUICK_BOOTSTRAP)
+        log.info("no client certificate yet: running the static pods meanwhile")
+        await serve(settings, anonymous)
+
+    await credentials.had(node, clock, serve_static_pods)
     first = True
     while True:
 
         async def work() -> None:
-            await serve(settings, str(credentials.in_use))
+            await serve(settings, from_kubeconfig(credentials.in_use))
 
         async with asyncio.TaskGroup() as group:
             # An error at the first start stops the kubelet, and its message names the cause.
@@ -182,7 +180,7 @@ async def serve_for_ever(settings: Settings, credentials: Credentials) -> None:
             log.info("connecting anew with other credentials")
             serving.cancel()
         first = False
-        await supervise("credentials", lambda: credentials.had(node, clock), clock)
+        await supervise("credentials", lambda: credentials.had(node, clock, serve_static_pods), clock)
 
 
 def open_runtime(settings: Settings) -> tuple[Runtime, Settings]:
@@ -213,35 +211,42 @@ async def serve_pod_resources(kubelet: Kubelet) -> None:
     await supervise("pod resources", lambda: podresources.serve(api, kubelet.settings.root), kubelet.clock)
 
 
-async def serve(settings: Settings, kubeconfig: str) -> None:
+async def serve(settings: Settings, target: Target) -> None:
     """Run the agent and its servers until cancelled."""
-    from kubelet.server.app import run_servers
-
     runtime, settings = open_runtime(settings)
     agent = f"kubelet/{settings.node_name}"
     try:
         config = settings.config
         api, events = (config.api_qps, config.api_burst), (config.event_qps, config.event_burst)
         async with (
-            RestClient.from_kubeconfig(kubeconfig, user_agent=agent, qps=api[0], burst=api[1]) as client,
-            RestClient.from_kubeconfig(
-                kubeconfig, user_agent=agent, qps=events[0], burst=events[1]
-            ) as event_client,
+            RestClient(target, user_agent=agent, qps=api[0], burst=api[1]) as client,
+            RestClient(target, user_agent=agent, qps=events[0], burst=events[1]) as event_client,
             Background("kubelet") as tasks,
         ):
             kubelet = Kubelet(settings, client, runtime, RealClock(), tasks, event_client)
             kubelet.record_node_event("Normal", "Starting", "Starting kubelet.")
             report_missing_isolation(settings, kubelet)
             sdnotify.ready()
-            async with asyncio.TaskGroup() as group:
-                group.create_task(kubelet.run(), name="kubelet")
-                group.create_task(run_servers(kubelet), name="servers")
-                group.create_task(serve_pod_resources(kubelet), name="pod-resources")
-                if isinstance(runtime, EmbeddedRuntime):
-                    socket = supervise("CRI", lambda: cri.serve(runtime, settings.root), kubelet.clock)
-                    group.create_task(socket, name="cri")
+            try:
+                await _run_with_servers(kubelet)
+            finally:
+                await kubelet.executor.finish_pending_starts()
     finally:
         await runtime.close()
+
+
+async def _run_with_servers(kubelet: Kubelet) -> None:
+    from kubelet.server.app import run_servers
+
+    async with asyncio.TaskGroup() as group:
+        group.create_task(kubelet.run(), name="kubelet")
+        group.create_task(run_servers(kubelet), name="servers")
+        group.create_task(serve_pod_resources(kubelet), name="pod-resources")
+        if isinstance(kubelet.runtime, EmbeddedRuntime):
+            serving = supervise(
+                "CRI", lambda: cri.serve(kubelet.runtime, kubelet.settings.root), kubelet.clock
+            )
+            group.create_task(serving, name="cri")
 
 
 def _set_up_tracing(config: KubeletConfig, instance: str) -> None:
@@ -267,6 +272,10 @@ def main(argv: Sequence[str]) -> int:
     logs.setup("kubelet", max(values.v, settings.config.verbosity), format=log_format)
     for note in settings.config.notes:
         log.info("configuration: %s", note)
+    for name in settings.config.unknown_fields:
+        log.warning(
+            "Using lenient decoding as strict decoding failed", extra={"err": f'unknown field "{name}"'}
+        )
     _set_up_tracing(settings.config, settings.node_name)
     preflight.settle(settings.config)
     store = CertificateStore(Path(values.cert_dir))

@@ -151,7 +151,9 @@ class Parts(ABC):
         )
         self.manifests = self._make_manifests()
         self.statuses = self._make_statuses()
-        self.workers = PodWorkers(self._make_syncer(), self.statuses, self.recorder, self.clock, self._tasks)
+        syncer = self._make_syncer()
+        self.executor = syncer.executor
+        self.workers = PodWorkers(syncer, self.statuses, self.recorder, self.clock, self._tasks)
         # These three end pods, so they need the workers.
         self.eviction_manager = self._make_eviction_manager()
         self.shutdown = self._make_shutdown_manager()

@@ -35,8 +35,6 @@ CONFIGURATIONS: dict[str, Callable[[Values], object]] = {
     "kubelet": kubelet_flags.configuration,
     "kube-proxy": proxy.configuration,
 }
-# The flag's default opens a port without authentication. The default of its field is 0.
-REFUSED_DEFAULTS = {"kubelet": ["--read-only-port=10255"]}
 PROGRAMS = [
     pytest.param(name, marks=pytest.mark.needs("etcd>=3.5" if name == "etcd" else name)) for name in OURS
 ]
@@ -73,7 +71,7 @@ def test_every_default_is_accepted(program: str) -> None:
         except (FlagError, proxy_file.ConfigError, kubelet_file.ConfigurationError):
             refused.append(flag)
     assert len(given) > 15
-    assert refused == REFUSED_DEFAULTS.get(program, [])
+    assert refused == []
 
 
 @pytest.mark.needs("kubeadm")

@@ -281,6 +281,7 @@ def kubelet_config(topology: Topology, machine: Machine, role: str = "worker", *
             "clusterDNS": [topology.network.cluster_dns],
             "resolvConf": "/etc/resolv.conf",
             "failSwapOn": False,
+            "serializeImagePulls": False,
             **(SHARED_DISK if machine.shared else {}),
             **({} if "evictionHard" in topology.kubelet else {"mergeDefaultEvictionSettings": True}),
             "staticPodPath": f"{ETC}/manifests",

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Coroutine
-from dataclasses import dataclass
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +23,7 @@ from apimachinery import objects as o
 from componentbase.clock import Clock
 from kubeclient.reload import replaced
 from kubeclient.rest import RestClient
+from kubeclient.transport import Target, target_of
 from kubelet.base.supervisor import supervise
 from kubelet.config.certificates import CertificateRefused, CertificateStore, obtain, renew, write_kubeconfig
 from pki.kubeconfig import KubeconfigError, load
@@ -30,6 +31,12 @@ from pki.kubeconfig import KubeconfigError, load
 log = logging.getLogger(__name__)
 
 LONGEST_SLEEP = 60.0  # the longest sleep in seconds, because the wall clock can be changed
+Meanwhile = Callable[[Target], Coroutine[Any, Any, None]]
+"""Work that runs until cancelled. It gets the API server, without credentials."""
+
+
+async def _idle(_: Target) -> None:
+    await asyncio.Event().wait()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +61,11 @@ class Credentials:
         """kubeadm always names a bootstrap kubeconfig, but deletes it once the node has joined."""
         return bool(self.bootstrap) and (Path(self.bootstrap).exists() or not self.kubeconfig.exists())
 
-    async def had(self, node: str, clock: Clock) -> None:
+    async def had(self, node: str, clock: Clock, meanwhile: Meanwhile = _idle) -> None:
         """Make sure that there is a valid client certificate and a kubeconfig that uses it.
 
-        Requests none without a bootstrap kubeconfig. Raises `CertificateRefused`, OSError.
+        Requests none without a bootstrap kubeconfig. `meanwhile` runs while a request is pending.
+        Raises `CertificateRefused` in a group, and OSError.
         """
         if self._derived.exists():
             self._derived.unlink()
@@ -71,10 +79,16 @@ class Credentials:
                 return  # the existing credentials are still valid
             log.info("no valid client certificate: requesting one with the bootstrap kubeconfig")
             async with RestClient.from_kubeconfig(self.bootstrap, user_agent="kubelet-bootstrap") as client:
-                await obtain(client, self.store, node, clock)
+                await first_of(obtain(client, self.store, node, clock), meanwhile(self._anonymous_target()))
             if self.store.certificate(clock.now()) is None:
                 raise CertificateRefused("the certificate that was issued is not valid now")
         await asyncio.to_thread(write_kubeconfig, Path(self.bootstrap), self.kubeconfig, self.store)
+
+    def _anonymous_target(self) -> Target:
+        """The bootstrap credentials are meant for the one request, and do not identify this node."""
+        return target_of(
+            replace(load(self.bootstrap), cert_pem=None, key_pem=None, token=None, user_files=())
+        )
 
     async def spent(self, node: str, clock: Clock) -> None:
         """Wait until the kubelet must reconnect with other credentials.

@@ -100,6 +100,7 @@ USED: Mapping[str, Field] = {
     "fileCheckFrequency": Field("file_check", seconds()),
     "address": Field("address", text),
     "port": Field("port", PORT),
+    "readOnlyPort": Field("read_only_port", PORT),
     "tlsCertFile": Field("tls_cert_file", text),
     "tlsPrivateKeyFile": Field("tls_private_key_file", text),
     "tlsCipherSuites": Field("tls_cipher_suites", suites),
@@ -177,7 +178,6 @@ EMPTY = Only(({}, [], None))
 FIXED: Mapping[str, Only] = {
     "staticPodURL": NONE,
     "staticPodURLHeader": EMPTY,
-    "readOnlyPort": Only((0,)),
     "tlsCurvePreferences": EMPTY,
     "imagePullCredentialsVerificationPolicy": Only(("", "NeverVerify")),
     "preloadedImagesVerificationAllowlist": EMPTY,

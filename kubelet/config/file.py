@@ -1,4 +1,7 @@
-"""Reads `KubeletConfiguration` (kubelet.config.k8s.io/v1beta1). Unsupported fields and values are errors."""
+"""Reads `KubeletConfiguration` (kubelet.config.k8s.io/v1beta1).
+
+A value that is not supported is an error. A field that Kubernetes does not know either is only a warning.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,14 @@ from kubelet.config.thresholds import DEFAULT_HARD, FOLLOWING, SIGNALS, amount
 from kubelet.pods.resources import CPU_PERIOD
 
 GROUP_VERSION = "kubelet.config.k8s.io/v1beta1"
+PATH_FIELDS = (
+    "staticPodPath",
+    "authentication.x509.clientCAFile",
+    "tlsCertFile",
+    "tlsPrivateKeyFile",
+    "resolvConf",
+    "podLogsDir",
+)
 LONGEST_CRASH_BACKOFF = 300.0  # seconds; the configuration can only shorten it
 
 
@@ -29,6 +40,7 @@ class KubeletConfig:
 
     address: str = "0.0.0.0"
     port: int = wellknown.KUBELET_PORT
+    read_only_port: int = 0
     enable_server: bool = True
     debugging_handlers: bool = True
     debug_flags_handler: bool = True
@@ -54,8 +66,8 @@ class KubeletConfig:
     event_burst: int = 100
     pull_qps: int = 5
     pull_burst: int = 10
-    serialize_pulls: bool | None = None
-    parallel_pulls: int = 5
+    serialize_pulls: bool = True
+    parallel_pulls: int = 1
     cluster_dns: tuple[str, ...] = ()
     cluster_domain: str = wellknown.CLUSTER_DOMAIN
     resolv_conf: str = "/etc/resolv.conf"
@@ -114,6 +126,7 @@ class KubeletConfig:
     verbosity: int = 0
     log_format: str = "text"
     tracing_config: tracing.Config | None = None
+    unknown_fields: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     """One message for each field of the file that has no effect here."""
 
@@ -126,14 +139,29 @@ def read(path: Path) -> dict[str, Any]:
         raise ConfigurationError(f"{path}: {error}") from error
     if not isinstance(document, dict):
         raise ConfigurationError(f"{path}: not a KubeletConfiguration")
+    _resolve_paths(document, path.absolute().parent)
     return document
+
+
+def _resolve_paths(document: dict[str, Any], directory: Path) -> None:
+    """A relative path in the file starts at the file's directory."""
+    for path in PATH_FIELDS:
+        *parents, name = path.split(".")
+        section: Any = document
+        for parent in parents:
+            section = section.get(parent) if isinstance(section, dict) else None
+        value = section.get(name) if isinstance(section, dict) else None
+        if isinstance(value, str) and value and not value.startswith("/"):
+            section[name] = str(directory / value)
 
 
 def parse(document: Mapping[str, Any]) -> KubeletConfig:
     """Convert a decoded document. Raises `ConfigurationError`, which names the field."""
     if document.get("kind") != "KubeletConfiguration" or document.get("apiVersion") != GROUP_VERSION:
         raise ConfigurationError(f"expected KubeletConfiguration of {GROUP_VERSION}")
-    values: dict[str, Any] = {}
+    unknown: list[str] = []
+    document = _without_unknown(document, "", unknown)
+    values: dict[str, Any] = {"unknown_fields": tuple(unknown)}
     notes = []
     for name, value in document.items():
         if name in ("kind", "apiVersion") or value is None or name in TOGETHER:
@@ -148,10 +176,8 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
             elif name in FIXED:
                 if value not in FIXED[name].values:
                     raise ValueError(f"{value!r} is not supported")
-            elif name in STRUCTURES:
-                STRUCTURES[name](_mapping(value), values)
             else:
-                raise ConfigurationError(f'unknown field "{name}"')
+                STRUCTURES[name](_mapping(value), values)
         except (TypeError, ValueError) as error:
             raise ConfigurationError(f"{name}: {error}") from error
     _depend(document, values)
@@ -160,6 +186,20 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
     ignored = (signal for signal in FOLLOWING if signal in (document.get("evictionHard") or {}))
     notes += [f"evictionHard: {signal} changes nothing: it follows nodefs or imagefs" for signal in ignored]
     return KubeletConfig(**values, notes=tuple(notes))
+
+
+def _without_unknown(tree: Mapping[str, Any], prefix: str, unknown: list[str]) -> dict[str, Any]:
+    """A copy with only the fields of KubeletConfiguration. The paths of the others are added to `unknown`."""
+    known = {}
+    for name, value in tree.items():
+        path = f"{prefix}{name}"
+        if name not in FIELD_NAMES[prefix]:
+            unknown.append(path)
+        elif f"{path}." in FIELD_NAMES and isinstance(value, Mapping):
+            known[name] = _without_unknown(value, f"{path}.", unknown)
+        else:
+            known[name] = value
+    return known
 
 
 def _use(name: str, value: Any, values: dict[str, Any]) -> None:
@@ -188,8 +228,8 @@ def _depend(document: Mapping[str, Any], values: dict[str, Any]) -> None:
         values.setdefault("node_status_report", values["node_status_update"])
     if values.get("parallel_pulls", 1) > 1 and values.get("serialize_pulls"):
         raise ConfigurationError("maxParallelImagePulls: must be 1 with serializeImagePulls")
-    if values.get("serialize_pulls"):
-        values["parallel_pulls"] = 1
+    values.setdefault("serialize_pulls", values.get("parallel_pulls", 1) == 1)
+    values.setdefault("parallel_pulls", 1 if values["serialize_pulls"] else defaults.PARALLEL_PULLS)
     if values.get("image_gc_low", defaults.IMAGE_GC_LOW) >= values.get(
         "image_gc_high", defaults.IMAGE_GC_HIGH
     ):
@@ -274,7 +314,7 @@ def _authentication(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
         elif name == "authentication.webhook.cacheTTL":
             values["authentication_ttl"] = _duration(name, value) or 120.0
         else:
-            raise ConfigurationError(f'unknown field "{name}"')
+            raise ConfigurationError(f"{name}: {value!r} has the wrong type")
 
 
 def _authorization(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
@@ -288,7 +328,7 @@ def _authorization(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
         elif name == "authorization.webhook.cacheUnauthorizedTTL":
             values["unauthorized_ttl"] = _duration(name, value) or 30.0
         else:
-            raise ConfigurationError(f'unknown field "{name}"')
+            raise ConfigurationError(f"{name}: {value!r} has the wrong type")
 
 
 def _logging(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
@@ -307,24 +347,17 @@ def _tracing(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
 
 
 def _memory_swap(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
-    for name, value in tree.items():
-        if name != "swapBehavior":
-            raise ConfigurationError(f'unknown field "memorySwap.{name}"')
-        if value not in ("", "NoSwap"):
-            raise ConfigurationError(f"memorySwap.swapBehavior: {value!r} is not supported, only NoSwap")
+    if (value := tree.get("swapBehavior")) not in (None, "", "NoSwap"):
+        raise ConfigurationError(f"memorySwap.swapBehavior: {value!r} is not supported, only NoSwap")
 
 
 def _crash_back_off(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
-    for name, value in tree.items():
-        if name != "maxContainerRestartPeriod":
-            raise ConfigurationError(f'unknown field "crashLoopBackOff.{name}"')
+    if (value := tree.get("maxContainerRestartPeriod")) is not None:
         values["crash_max"] = seconds(1.0, LONGEST_CRASH_BACKOFF)(value)
 
 
 def _user_namespaces(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
-    for name, value in tree.items():
-        if name != "idsPerPod":
-            raise ConfigurationError(f'unknown field "userNamespaces.{name}"')
+    if (value := tree.get("idsPerPod")) is not None:
         values["users_per_pod"] = number(65536, 2**32 - 1)(value)
         if value % 65536:
             raise ConfigurationError("userNamespaces.idsPerPod: must be a multiple of 65536")
@@ -350,3 +383,18 @@ STRUCTURES = {
     "userNamespaces": _user_namespaces,
     "featureGates": _feature_gates,
 }
+FIELD_NAMES = {
+    "": {"kind", "apiVersion", *USED, *FIXED, *MOOT, *STRUCTURES, *TOGETHER},
+    "authentication.": {"anonymous", "webhook", "x509"},
+    "authentication.anonymous.": {"enabled"},
+    "authentication.webhook.": {"enabled", "cacheTTL"},
+    "authentication.x509.": {"clientCAFile"},
+    "authorization.": {"mode", "webhook"},
+    "authorization.webhook.": {"cacheAuthorizedTTL", "cacheUnauthorizedTTL"},
+    "crashLoopBackOff.": {"maxContainerRestartPeriod"},
+    "logging.": {"flushFrequency", "format", "options", "verbosity", "vmodule"},
+    "memorySwap.": {"swapBehavior"},
+    "tracing.": {"endpoint", "samplingRatePerMillion"},
+    "userNamespaces.": {"idsPerPod"},
+}
+"""The fields of each section, by the start of their paths."""

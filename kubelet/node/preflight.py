@@ -7,6 +7,7 @@ import resource
 from collections.abc import Callable
 from pathlib import Path
 
+from kubelet.base import defaults
 from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.linux import cgroups
 
@@ -75,8 +76,12 @@ def _open_files(wanted: int) -> None:
 
 
 def _oom_score(wanted: int | None) -> None:
-    if wanted is not None:
-        Path("/proc/self/oom_score_adj").write_text(str(wanted))
+    """By default, the kernel kills any pod before the kubelet."""
+    try:
+        Path("/proc/self/oom_score_adj").write_text(str(defaults.OOM_SCORE if wanted is None else wanted))
+    except PermissionError:
+        if wanted is not None:  # otherwise every kubelet in a container or without root would warn
+            raise
 
 
 def _join(group: str) -> None:

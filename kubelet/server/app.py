@@ -26,6 +26,7 @@ from kubelet.agent import Kubelet
 from kubelet.base.supervisor import supervise
 from kubelet.config import configz
 from kubelet.config.certificates import CertificateStore, renew, serving
+from kubelet.config.credentials import first_of
 from kubelet.config.file import KubeletConfig
 from kubelet.config.settings import Settings
 from kubelet.cri.interface import RuntimeFailure
@@ -36,6 +37,7 @@ from kubelet.server import nodelogs
 from kubelet.server.auth import Denied, Guard
 from kubelet.server.cadvisor import cadvisor_metrics
 from kubelet.server.gauges import kubelet_metrics
+from kubelet.server.nocertificate import refuse_handshakes
 from kubelet.server.stats import resource_metrics, summary
 from kubelet.server.upgrade import Refused, Streams
 from pki.selfsigned import ensure_pair
@@ -54,6 +56,9 @@ DEBUGGING = (
     "configz",
 )
 """The paths that `enableDebuggingHandlers` enables."""
+
+READ_ONLY = ("healthz", "pods", "stats", "metrics")
+"""The paths that `readOnlyPort` serves to anyone."""
 
 STREAMS = ("exec", "attach", "portForward")
 """The paths whose failures are a `Status`. kubectl takes a text with a colon for YAML, and shows nothing."""
@@ -131,6 +136,21 @@ class Server:
                 await respond_json(send, errors.status(500, "InternalError", text).status, 500)
             else:
                 await respond(send, 500, text)
+
+    async def serve_read_only(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
+        """The application on `readOnlyPort`: plain HTTP, without authentication."""
+        if scope["type"] != "http":
+            return
+        request = parse_request(scope)
+        if request.segments[0] in DEBUGGING:
+            await respond(send, 405, "Debug endpoints are disabled.\n")
+        elif request.segments[0] not in READ_ONLY:
+            await self._unknown(scope, receive, send)
+        else:
+            try:
+                await self._route(request, receive, send)
+            except RuntimeFailure as error:
+                await respond(send, 500, f"container runtime: {error}")
 
     async def _route(self, request: Request, receive: Receive, send: Send) -> None:
         first, config = request.segments[0], self._kubelet.settings.config
@@ -393,6 +413,12 @@ async def run_servers(kubelet: Kubelet) -> None:
         app = Server(kubelet, tasks)
         if config.healthz_port:
             group.create_task(serve(app.health, host=config.healthz_bind_address, port=config.healthz_port))
+        if config.read_only_port:
+            log.info(
+                "Starting to listen read-only",
+                extra={"address": config.address, "port": config.read_only_port},
+            )
+            group.create_task(serve(app.serve_read_only, host=config.address, port=config.read_only_port))
         if not config.enable_server:
             log.info("enableServer is false: the kubelet's server is not started")
         elif config.server_tls_bootstrap:
@@ -426,12 +452,15 @@ def _context(config: KubeletConfig, cert: str, key: str) -> ssl.SSLContext:
 async def _serve_with_requested(kubelet: Kubelet, app: Server) -> None:
     """Serve with a certificate that the cluster signs (serverTLSBootstrap).
 
-    The server starts when the first certificate is issued. New connections use renewed certificates.
+    Every handshake fails until the first certificate is issued. New connections use renewed certificates.
     """
     settings, config = kubelet.settings, kubelet.settings.config
     store = CertificateStore(settings.certificates, serving(settings.node_name, settings.node_ips))
     if store.certificate(kubelet.clock.now()) is None:
-        await renew(kubelet.client, store, settings.node_name, kubelet.clock)
+        await first_of(
+            renew(kubelet.client, store, settings.node_name, kubelet.clock),
+            refuse_handshakes(config.address, config.port),
+        )
     current = str(store.current)
     context = serving_context(config, current, current)
     async with asyncio.TaskGroup() as group:

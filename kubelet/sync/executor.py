@@ -49,6 +49,7 @@ from kubelet.sync.work import Recorder, log_fields
 log = logging.getLogger(__name__)
 
 LONGEST_HOOK = 86_400.0  # seconds for a postStart hook; Kubernetes has no limit
+LAST_STARTS = 3.0  # seconds that a stopping kubelet waits for the runtime
 Result = TypeVar("Result")
 
 
@@ -253,6 +254,12 @@ class Executor:
         if uid in self._pending_starts:
             # Unlike a plain `await`, this does not pass a cancellation on to the task.
             await asyncio.wait([self._pending_starts[uid]])
+
+    async def finish_pending_starts(self) -> None:
+        """Let the calls under way end, and begin no more. For a kubelet that stops or changes credentials."""
+        self.start_limit.close()
+        if self._pending_starts:
+            await asyncio.wait(self._pending_starts.values(), timeout=LAST_STARTS)
 
     # -- events ----------------------------------------------------------------------------------------------
 

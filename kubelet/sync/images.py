@@ -10,6 +10,7 @@ from typing import Any
 from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from kubeclient.ratelimit import TokenBucket
+from kubelet.base.defaults import PARALLEL_PULLS
 from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.objects.source import Objects
@@ -23,7 +24,6 @@ Secret = Mapping[str, Any]
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
-PARALLEL_PULLS = 5
 ERROR_SECONDS = 2.0  # seconds in ErrImagePull before the state changes to ImagePullBackOff
 RECHECK = 10.0  # seconds between checks for an image that may arrive without a pull by the kubelet
 

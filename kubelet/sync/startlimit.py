@@ -41,6 +41,7 @@ class PrioritySemaphore:
         if limit < 1:
             raise ValueError("at least one must be let in")
         self._free = limit
+        self._closed = False
         self._arrivals = 0
         self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
 
@@ -53,8 +54,12 @@ class PrioritySemaphore:
         finally:
             self._leave()
 
+    def close(self) -> None:
+        """Give out no more slots."""
+        self._closed = True
+
     async def _enter(self, rank: Priority) -> None:
-        if self._free:
+        if self._free and not self._closed:
             self._free -= 1
             return
         let_in: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -68,7 +73,7 @@ class PrioritySemaphore:
             raise
 
     def _leave(self) -> None:
-        while self._waiting:
+        while self._waiting and not self._closed:
             _, _, let_in = heapq.heappop(self._waiting)
             if not let_in.done():
                 let_in.set_result(None)

@@ -12,8 +12,16 @@ import pytest
 from kubelet import app
 from kubelet.config import configz, flags
 from kubelet.config.fields import FIXED, MOOT, USED
-from kubelet.config.file import GROUP_VERSION, STRUCTURES, TOGETHER, ConfigurationError, KubeletConfig, parse
-from kubelet.node import preflight
+from kubelet.config.file import (
+    GROUP_VERSION,
+    STRUCTURES,
+    TOGETHER,
+    ConfigurationError,
+    KubeletConfig,
+    parse,
+    read,
+)
+from kubelet.node import address, preflight
 
 HEAD = {"kind": "KubeletConfiguration", "apiVersion": GROUP_VERSION}
 
@@ -38,8 +46,7 @@ def test_every_supported_field() -> None:
 @pytest.mark.parametrize(
     ("fields", "message"),
     [
-        ({"fooBar": 1}, 'unknown field "fooBar"'),
-        ({"authentication": {"x509": {"caFile": "/x"}}}, 'unknown field "authentication.x509.caFile"'),
+        ({"authentication": {"anonymous": False}}, "authentication.anonymous: False has the wrong type"),
         ({"authorization": {"mode": "RBAC"}}, "authorization.mode: 'RBAC' is not supported"),
         ({"cgroupDriver": "other"}, "cgroupDriver: 'other' is not supported"),
         ({"evictionHard": {"memory.free": "1Mi"}}, "unknown eviction signal memory.free"),
@@ -140,6 +147,13 @@ def test_zeros_mean_the_default_as_kubeadm_writes_them() -> None:
         ({"podPidsLimit": 64, "seccompDefault": True}, {"pod_pids": 64, "seccomp_default": True}),
         ({"nodeStatusUpdateFrequency": "5s"}, {"node_status_update": 5.0, "node_status_report": 5.0}),
         ({"serializeImagePulls": True}, {"serialize_pulls": True, "parallel_pulls": 1}),
+        ({"serializeImagePulls": False}, {"serialize_pulls": False, "parallel_pulls": 5}),
+        ({"maxParallelImagePulls": 3}, {"serialize_pulls": False, "parallel_pulls": 3}),
+        ({"maxPod": 3, "readOnlyPort": 10255}, {"unknown_fields": ("maxPod",), "read_only_port": 10255}),
+        (
+            {"authentication": {"x509": {"caFile": "/x", "clientCAFile": "/ca"}}},
+            {"unknown_fields": ("authentication.x509.caFile",), "client_ca_file": "/ca"},
+        ),
         ({"crashLoopBackOff": {"maxContainerRestartPeriod": "20s"}}, {"crash_max": 20.0}),
         ({"userNamespaces": {"idsPerPod": 131072}}, {"users_per_pod": 131072}),
         (
@@ -280,6 +294,7 @@ def test_a_bad_value_of_a_flag_is_named(flag: str, words: str) -> None:
             "evictionHard": {"memory.available": "1Gi"},
             "serializeImagePulls": True,
         },
+        {"tracing": {"samplingRatePerMillion": 5}, "readOnlyPort": 10255},
         {"authentication": {"anonymous": {"enabled": True}}, "authorization": {"mode": "AlwaysAllow"}},
     ],
 )
@@ -288,3 +303,31 @@ def test_configz_shows_a_configuration_with_the_same_effect(fields: dict[str, An
     document = json.loads(json.dumps(configz.document(config)))
     assert parse(document) == config
     assert (document["cgroupDriver"], document["nodeStatusUpdateFrequency"]) == ("cgroupfs", "10s")
+
+
+def test_relative_paths_start_at_the_file(tmp_path: Path) -> None:
+    fields = {"staticPodPath": "pods", "resolvConf": "", "authentication": {"x509": {"clientCAFile": "ca"}}}
+    (tmp_path / "config").write_text(json.dumps({**HEAD, **fields}))
+    made = parse(read(tmp_path / "config"))
+    assert (made.static_pod_path, made.client_ca_file, made.resolv_conf) == (
+        f"{tmp_path}/pods",
+        f"{tmp_path}/ca",
+        "",
+    )
+
+
+@pytest.mark.parametrize(
+    ("flag", "resolved", "expected"),
+    [
+        ("10.0.0.9", ["10.0.0.2"], "10.0.0.9"),
+        ("", ["127.0.1.1", "10.9.9.9", "10.0.0.2"], "10.0.0.2"),
+        ("0.0.0.0", ["127.0.1.1"], "10.0.0.1"),
+    ],
+)
+def test_the_nodes_address(
+    monkeypatch: pytest.MonkeyPatch, flag: str, resolved: list[str], expected: str
+) -> None:
+    monkeypatch.setattr("socket.gethostbyname_ex", lambda name: (name, [], resolved))
+    monkeypatch.setattr(address, "_is_own", lambda ip: ip != "10.9.9.9")
+    monkeypatch.setattr(address, "_address_of_default_route", lambda: "10.0.0.1")
+    assert address.choose_node_ips(flag, "node") == (expected,)

@@ -11,6 +11,7 @@ import logging
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -20,6 +21,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from componentbase.clock import RealClock
 from componentbase.http.server import serve
+from kubeclient.transport import Target
+from kubelet import app
 from kubelet.config.certificates import CertificateStore, signing_request, write_kubeconfig
 from kubelet.config.credentials import Credentials, expiry_of, first_of
 from pki.kubeconfig import load
@@ -200,4 +203,40 @@ def test_a_certificate_is_renewed_without_a_bootstrap_kubeconfig(tmp_path: Path,
             assert given.read_bytes() == before
             server.cancel()
 
+    asyncio.run(play())
+
+
+def test_the_agent_runs_without_credentials_until_its_certificate_is_issued(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    history: list[str] = []
+
+    async def agent(_: object, target: Target) -> None:
+        assert target.token is None
+        history.append("with certificate" if store.current.exists() else "anonymous")
+        try:
+            await asyncio.Event().wait()
+        finally:
+            history.append("stopped")
+
+    async def play() -> None:
+        api = MemoryApi()
+        listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        async with asyncio.timeout(30), asyncio.TaskGroup() as group:
+            server = group.create_task(
+                serve(api, port=0, on_listening=listening.set_result, shutdown_grace=0.1)
+            )
+            bootstrap = kubeconfig(tmp_path / "bootstrap", f"http://127.0.0.1:{await listening}")
+            credentials = Credentials(tmp_path / "kubeconfig", str(bootstrap), store)
+            kubelet = group.create_task(app.serve_for_ever(Mock(node_name=NODE), credentials))
+            await asked(api, 1)
+            await eventually(lambda: history == ["anonymous"])
+            await sign_all(api, days_ago(0.01))
+            await eventually(lambda: history == ["anonymous", "stopped", "with certificate"])
+            kubelet.cancel()
+            server.cancel()
+
+    store = CertificateStore(tmp_path / "pki")
+    monkeypatch.setattr(app, "serve", agent)
+    monkeypatch.setattr(app, "QUICK_BOOTSTRAP", 0.0)
     asyncio.run(play())

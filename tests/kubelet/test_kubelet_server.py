@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ssl
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import httpx
 import orjson
 import pytest
+import uvloop
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from componentbase import tlsutil
@@ -20,11 +23,13 @@ from kubeclient.rest import ConnectionFailed
 from kubelet.config.file import KubeletConfig
 from kubelet.server import app
 from kubelet.server.auth import Denied, Guard, User
+from kubelet.server.nocertificate import refuse_handshakes
 from kubelet.server.upgrade import Refused, wanted_pipes
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
 from tests.kubelet.world import World
+from tests.ports import free_port
 
 
 @dataclass
@@ -285,3 +290,41 @@ def test_a_client_follows_its_ca_file(tmp_path: Path, monkeypatch: pytest.Monkey
     assert client is not None and handshake(old, client) == "old"
     new = tlsutil.server_context(*pair(authority(tmp_path / "ca.crt"), "new"))
     assert (handshake(old, client), handshake(new, client)) == ("refused", "new")
+
+
+def test_the_read_only_port_shows_pods_to_anyone_and_runs_nothing(play: Callable[..., None]) -> None:
+    expected = {
+        **dict.fromkeys(("pods", "healthz", "metrics/resource"), 200),
+        **dict.fromkeys(("run/default/p/c?cmd=ls", "containerLogs/default/p/c", "logs/", "configz"), 405),
+        **dict.fromkeys(("flagz", "stats/other", ""), 404),
+    }
+
+    async def scenario(world: World) -> None:
+        await world.pod("p")
+        await world.until_ready("p")
+        assert world.kubelet is not None
+        server = app.Server(world.kubelet, world.kubelet._tasks)
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(server.serve_read_only)) as http:
+            assert {
+                path: (await http.get(f"http://node/{path}")).status_code for path in expected
+            } == expected
+
+    play(scenario)
+
+
+def test_without_a_serving_certificate_the_handshake_fails_as_in_kubernetes() -> None:
+    port = free_port()
+
+    async def connect() -> None:
+        while True:
+            with contextlib.suppress(ConnectionRefusedError):
+                await asyncio.open_connection("127.0.0.1", port, ssl=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+
+    async def play() -> None:
+        async with asyncio.timeout(30), asyncio.TaskGroup() as group:
+            server = group.create_task(refuse_handshakes("127.0.0.1", port))
+            with pytest.raises(ssl.SSLError, match="ALERT_INTERNAL_ERROR"):
+                await connect()
+            server.cancel()
+
+    uvloop.run(play())

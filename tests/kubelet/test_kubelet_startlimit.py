@@ -156,3 +156,28 @@ def test_leftovers_that_cannot_be_removed_do_not_hold_a_pod_up(play: Callable[..
         assert held < 2.0, "no failure was counted against the pod"
 
     play(scenario)
+
+
+def test_a_stopping_kubelet_finishes_its_call_and_begins_no_other(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(world: World) -> None:
+        begun, may_end = asyncio.Event(), asyncio.Event()
+        run_sandbox = world.runtime.run_sandbox
+
+        async def slowly(*arguments: Any) -> str:
+            begun.set()
+            await may_end.wait()
+            return await run_sandbox(*arguments)
+
+        monkeypatch.setattr(world.runtime, "run_sandbox", slowly)
+        await world.pod("p")
+        await begun.wait()
+        may_end.set()
+        assert world.kubelet is not None
+        await world.kubelet.executor.finish_pending_starts()
+        assert await world.runtime.list_sandboxes()
+        await world.api.until(lambda: world.api.events("Pulled"))
+        assert not await world.runtime.list_containers()
+
+    play(scenario)
