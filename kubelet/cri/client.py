@@ -87,9 +87,12 @@ class CriRuntime:
         stub = generated.SnapshotsStub(self._channel)
         return await getattr(stub, method)(request, timeout=TIMEOUT, metadata=NAMESPACE)
 
-    async def _chain(self, image: str) -> str:
+    async def image_in_full(self, image: str) -> pb.ImageStatusResponse:
         request = pb.ImageStatusRequest(image=pb.ImageSpec(image=image), verbose=True)
-        response: pb.ImageStatusResponse = await self._call(lambda _, images: images.ImageStatus, request)
+        return await self._call(lambda _, images: images.ImageStatus, request)
+
+    async def _chain(self, image: str) -> str:
+        response = await self.image_in_full(image)
         if not response.HasField("image"):
             raise NotFound(f'image "{image}": not found')
         return chain_in(response.info.get("info", ""))
@@ -99,7 +102,7 @@ class CriRuntime:
         if self._containerd is None:
             about = await self.version()
             old = about.runtime_name == "containerd" and version_of(about.runtime_version) < MOUNTS_IMAGES
-            message = await self._status_in_full() if old else pb.StatusResponse()
+            message = await self.status_in_full() if old else pb.StatusResponse()
             self._containerd = snapshotter_in(message.info.get("config", "")) if old else ""
         return self._containerd
 
@@ -118,11 +121,11 @@ class CriRuntime:
     async def version(self) -> pb.VersionResponse:
         return await self._call(lambda runtime, _: runtime.Version, pb.VersionRequest(version="v1"), 10)
 
-    async def _status_in_full(self) -> pb.StatusResponse:
+    async def status_in_full(self) -> pb.StatusResponse:
         return await self._call(lambda runtime, _: runtime.Status, pb.StatusRequest(verbose=True), 10)
 
     async def features(self) -> Features:
-        message = await self._status_in_full()
+        message = await self.status_in_full()
         return Features(
             handlers={
                 each.name: Handler(each.features.user_namespaces, each.features.recursive_read_only_mounts)
@@ -271,10 +274,11 @@ class CriRuntime:
         )
         return list(response.images)
 
+    async def filesystems_in_full(self) -> pb.ImageFsInfoResponse:
+        return await self._call(lambda _, images: images.ImageFsInfo, pb.ImageFsInfoRequest())
+
     async def filesystems(self) -> Filesystems:
-        response: pb.ImageFsInfoResponse = await self._call(
-            lambda _, images: images.ImageFsInfo, pb.ImageFsInfoRequest()
-        )
+        response = await self.filesystems_in_full()
         images = next((each.fs_id.mountpoint for each in response.image_filesystems), "")
         return Filesystems(
             images, next((each.fs_id.mountpoint for each in response.container_filesystems), images)

@@ -46,7 +46,8 @@ def instrumented(kind: type[Kind]) -> type[Kind]:
     Such errors occur if disk space, threads or processes run out. It also counts, times and traces the calls.
     """
     for name, method in list(vars(kind).items()):
-        if not name.startswith("_") and inspect.iscoroutinefunction(method):
+        # The plain methods call those that end in `_in_full`, and a call must count once.
+        if not name.startswith("_") and not name.endswith("_in_full") and inspect.iscoroutinefunction(method):
             setattr(kind, name, _instrumented(method))
     return kind
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import getpass
 import json
 import os
 import re
@@ -17,12 +18,15 @@ from google.protobuf.message import Message
 
 from componentbase import wellknown
 from componentbase.flags import parse_duration
+from componentbase.version import GIT_VERSION
+from kubelet.base import defaults
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import RuntimeFailure, Unavailable
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.crictl import tables, terminal
+from kubelet.crictl import settings, tables, templates, terminal
 from kubelet.runtime import logs
 from kubelet.server import cri
+from ociimage.reference import full_name
 
 SOCKETS = (Path(wellknown.CONTAINERD_SOCKET), Path(wellknown.KUBELET_ROOT) / cri.SOCKET)
 SAMPLE = 1.0  # seconds between the two samples of `stats`, and between two polls of `logs --follow`
@@ -83,7 +87,81 @@ async def pods(runtime: CriRuntime, args: Arguments) -> int:
 async def images(runtime: CriRuntime, args: Arguments) -> int:
     """list images"""
     found = await runtime.list_images()
+    if args.repository not in (None, "ls", "list"):
+        found = [image for image in found if _has_name(image, args.repository)]
     return _list(args, "images", found, (one.id for one in found), tables.images(found, args.length))
+
+
+def _has_name(image: pb.Image, name: str) -> bool:
+    """A name without a tag stands for all tags."""
+    wanted = full_name(name)
+    if ":" in name.rpartition("/")[2]:
+        return wanted in (*image.repo_tags, *image.repo_digests)
+    return any(tag.startswith(wanted.removesuffix("latest")) for tag in image.repo_tags)
+
+
+async def _find_image(runtime: CriRuntime, name: str) -> pb.Image:
+    """The image with this name, or whose id begins like this."""
+    if image := await runtime.image_status(name):
+        return image
+    start = f"sha256:{name.removeprefix('sha256:')}"
+    matching = [image for image in await runtime.list_images() if name and image.id.startswith(start)]
+    if len(matching) != 1:
+        raise RuntimeFailure(f'no such image "{name}" present')
+    return matching[0]
+
+
+async def pull(runtime: CriRuntime, args: Arguments) -> int:
+    """pull an image from a registry"""
+    auth = pb.AuthConfig(auth=args.auth) if args.auth else None
+    if args.creds:
+        username, _, password = args.creds.partition(":")
+        auth = pb.AuthConfig(username=username, password=password)
+    elif args.username:
+        auth = pb.AuthConfig(username=args.username, password=getpass.getpass("Enter Password:"))
+    print(f"Image is up to date for {await runtime.pull_image(args.image, auth, pb.PodSandboxConfig())}")
+    return 0
+
+
+async def rmi(runtime: CriRuntime, args: Arguments) -> int:
+    """remove images"""
+    if args.prune:
+        containers = await runtime.list_containers()
+        used = {name for container in containers for name in (container.image_ref, container.image.image)}
+        doomed = [
+            image
+            for image in await runtime.list_images()
+            if not image.pinned and used.isdisjoint([image.id, *image.repo_tags, *image.repo_digests])
+        ]
+    else:
+        doomed = [
+            await _find_image(runtime, name) for name in _named_or_all(args, await runtime.list_images())
+        ]
+    for image in doomed:
+        await runtime.remove_image(image.id)
+        for name in image.repo_tags or image.repo_digests or [image.id]:
+            print(f"Deleted: {name}")
+    return 0
+
+
+async def inspecti(runtime: CriRuntime, args: Arguments) -> int:
+    """show the status of images"""
+    named = [await _find_image(runtime, name) for name in args.ids]
+    responses = [await runtime.image_in_full(image.id) for image in named]
+    return _statuses([(response.image, response.info) for response in responses], args)
+
+
+async def imagefsinfo(runtime: CriRuntime, args: Arguments) -> int:
+    """show the file system of images"""
+    return _statuses([(await runtime.filesystems_in_full(), {})], args)
+
+
+def _named_or_all(args: Arguments, known: Iterable[pb.Container | pb.PodSandbox | pb.Image]) -> list[str]:
+    if args.all:
+        return [item.id for item in known]
+    if not args.ids:
+        raise ValueError("give an id, or --all")
+    return list(args.ids)
 
 
 async def stats(runtime: CriRuntime, args: Arguments) -> int:
@@ -106,13 +184,25 @@ async def _pods(runtime: CriRuntime, names: Sequence[str]) -> list[pb.PodSandbox
     return [one_of(known, name, "pod") for name in names]
 
 
+def _decoded(text: str) -> object:
+    """containerd sends a few values as plain text."""
+    try:
+        return json.loads(text)
+    except ValueError:
+        return text
+
+
 def _statuses(found: Sequence[tuple[Message, Mapping[str, str]]], args: Arguments) -> int:
     """Print statuses, each with what its runtime adds as JSON texts."""
     documents = [
-        {"status": tables.with_dates(status), **{key: json.loads(text) for key, text in more.items()}}
+        {"status": tables.with_dates(status), **{key: _decoded(text) for key, text in more.items()}}
         for status, more in found
     ]
-    print(tables.document(documents[0] if len(documents) == 1 else documents, args.output))
+    if args.output != "go-template":
+        print(tables.document(documents[0] if len(documents) == 1 else documents, args.output))
+        return 0
+    for document in documents:
+        print(templates.render(args.template, document))
     return 0
 
 
@@ -177,13 +267,17 @@ async def stop(runtime: CriRuntime, args: Arguments) -> int:
 
 async def remove(runtime: CriRuntime, args: Arguments) -> int:
     """remove containers"""
+    args.ids = _named_or_all(args, await runtime.list_containers())
+    code = 0
     for name, container in zip(args.ids, await _containers(runtime, args.ids), strict=True):
         if container.state == pb.CONTAINER_RUNNING and not args.force:
-            raise RuntimeFailure(f"container {name} is running: stop it first, or use --force")
+            print(f"crictl: container {name} is running: stop it first, or use --force", file=sys.stderr)
+            code = 1
+            continue
         await runtime.stop_container(container.id, 0)
         await runtime.remove_container(container.id)
         print(name)
-    return 0
+    return code
 
 
 async def stopp(runtime: CriRuntime, args: Arguments) -> int:
@@ -196,18 +290,22 @@ async def stopp(runtime: CriRuntime, args: Arguments) -> int:
 
 async def rmp(runtime: CriRuntime, args: Arguments) -> int:
     """remove pods"""
-    for pod in await _pods(runtime, args.ids):
+    code = 0
+    for pod in await _pods(runtime, _named_or_all(args, await runtime.list_sandboxes())):
         if pod.state == pb.SANDBOX_READY and not args.force:
-            raise RuntimeFailure(f"pod {pod.id} is running: stop it first, or use --force")
+            print(f"crictl: pod {pod.id} is running: stop it first, or use --force", file=sys.stderr)
+            code = 1
+            continue
         await runtime.stop_sandbox(pod.id)
         await runtime.remove_sandbox(pod.id)
         print(f"Removed sandbox {pod.id}")
-    return 0
+    return code
 
 
 async def info(runtime: CriRuntime, args: Arguments) -> int:
-    """show the conditions of the runtime"""
-    return _statuses([(await runtime.status(), {})], args)
+    """show the conditions and settings of the runtime"""
+    response = await runtime.status_in_full()
+    return _statuses([(response.status, response.info)], args)
 
 
 async def version(runtime: CriRuntime, args: Arguments) -> int:
@@ -232,7 +330,7 @@ def _switches(parser: argparse.ArgumentParser, *switches: str) -> None:
         parser.add_argument(*names.split(), action="store_true")
 
 
-def _options(name: str, parser: argparse.ArgumentParser) -> None:
+def _output_options(name: str, parser: argparse.ArgumentParser) -> None:
     if name in ("ps", "pods", "images", "stats"):
         parser.add_argument("-o", "--output", choices=("table", "json", "yaml"), default="table")
         parser.add_argument(
@@ -245,12 +343,24 @@ def _options(name: str, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("--label", action="append", default=[])
         parser.add_argument("-n", "--last", type=int)
         _switches(parser, "-l --latest")
-    if name in ("inspect", "inspectp", "info"):
-        parser.add_argument("-o", "--output", choices=("json", "yaml"), default="json")
-    if name in ("inspect", "inspectp", "stop", "rm", "stopp", "rmp"):
+    if name in ("inspect", "inspectp", "inspecti", "info", "imagefsinfo"):
+        parser.add_argument("-o", "--output", choices=("json", "yaml", "go-template"), default="json")
+        parser.add_argument("--template", default="")
+
+
+def _arguments(name: str, parser: argparse.ArgumentParser) -> None:
+    if name in ("inspect", "inspectp", "inspecti", "stop", "stopp"):
         parser.add_argument("ids", nargs="+", metavar="id")
-    if name in ("rm", "rmp"):
-        _switches(parser, "-f --force")
+    if name in ("rm", "rmp", "rmi"):
+        parser.add_argument("ids", nargs="*", metavar="id")
+        _switches(parser, "-a --all", "-q --prune" if name == "rmi" else "-f --force")
+    elif name == "images":
+        parser.add_argument("repository", nargs="?")
+    elif name == "pull":
+        parser.add_argument("--creds", metavar="USERNAME[:PASSWORD]")
+        parser.add_argument("--auth")
+        parser.add_argument("-u", "--username")
+        parser.add_argument("image")
     elif name == "stop":
         parser.add_argument("-t", "--timeout", type=int, default=0)
     elif name == "stats":
@@ -272,6 +382,7 @@ COMMANDS: dict[str, Callable[[CriRuntime, Arguments], Awaitable[int]]] = {
         run.__name__: run
         for run in (ps, pods, images, stats, inspect, inspectp, stop, stopp, rmp, info, version)
     },
+    **{run.__name__: run for run in (pull, rmi, inspecti, imagefsinfo)},
     "logs": show_log,
     "exec": execute,
     "rm": remove,
@@ -282,25 +393,48 @@ def parser() -> Parser:
     """The command line."""
     made = Parser(prog="crictl", description="Shows the pods, containers and images of this node's runtime.")
     made.add_argument("-r", "--runtime-endpoint", default=os.environ.get("CONTAINER_RUNTIME_ENDPOINT"))
+    made.add_argument("-i", "--image-endpoint", default=os.environ.get("IMAGE_SERVICE_ENDPOINT"))
+    made.add_argument("-c", "--config", default=os.environ.get("CRI_CONFIG_FILE", settings.FILE))
+    made.add_argument("-t", "--timeout", dest="call_timeout", type=parse_duration)
+    made.add_argument("-v", "--version", action="version", version=f"crictl version {GIT_VERSION}")
     commands = made.add_subparsers(required=True, metavar="command")
     for name, run in COMMANDS.items():
         one = commands.add_parser(
             name, help=run.__doc__, aliases=["image", "img"] if name == "images" else []
         )
         one.set_defaults(run=run)
-        _options(name, one)
+        _output_options(name, one)
+        _arguments(name, one)
+    config = commands.add_parser("config", help=settings.configure.__doc__)
+    config.set_defaults(run=settings.configure)
+    config.add_argument("--get")
+    config.add_argument("--set", action="append", default=[])
+    config.add_argument("--list", action="store_true")
+    config.add_argument("pair", nargs="*", metavar="KEY VALUE")
     return made
 
 
-async def _run(args: Arguments) -> int:
-    endpoint = args.runtime_endpoint or str(next((path for path in SOCKETS if path.exists()), SOCKETS[0]))
-    runtime = CriRuntime(endpoint if "://" in endpoint else f"unix://{endpoint}")
+def _open_runtime(args: Arguments) -> CriRuntime:
+    """Flags and variables count more than the file. Without either, the first socket that exists is used."""
+
+    def as_url(endpoint: str) -> str:
+        return endpoint if "://" in endpoint else f"unix://{endpoint}"
+
+    stored = settings.read_settings(Path(args.config))
+    default = next((path for path in SOCKETS if path.exists()), SOCKETS[0])
+    endpoint = args.runtime_endpoint or stored["runtime-endpoint"] or str(default)
+    image_endpoint = args.image_endpoint or stored["image-endpoint"] or endpoint
+    timeout = args.call_timeout or stored["timeout"] or defaults.RUNTIME_TIMEOUT
+    return CriRuntime(as_url(endpoint), image_endpoint=as_url(image_endpoint), timeout=timeout)
+
+
+async def _run(runtime: CriRuntime, args: Arguments) -> int:
     try:
         return int(await args.run(runtime, args))
     except Unavailable as error:
-        daemon = "the kubelet, which contains it," if endpoint.endswith(cri.SOCKET) else "it"
+        daemon = "the kubelet, which contains it," if runtime.endpoint.endswith(cri.SOCKET) else "it"
         raise RuntimeFailure(
-            f"the runtime at {endpoint} does not respond ({error}). Does {daemon} run?"
+            f"the runtime at {runtime.endpoint} does not respond ({error}). Does {daemon} run?"
         ) from None
     finally:
         await runtime.close()
@@ -310,7 +444,11 @@ def main(argv: Sequence[str]) -> int:
     """Run one command line."""
     code = 1
     try:
-        code = asyncio.run(_run(parser().parse_args(argv)))
+        args = parser().parse_args(argv)
+        if args.run is settings.configure:
+            code = settings.configure(args)
+        else:
+            code = asyncio.run(_run(_open_runtime(args), args))
     except* (RuntimeFailure, logs.LogError, OSError, ValueError, re.error) as errors:
         print(f"crictl: {errors.exceptions[0]}", file=sys.stderr)
     except* KeyboardInterrupt:

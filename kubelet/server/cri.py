@@ -1,10 +1,12 @@
 """Serves a runtime that lives inside the kubelet over CRI v1, as far as `crictl` needs it.
 
-Other programs can inspect, enter, stop and remove. Only the kubelet creates pods.
+Other programs can inspect, enter, pull, stop and remove. Only the kubelet creates pods.
 """
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -12,6 +14,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from kubelet.base.directories import tree_size
 from kubelet.cri.interface import NotFound, Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.server import unixgrpc
@@ -39,6 +42,27 @@ def _method(name: str, call: Call, field: str | None) -> grpc.RpcMethodHandler[b
     return grpc.unary_unary_rpc_method_handler(handle)
 
 
+async def _pull_image(runtime: Runtime, request: pb.PullImageRequest) -> str:
+    auth = request.auth if request.HasField("auth") else None
+    return await runtime.pull_image(request.image.image, auth, request.sandbox_config)
+
+
+async def _remove_image(runtime: Runtime, reference: str) -> None:
+    """Containers of the embedded runtime run on the image's own files, so those must stay while they do."""
+    image = await runtime.image_status(reference)
+    for container in await runtime.list_containers():
+        if image is not None and container.image_ref == image.id and container.state != pb.CONTAINER_EXITED:
+            raise RuntimeFailure(f"image is in use by container {container.id}")
+    await runtime.remove_image(reference)
+
+
+async def _image_filesystems(runtime: Runtime) -> list[pb.FilesystemUsage]:
+    usage = pb.FilesystemUsage(timestamp=time.time_ns())
+    usage.fs_id.mountpoint = (await runtime.filesystems()).images
+    usage.used_bytes.value = await asyncio.to_thread(tree_size, Path(usage.fs_id.mountpoint))
+    return [usage]
+
+
 def services(runtime: Runtime) -> list[grpc.GenericRpcHandler]:
     """The two services of CRI."""
     table: dict[str, tuple[Call, str | None]] = {
@@ -55,9 +79,13 @@ def services(runtime: Runtime) -> list[grpc.GenericRpcHandler]:
         "RemoveContainer": (lambda request: runtime.remove_container(request.container_id), ""),
         "Exec": (runtime.exec_url, "url"),
         "ListImages": (lambda _: runtime.list_images(), "images"),
+        "ImageStatus": (lambda request: runtime.image_status(request.image.image), "image"),
+        "PullImage": (lambda request: _pull_image(runtime, request), "image_ref"),
+        "RemoveImage": (lambda request: _remove_image(runtime, request.image.image), ""),
+        "ImageFsInfo": (lambda _: _image_filesystems(runtime), "image_filesystems"),
     }
     methods = {name: _method(name, *entry) for name, entry in table.items()}
-    images = {"ListImages": methods.pop("ListImages")}
+    images = {name: methods.pop(name) for name in table if "Image" in name}
     return [
         grpc.method_handlers_generic_handler("runtime.v1.RuntimeService", methods),
         grpc.method_handlers_generic_handler("runtime.v1.ImageService", images),

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
+import random
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +14,7 @@ import pytest
 
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.crictl import commands, tables, terminal
+from kubelet.crictl import commands, tables, templates, terminal
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.server import cri
 from tests.kubelet import embedded
@@ -66,6 +68,67 @@ def test_a_command_that_did_not_run_has_no_exit_code() -> None:
         terminal.exit_code(b'{"status": "Failure", "message": "not found", "details": {"causes": [{}]}}')
 
 
+DOCUMENT = {"info": {"pid": 7, "env": ["A=1", "B=2"], "labels": {"a.b": "x"}, "none": [], "tty": False}}
+
+
+@pytest.mark.parametrize(
+    ("template", "expected"),
+    [
+        ("{{.info.pid}} {{ .info.tty }}", "7 false"),
+        ("{{.info.env}} {{.info.labels}}", "[A=1 B=2] map[a.b:x]"),
+        ('{{index .info.labels "a.b" | upper}}{{index .info.env 1}}', "XB=2"),
+        ('{{range .info.env}}{{if eq . "A=1"}}first{{else}}{{println .}}{{end}}{{end}}', "firstB=2\n"),
+        ("{{range .info.none}}x{{else}}empty{{end}}", "empty"),
+        ("a {{- with .info -}} {{json .env}}{{end}}", 'a["A=1","B=2"]'),
+    ],
+)
+def test_templates(template: str, expected: str) -> None:
+    assert templates.render(template, DOCUMENT) == expected
+
+
+@pytest.mark.parametrize(
+    ("template", "words"),
+    [
+        ("{{.info.pd}}", '"pd"'),
+        ("{{if .}}", "no end"),
+        ("{{.info", "unclosed"),
+        ('{{printf "%d" 1}}', "printf"),
+    ],
+)
+def test_the_fault_of_a_template_is_named(template: str, words: str) -> None:
+    with pytest.raises(ValueError, match=words):
+        templates.render(template, DOCUMENT)
+
+
+def test_any_template_gives_text_or_a_value_error() -> None:
+    words = [
+        *templates.FUNCTIONS,
+        *["range", "if", "with", "else", "end", "|", ".", ".info", ".info.env", "5", '"a"', '"', "$x", "-"],
+    ]
+    rng = random.Random(1)
+    for _ in range(3000):
+        actions = (" ".join(rng.choices(words, k=rng.randint(0, 3))) for _ in range(rng.randint(1, 3)))
+        with contextlib.suppress(ValueError):
+            assert isinstance(
+                templates.render("".join("{{" + text + "}}" for text in actions), DOCUMENT), str
+            )
+
+
+def test_config_stores_the_endpoint_for_later_commands(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = f"--config={tmp_path}/crictl.yaml"
+    assert commands.main([file, "config", "runtime-endpoint", f"unix://{tmp_path}/socket"]) == 0
+    assert commands.main([file, "config", "--set", "timeout=5,debug=true"]) == 0
+    assert commands.main([file, "config", "--get", "debug"]) == 0
+    assert commands.main([file, "config", "--set", "colour=red"]) == 1
+    assert capsys.readouterr() == ("true\n", "crictl: no configuration option named colour\n")
+    assert (
+        commands._open_runtime(commands.parser().parse_args([file, "ps"])).endpoint
+        == f"unix://{tmp_path}/socket"
+    )
+
+
 @pytest.mark.slow
 @pytest.mark.needs("root", "ip", *embedded.NEEDS)
 def test_a_container_is_listed_entered_stopped_and_removed(tmp_path: Path) -> None:
@@ -100,10 +163,22 @@ def session(tmp_path: Path) -> None:
             assert await crictl("logs", short) == "hello\n"
             assert await crictl("exec", "-i", short, "sh", "-c", "cat; exit 3", code=3, given=b"in") == "in"
             assert "stop it first" in await crictl("rm", short, code=1)
+            image = (await crictl("images", "-q", "busybox")).split()[0]
+            assert (
+                await crictl("inspecti", "-o", "go-template", "--template={{.status.id}}", image[7:20])
+                == f"{image}\n"
+            )
+            assert "usedBytes" in await crictl("imagefsinfo")
+            assert "in use" in await crictl("rmi", image, code=1)
+            assert "Image is up to date" in await crictl(
+                "pull", (await runtime.image_status(image)).repo_tags[0]
+            )
             await crictl("stop", short)
             assert json.loads(await crictl("inspect", short))["status"]["state"] == "CONTAINER_EXITED"
             await crictl("rm", short)
             assert await runtime.list_containers() == []
+            assert "busybox" in await crictl("rmi", "--prune")
+            assert await runtime.image_status(image) is None
             server.cancel()
 
     embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
