@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -124,10 +125,17 @@ def _write_private(path: Path, text: str) -> None:
 
 
 def _envtest(arguments: argparse.Namespace) -> int:
-    if arguments.command:
-        return _run(arguments.command, {"KUBEBUILDER_ASSETS": str(envtest.prepare())})
-    print(envtest.prepare())
-    return 0
+    folder = envtest.prepare()
+    if not arguments.command:
+        print(folder)
+        return 0
+    with tempfile.NamedTemporaryFile("r", prefix="hardway-envtest-") as errors:
+        try:
+            return _run(
+                arguments.command, {**envtest.environment(folder), envtest.ERROR_LOG_VARIABLE: errors.name}
+            )
+        finally:
+            sys.stderr.write(errors.read())
 
 
 def _run(command: list[str], settings: dict[str, str]) -> int:

@@ -9,6 +9,7 @@ import shlex
 import shutil
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,6 +17,18 @@ from hardway import importpath
 
 DAEMONS = {"etcd": "etcdlite", "kube-apiserver": "apiserver"}
 NO_KUBECTL = "echo 'kubectl is not installed on this machine' >&2; exit 127"
+ERROR_LOG_VARIABLE = "HARDWAY_ENVTEST_ERRORS"
+# Stands in for the program with which a kubebuilder Makefile downloads the real daemons.
+SETUP_ENVTEST = """\
+case " $* " in
+*" use "*) ;;
+*) echo "Hardway's setup-envtest has only the command 'use'" >&2; exit 2 ;;
+esac
+case " $* " in
+*[\\ =]"env "*) printf '%s\\n' {export} ;;
+*) printf '%s' {folder} ;;
+esac"""
+YEAR = 365 * 24 * 3600
 
 
 def _places() -> Iterator[Path]:
@@ -37,6 +50,7 @@ def prepare() -> Path:
                 _write(place / name, _start_of(package))
             kubectl = shutil.which("kubectl", path=_path_without(place))
             _write(place / "kubectl", f'exec {shlex.quote(kubectl)} "$@"' if kubectl else NO_KUBECTL)
+            _write_setup_envtest(place)
         except OSError as error:
             refused = refused or error
         else:
@@ -45,10 +59,29 @@ def prepare() -> Path:
     raise refused
 
 
+def environment(place: Path) -> dict[str, str]:
+    """The variables that lead a suite to our daemons.
+
+    A Makefile often sets KUBEBUILDER_ASSETS itself. For envtest, the variable of each program comes first.
+    """
+    programs = {f"TEST_ASSET_{name.upper().replace('-', '_')}": str(place / name) for name in DAEMONS}
+    return {**programs, "KUBEBUILDER_ASSETS": str(place), "ENVTEST": str(place / "setup-envtest")}
+
+
+def _write_setup_envtest(place: Path) -> None:
+    folder = shlex.quote(str(place))
+    export = shlex.quote(f"export KUBEBUILDER_ASSETS={folder}")
+    program = place / "setup-envtest"
+    _write(program, SETUP_ENVTEST.format(folder=folder, export=export))
+    # The Makefile installs the real program over one that is older than the project's folder `bin`.
+    future = time.time() + YEAR
+    os.utime(program, (future, future))
+
+
 def _start_of(package: str) -> str:
     """The shell command that starts a daemon. It uses only our packages, whatever the environment has."""
     settings = f"PYTHONPATH={shlex.quote(str(importpath.folder()))} PYTHONSAFEPATH=1"
-    return f'{settings} exec {shlex.quote(sys.executable)} -m {package} "$@"'
+    return f'{settings} exec {shlex.quote(sys.executable)} -m hardway.testing.envtestdaemon {package} "$@"'
 
 
 def _path_without(place: Path) -> str:

@@ -38,7 +38,12 @@ def assets(tmp_path: Path) -> Path:
 
 def test_the_programs_are_complete(assets: Path, tmp_path: Path) -> None:
     assert assets.is_relative_to(tmp_path)
-    assert sorted(each.name for each in assets.iterdir()) == ["etcd", "kube-apiserver", "kubectl"]
+    assert sorted(each.name for each in assets.iterdir()) == [
+        "etcd",
+        "kube-apiserver",
+        "kubectl",
+        "setup-envtest",
+    ]
     helped = subprocess.run([assets / "kube-apiserver", "--help"], capture_output=True, text=True, check=True)
     assert "--insecure-port" not in helped.stdout + helped.stderr  # otherwise envtest sets it
 
@@ -52,6 +57,39 @@ def test_a_suite_runs_with_the_programs_and_the_proxy(tmp_path: Path) -> None:
     )
     command = [sys.executable, "-m", "hardway", "envtest", "--", sys.executable, "-c", suite]
     assert subprocess.call(command, env={**os.environ, "XDG_CACHE_HOME": str(tmp_path)}) == 7
+
+
+MAKEFILE = """\
+ENVTEST ?= bin/setup-envtest
+test: $(ENVTEST)
+\t@echo "$(shell $(ENVTEST) use 1.36.0 --bin-dir bin -p path)"
+\t@eval "$$($(ENVTEST) use -p env)"; echo "$$KUBEBUILDER_ASSETS"
+$(ENVTEST): bin
+\t@echo installs the real program
+bin:
+\t@mkdir bin
+"""
+
+
+def test_a_makefile_takes_our_setup_envtest(assets: Path, tmp_path: Path) -> None:
+    (tmp_path / "Makefile").write_text(MAKEFILE)
+    command = ["make", "--no-print-directory", "test", f"ENVTEST={assets}/setup-envtest"]
+    made = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
+    assert made.stdout == f"{assets}\n" * 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("wrapper", [[], [sys.executable, "-m", "hardway", "envtest", "--"]])
+def test_a_refusal_is_shown_though_the_suite_discards_it(
+    assets: Path, tmp_path: Path, wrapper: list[str]
+) -> None:
+    suite = f"import subprocess as s; s.run(['{assets}/etcd', '--no-such-flag'], stderr=s.DEVNULL)"
+    environment = {**os.environ, "XDG_CACHE_HOME": str(tmp_path)}
+    ran = subprocess.run(
+        [*wrapper, sys.executable, "-c", suite], env=environment, capture_output=True, text=True
+    )
+    assert ran.stderr.count("hardway: etcdlite has exited") == 1
+    assert "--no-such-flag" in ran.stderr
 
 
 def certificate_folder(pki: Path, folder: Path) -> Path:

@@ -139,6 +139,18 @@ def test_what_is_no_difference(tmp_path: Path, steps: str, script: str, code: in
     assert (ran.returncode, said in ran.stdout + ran.stderr) == (code, True), ran.stdout + ran.stderr
 
 
+@pytest.mark.needs("kubectl")
+@pytest.mark.parametrize(
+    ("retry", "confirm", "code", "said"),
+    [("kubectl create cm a", 75, 0, "recovered after "), ("true", 1, 1, "did not recover in another 1 s")],
+)
+def test_slow_is_told_from_wrong(tmp_path: Path, retry: str, confirm: int, code: int, said: str) -> None:
+    (tmp_path / "s.yaml").write_text(f"level: api\nquiet: 0.5\npatience: 1\nconfirm: {confirm}\n{APPLY}}}]")
+    script = f"HOME={tmp_path}; {LOOKS}kubectl create cm a || (sleep 8; {retry}); sleep 600"
+    ran = hardway_command("explore", tmp_path / "s.yaml", "--faults=error", "--", "sh", "-c", script)
+    assert (ran.returncode, said in ran.stdout) == (code, True), ran.stdout + ran.stderr
+
+
 SPREADS = """kubectl get namespaces
 kubectl apply --server-side --validate=false -f {crd}
 kubectl create namespace own

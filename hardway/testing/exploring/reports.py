@@ -27,7 +27,17 @@ def line(outcome: Outcome) -> str:
     """One run in one line."""
     word = "ok" if outcome.reached or outcome.trial is None else "not reached"
     word = outcome.findings[0].kind if outcome.findings else word
-    return f"{word:16} {name(outcome)} ({outcome.seconds:.1f} s)"
+    return f"{word:16} {name(outcome)} ({_recovery(outcome) or f'{outcome.seconds:.1f} s'})"
+
+
+def _recovery(outcome: Outcome) -> str:
+    return "" if outcome.recovered_after is None else f"recovered after {outcome.recovered_after:.0f} s"
+
+
+def _confirmation(outcome: Outcome) -> list[str]:
+    if outcome.waited:
+        return [f"It did not recover in another {outcome.waited:g} s."]
+    return ["No long wait has confirmed this finding."] if outcome.trial else []
 
 
 def failure(outcome: Outcome, repeat: Repeat) -> str:
@@ -35,6 +45,7 @@ def failure(outcome: Outcome, repeat: Repeat) -> str:
     parts = [
         f"When {outcome.trial.title}:" if outcome.trial else "Without a fault:",
         *(f"  {finding}" for finding in outcome.findings),
+        *_confirmation(outcome),
         *_story(outcome),
         f"Repeat it:\n  {repeat(outcome.trial)}",
     ]
@@ -69,7 +80,12 @@ def text(found: Exploration, repeat: Repeat) -> str:
         f"Tried {len(found.trials)} of {found.possible} faults. Runs with findings: {len(found.failed)}."
     )
     summary += f" Faults that were not reached: {unreached}." if unreached else ""
-    return "\n\n".join([*(failure(each, repeat) for each in found.failed), summary])
+    slow = [
+        f"Slow, but right: {name(run)} {_recovery(run)}."
+        for run in found.trials
+        if _recovery(run) and not run.findings
+    ]
+    return "\n\n".join([*(failure(each, repeat) for each in found.failed), *slow, summary])
 
 
 def junit(suite_name: str, found: Exploration | str, repeat: Repeat) -> bytes:

@@ -54,13 +54,22 @@ class Outcome:
     log: str = ""
     missing_rules: list[str] = field(default_factory=list)
     seconds: float = 0.0
+    recovered_after: float | None = None
+    """Seconds from the fault to the right state, if that came only during the long wait."""
+    waited: float = 0.0
+    """The long wait that has confirmed the findings; 0 if there was none."""
 
 
 class Run:
     """Plays the steps. After each, it waits for calm, and for the state of the run `expected`."""
 
     def __init__(
-        self, environment: Environment, scenario: Scenario, trial: Trial | None, expected: Outcome | None
+        self,
+        environment: Environment,
+        scenario: Scenario,
+        trial: Trial | None,
+        expected: Outcome | None,
+        long_wait: float = 0.0,
     ) -> None:
         self._environment, self._scenario, self._trial, self._expected = (
             environment,
@@ -68,6 +77,8 @@ class Run:
             trial,
             expected,
         )
+        self._long_wait = long_wait
+        self._fault_time = 0.0
         self._outcome = Outcome(trial)
         self._faults: list[SetFault] = []
         self._began = time.time()
@@ -122,7 +133,7 @@ class Run:
             self._stirred, self._counted = self._idle.now, time.monotonic()
             while (findings := self._check(operator, number, step)) is None:
                 time.sleep(LOOK_AGAIN)
-            outcome.findings = findings
+            outcome.findings = [] if findings and self._recovers(operator, number, step) else findings
         outcome.watched = outcome.watched if number else self._watched
         outcome.states.append(self._environment.state())
         if self._faults:
@@ -154,6 +165,25 @@ class Run:
             return None
         held = (state.stuck(title, objects) for title, objects in found.items())
         return [*filter(None, held)] if number == len(scenario.steps) else []
+
+    def _recovers(self, operator: Operator, number: int, step: Step) -> bool:
+        """Tell a slow operator from a wrong one: wait longer than usual back-offs for the right state."""
+        if self._expected is None or not self._long_wait or not self._outcome.reached:
+            return False
+        self._note(f"the state is wrong; waiting up to {self._long_wait:g} s for a late retry")
+        deadline = time.monotonic() + self._long_wait
+        while time.monotonic() < deadline:
+            if self._starts - 1 > MOST_RESTARTS or self._still_writing(overdue=False):
+                return False  # no wait cures these
+            time.sleep(LOOK_AGAIN)
+            self._look(operator)
+            if self._idle.now - self._stirred < self._scenario.quiet or self._unmet(step):
+                continue
+            if not state.compare(self._expected.states[number], self._environment.state()):
+                self._outcome.recovered_after = self._moved - self._fault_time
+                return True
+        self._outcome.waited = self._long_wait
+        return False
 
     def _quiet(self, number: int) -> float:
         """The time without events that ends this step."""
@@ -218,6 +248,7 @@ class Run:
         if request.fault:
             if not self._outcome.reached:  # a fault that goes on must not put off the end
                 self._outcome.reached, self._counted = True, time.monotonic()
+                self._fault_time = self._counted
             self._struck = self._stirred = self._idle.now
         if not is_kept(request.group, request.resource):
             return

@@ -47,6 +47,7 @@ class Scenario:
     ignore: tuple[str, ...] = ()
     quiet: float = 1.0
     patience: float = 10.0
+    confirm: float = 75.0  # kopf tries again after 60 s
     timeout: float = 60.0
 
 
@@ -107,7 +108,7 @@ def _setting(name: str, value: Any, base: Path) -> Any:
         return tuple(_numbered(number, each, base) for number, each in enumerate(listed, 1))
     if name in ("install", "rbac", "webhooks"):
         return _objects(value, base)
-    if name in ("quiet", "patience", "timeout"):
+    if name in ("quiet", "patience", "confirm", "timeout"):
         if type(value) not in (int, float) or not 0 < value <= LONGEST:
             raise ValueError(f"{value!r} is not a number of seconds, above 0 and up to {LONGEST}")
         return value

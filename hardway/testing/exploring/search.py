@@ -59,12 +59,18 @@ class _Runner:
     def __init__(self, scenario: Scenario, program: Program) -> None:
         self._scenario, self._program = scenario, program
         self._environment: Environment | None = None
+        self._long_wait = scenario.confirm
 
     def play(self, trial: Trial | None = None, expected: Outcome | None = None) -> Outcome:
         if self._environment is not None and not self._environment.clean():
             self.close()
         self._environment = self._environment or Environment(self._scenario)
-        return Run(self._environment, self._scenario, trial, expected).play(self._program)
+        run = Run(self._environment, self._scenario, trial, expected, self._long_wait)
+        outcome = run.play(self._program)
+        if outcome.waited:
+            # One confirmed finding decides the result. A wait for each further one could take hours.
+            self._long_wait = 0.0
+        return outcome
 
     def close(self) -> None:
         environment, self._environment = self._environment, None

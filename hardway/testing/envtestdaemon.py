@@ -1,0 +1,58 @@
+"""Runs a daemon for envtest, and tells the user why if it fails: `python -m ...envtestdaemon PACKAGE FLAGS`.
+
+envtest discards the output of its daemons, and reports only "timeout waiting for process to start".
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import runpy
+import sys
+from pathlib import Path
+
+from hardway.testing.envtest import ERROR_LOG_VARIABLE
+
+KEPT_CHARACTERS = 2000
+
+
+class _TailKeeper(io.TextIOWrapper):
+    """A stream that remembers the end of what was written to it."""
+
+    tail = ""
+
+    def write(self, text: str) -> int:
+        self.tail = (self.tail + text)[-KEPT_CHARACTERS:]
+        return super().write(text)
+
+
+def _report(text: str) -> None:
+    """Write to the file that `hardway envtest -- COMMAND` prints, or else to the stderr of the test suite."""
+    target = Path(os.environ.get(ERROR_LOG_VARIABLE) or f"/proc/{os.getppid()}/fd/2")
+    with contextlib.suppress(OSError):
+        is_shown_already = os.path.samestat(target.stat(), os.fstat(2))
+        if not is_shown_already:
+            # Without O_NONBLOCK, a pipe that has lost its reader would hold this process for ever.
+            descriptor = os.open(target, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK)
+            os.write(descriptor, text.encode(errors="replace"))
+            os.close(descriptor)
+
+
+def main() -> None:
+    package = sys.argv.pop(1)
+    stderr = _TailKeeper(sys.stderr.buffer, errors="backslashreplace", line_buffering=True)
+    sys.stderr = stderr
+    try:
+        runpy.run_module(package, run_name="__main__", alter_sys=True)
+    except SystemExit as exited:
+        if exited.code:
+            _report(f"hardway: {package} has exited ({exited.code}):\n{stderr.tail}")
+        raise
+    except Exception as error:
+        _report(f"hardway: {package} has crashed: {error!r}\n")
+        raise
+
+
+if __name__ == "__main__":
+    main()
