@@ -40,6 +40,8 @@ class UsersFirst:
             # PYTHONPATH may name a changed copy of a whole package, as in the lab on upgrades.
             return None if path is None else ours
         other_places = [place for place in search_path if os.path.abspath(place) != our_place]
+        if any(os.path.exists(os.path.join(place, "componentbase", "version.py")) for place in other_places):
+            return None  # between two copies of Hardway, the order of the path decides
         theirs = PathFinder.find_spec(name, other_places)
         if theirs is None or theirs.origin is not None:
             return theirs

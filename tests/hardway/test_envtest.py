@@ -89,7 +89,7 @@ def test_a_refusal_is_shown_though_the_suite_discards_it(
         [*wrapper, sys.executable, "-c", suite], env=environment, capture_output=True, text=True
     )
     assert ran.stderr.count("hardway: etcdlite has exited") == 1
-    assert "--no-such-flag" in ran.stderr
+    assert "flag provided but not defined: -no-such-flag" in ran.stderr
 
 
 def certificate_folder(pki: Path, folder: Path) -> Path:

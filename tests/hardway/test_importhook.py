@@ -72,3 +72,9 @@ def test_our_daemons_run_our_code(interpreter: str, tmp_path: Path, daemon: str)
 def test_old_names_are_found(interpreter: str, tmp_path: Path) -> None:
     program = "from deploy.chaos.lab import Lab; print(Lab.__name__)"
     assert run_in_project(interpreter, tmp_path, [], "-c", program) == "Cluster\n"
+
+
+def test_a_later_copy_of_hardway_does_not_win(interpreter: str, tmp_path: Path) -> None:
+    files = ["copy/componentbase/version.py", "copy/deploy/__init__.py"]
+    program = "import sys; sys.path.append('copy'); import deploy"
+    assert run_in_project(interpreter, tmp_path, files, "-c", program) == ""
