@@ -44,6 +44,7 @@ class Annotations:
         }
         self.invalid: list[Broken] = []
         self._read: set[str] = set()
+        self._partly_read: dict[str, list[str]] = {}
 
     def text(self, name: str) -> str:
         self._read.add(_full(name))
@@ -66,6 +67,18 @@ class Annotations:
 
     def flag(self, name: str, default: bool = False) -> bool:
         return self.get(name, boolean, default)
+
+    def leave_unread(self, name: str, directives: list[str]) -> None:
+        """Only these directives of a snippet are still unread."""
+        if directives:
+            self.values[_full(name)] = "\n".join(directives)
+            self._partly_read[_full(name)] = [directive.split()[0][:40] for directive in directives]
+        else:
+            del self.values[_full(name)]
+
+    def describe_unread(self, key: str) -> str:
+        directives = dict.fromkeys(self._partly_read.get(key, ()))
+        return f"{key} (only its directives {', '.join(directives)})" if directives else key
 
     def unread(self) -> list[str]:
         """The full names of the annotations that nothing has read."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from controllers.ingress import accessconfig, limitconfig, model, regex, syntax
+from controllers.ingress import accessconfig, limitconfig, model, paths, regex, syntax
 from controllers.ingress.model import (
     Backend,
     Cookie,
@@ -29,6 +29,7 @@ BODIES = {
     400: "the path is ambiguous",
     404: "no rule matches this request",
     413: "the body is too large",
+    414: "the path is too long to be rewritten",
     500: "the rule cannot be served",
     503: "the rule has no Service",
 }
@@ -37,7 +38,7 @@ VERBS = {"set": "set-header", "add": "add-header", "remove": "del-header"}
 SAMPLES = {
     "remote_addr": "src",
     "request_uri": "pathq",
-    "uri": "path",
+    "uri": paths.NORMALIZED,
     "host": "var(txn.host)",
     "http": "req.fhdr({})",
     "cookie": "req.cook({})",
@@ -111,6 +112,9 @@ def lines(backend: Backend, files: Files) -> Iterator[str]:
         yield from accessconfig.actions(filters.access, files)
     if filters.hash_by:
         yield from _hash(*filters.hash_by)
+    if filters.drops_odd_headers:
+        yield "http-request del-header _ -m sub"
+        yield "http-request del-header . -m sub"
     yield from (f"http-request {_header(change)}" for change in filters.request)
     if filters.pod_as_host:
         yield "http-send-name-header host"
@@ -125,11 +129,13 @@ def lines(backend: Backend, files: Files) -> Iterator[str]:
 
 
 def _error(status: int, body: str = "") -> str:
-    text = f"{status}: {body or BODIES[status]}\\n"
+    text = f"{status}: {body or BODIES.get(status, 'the path is refused')}\\n"
     return f'http-request return status {status} content-type text/plain string "{text}"'
 
 
 def _header(change: HeaderChange) -> str:
+    if change.is_variable:
+        return f"{VERBS[change.verb]} {change.name} %[{model.VARIABLES[change.value]}]"
     value = f" {literal(change.value)}" if change.value else ""
     return f"{VERBS[change.verb]} {change.name}{value}"
 
@@ -180,24 +186,43 @@ def _affinity(cookie: Cookie) -> Iterator[str]:
 
 
 def _path(change: PathChange) -> Iterator[str]:
-    if not change.pattern:
+    yield f"{_error(414)} if {{ {paths.NORMALIZED} -m len gt {paths.MAX_CHANGED} }}"
+    if change.pattern:
+        yield from _rewrite(change)
+    else:
+        if change.matched:
+            has_prefix = syntax.compared("path,concat(/)", "beg", f"{change.matched}/")
+            yield from paths.lines_to_send_normalized(f"!{{ {has_prefix} }}")
         rest = "" if change.length is None else f"%[path,bytes({change.length})]"
         yield f"http-request set-path {literal(change.text)}{rest}"
-        return
-    groups = re.compile(change.pattern).groups
-    parts = re.split(r"\$([1-9])", change.text.removesuffix("?"))
-    target = "".join(
-        (f"\\{part}" if int(part) <= groups else "") if index % 2 else part and literal(part)
-        for index, part in enumerate(parts)
-    )
-    # The expression must not see the query. The query follows that of the target, unless that ends with `?`.
+    # `/static(.*)` with the target `/files/$1` would turn `/static../secret` into `/files/../secret`.
+    if not re.search(paths.DOT_SEGMENT, change.text):
+        yield f"{_error(400)} if {{ path,url_dec -m reg '{paths.DOT_SEGMENT}' }}"
+
+
+def _rewrite(change: PathChange) -> Iterator[str]:
+    if not change.normalized:
+        yield from paths.lines_to_send_normalized(f"!{{ path -m reg {syntax.expression(change.pattern)} }}")
+    source = paths.NORMALIZED if change.normalized else "path"
+    # `regsub` leaves a text that does not fit. The second alternative makes that an empty group.
+    whole = f"(*LIMIT_MATCH={2 * syntax.MAX_STEPS})(?:{change.pattern}|^)(?s:.*)"
+    target = ""
+    variables = {}
+    for text, group, safe in paths.parts_of(change):
+        target += text and literal(text)
+        if group:
+            name = f"txn.group{group}_in_{'path' if safe == paths.IN_PATHS else 'query'}"
+            encoder = f",{paths.encoder(safe)}" if change.normalized else ""
+            variables[name] = f'{source},regsub("{whole}","\\{group}"){encoder}'
+            target += f"%[var({name})]"
+    yield from (f"http-request set-var({name}) '{sample}'" for name, sample in variables.items())
     yield "http-request set-var(txn.query) query"
-    yield "http-request set-pathq %[path]"
     if change.text.startswith("/"):
-        yield f"http-request replace-pathq {syntax.expression(change.pattern)} '{target}'"
+        yield f"http-request set-pathq {target}"
     else:
-        yield f"http-request replace-pathq {syntax.expression(change.pattern)} '/{target}'"
+        yield f"http-request set-pathq /{target}"
         yield "http-request replace-pathq '^/(/.*)' '\\1'"
+    # The request's query follows that of the target, unless that ends with `?`.
     if not change.text.endswith("?"):
         joined = f"%[pathq]{'&' if '?' in change.text else '?'}%[var(txn.query)]"
         yield f"http-request set-pathq {joined} if {{ var(txn.query) -m len gt 0 }}"

@@ -5,14 +5,17 @@ from __future__ import annotations
 from controllers.ingress import model
 from controllers.ingress.annotations import NGINX, Annotations, one_of, secret_key
 from controllers.ingress.cache import Cache
-from controllers.ingress.model import BackendTLS, Unsupported
+from controllers.ingress.model import BackendTLS
 
 _SWITCH = one_of("on", "off")
 
 
 def read(annotations: Annotations, cache: Cache, namespace: str) -> BackendTLS:
     """Raises Broken, so that a pod that was to be verified gets no request without that."""
-    verify = annotations.strict("proxy-ssl-verify", _verify, False)
+    # Without a Secret, ingress-nginx ignores the switch. It stays unread, so an event names it.
+    has_secret = bool(annotations.text("proxy-ssl-secret"))
+    is_off = annotations.values.get(f"{NGINX}proxy-ssl-verify", "").lower() in ("off", "false")
+    verify = (has_secret or is_off) and annotations.strict("proxy-ssl-verify", _verify, False)
 
     def from_secret(name: str) -> BackendTLS:
         key = secret_key(name, namespace)
@@ -22,8 +25,6 @@ def read(annotations: Annotations, cache: Cache, namespace: str) -> BackendTLS:
         )
 
     found = annotations.strict("proxy-ssl-secret", from_secret, BackendTLS())
-    if verify and not found.authorities:
-        raise Unsupported(f"{NGINX}proxy-ssl-verify: the annotation proxy-ssl-secret is missing")
     read_name = annotations.strict if verify else annotations.get
     return found._replace(
         name=read_name("proxy-ssl-name", model.host_name, ""),

@@ -6,7 +6,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
 
-from controllers.ingress import accessconfig, backends, limitconfig, model, syntax
+from controllers.ingress import (
+    accessconfig,
+    backends,
+    forwarding,
+    htpasswd,
+    limitconfig,
+    model,
+    paths,
+    syntax,
+)
 from controllers.ingress.model import Backend, DirectResponse, Frontend, Host, Match, Rule, Upstream
 from controllers.ingress.syntax import Files, compared
 
@@ -15,7 +24,6 @@ GRACE = 5  # seconds in which a replaced process still takes commands. Its reque
 MOST_EXCLUDED = 200  # names in a line of the list of certificates, which may have 64 KiB
 NOT_FOUND = Backend(DirectResponse(404))
 DICE = 1_000_000  # each request draws a number below this, which chooses among weighted backends
-NORMALIZE = r"""http-request set-var(txn.normal) 'path,url_dec,regsub(";[^/]*",,g),regsub("[/\x5c]+",/,g)'"""
 
 HEAD = """\
 # Written by the ingress controller, which replaces it at every change.
@@ -46,7 +54,6 @@ frontend health
     bind {address}:{health_port}
     monitor-uri /ready
 """
-# The machine may open a port under another number, so X-Forwarded-Port is the one in Host if that has one.
 # An upgrade to HTTP/2 would be a tunnel to one pod, in which no rule sees the next requests.
 # A process that a reload has replaced hands the requests of its open connections to its successor.
 # gRPC needs HTTP/2 on that way too, or a response without a message loses its status.
@@ -59,20 +66,11 @@ frontend port_{target}
     option dontlognull
     http-request disable-l7-retry unless {{ method GET HEAD OPTIONS }}
     http-request del-header Upgrade if {{ req.fhdr(upgrade) -i -m sub h2 }}
-    http-request del-header Forwarded
-    http-request set-header X-Forwarded-For %[src]
-    http-request set-header X-Real-IP %[src]
-    http-request set-header X-Forwarded-Host %[req.fhdr(host)]
-    http-request set-header X-Forwarded-Port {port}
-    http-request set-var(txn.port) req.fhdr(host),field(2,:),add(0)
-    http-request set-header X-Forwarded-Port %[var(txn.port)] if {{ var(txn.port) -m int 1:65535 }}
-    http-request set-header X-Forwarded-Proto {scheme}
-    http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
-    http-request set-var(txn.domain) var(txn.host),field(2,.,0)
-    http-request set-var(txn.slashed) path,concat(/)
+{preparation}    http-request set-var(txn.domain) var(txn.host),field(2,.,0)
+    http-request set-var(txn.slashed) var(txn.path),concat(/)
     http-request set-var(txn.dice) rand({dice})
     acl is_grpc req.hdr(content-type) -m beg application/grpc
-{normalize}    use_backend grpc_successor_{target} if {{ stopping }} !{{ fc_rcvd_proxy }} is_grpc
+    use_backend grpc_successor_{target} if {{ stopping }} !{{ fc_rcvd_proxy }} is_grpc
     use_backend successor_{target} if {{ stopping }} !{{ fc_rcvd_proxy }}
 {rules}    default_backend {not_found}
 
@@ -114,6 +112,7 @@ class Config:
     head: str
     backends: Mapping[str, Section]
     files: Mapping[str, bytes]
+    hashing_seconds: float = 0.0  # the longest that HAProxy needs for the passwords when it loads this
 
     @property
     def text(self) -> str:
@@ -160,7 +159,9 @@ def render(
     parts += limitconfig.sections(filter(None, (each.filters.limits for each in names)))
     parts += [_frontend(frontend, names, settings, files) for frontend in frontends]
     sections = {name: _section(name, backend, endpoints, files) for backend, name in names.items()}
-    return Config("".join(parts), sections, files.contents)
+    user_lists = {backend.filters.access.users for backend in names if backend.filters.access}
+    hashing_seconds = sum(map(htpasswd.cost_of, user_lists)) * htpasswd.SECONDS_PER_COST
+    return Config("".join(parts), sections, files.contents, hashing_seconds)
 
 
 def _section(
@@ -176,11 +177,14 @@ def _section(
 
 def _frontend(frontend: Frontend, names: Mapping[Backend, str], settings: Settings, files: Files) -> str:
     tls = f" ssl crt-list {_certificates(frontend, files)} alpn h2,http/1.1" if frontend.fallback else ""
-    lines = [NORMALIZE] if any(rule.match.normalized for rule in frontend.rules) else []
+    lines = [*forwarding.lines(frontend), *paths.lines_to_normalize()]
+    if any(rule.match.spelling for rule in frontend.rules):
+        lines.append(paths.SET_LOOSE)
     rules = (line for number, rule in enumerate(frontend.rules) for line in _rule(number, rule, names))
-    values = {"target": frontend.target, "port": frontend.port, "scheme": frontend.scheme, "tls": tls}
-    values |= {
-        "normalize": syntax.indented(lines),
+    values = {
+        "target": frontend.target,
+        "tls": tls,
+        "preparation": syntax.indented(lines),
         "rules": syntax.indented(rules),
         "not_found": names[NOT_FOUND],
     }
@@ -212,13 +216,22 @@ def _host(host: Host) -> str:
 
 
 def _path(match: Match) -> list[str]:
-    if match.normalized:  # the double negation also holds if the path has no decoding, or the engine gives up
-        return [f"!{{ var(txn.normal) -m reg {syntax.expression(f'^(?!{match.pattern})')} }}"]
     if match.pattern:
-        return [f"{{ path -m reg {syntax.expression(match.pattern)} }}"]
+        return [f"{{ {paths.NORMALIZED} -m reg {syntax.expression(match.pattern)} }}"]
+    path = paths.decode(match.path)
     if match.exact:
-        return [f"{{ {compared('path', 'str', match.path)} }}"]
-    return [f"{{ {compared('var(txn.slashed)', 'beg', f'{match.path}/')} }}"] if match.path else []
+        return [f"{{ {compared(paths.NORMALIZED, 'str', path, 'latin-1')} }}"]
+    # In hexadecimal, the whole of a long path would not fit into HAProxy's buffer.
+    beginning = f"var(txn.slashed),bytes(0,{len(path) + 1})"
+    return [f"{{ {compared(beginning, 'str', f'{path}/', 'latin-1')} }}"] if path else []
+
+
+def _spellings(match: Match) -> list[list[str]]:
+    """Conditions of which one must hold. The double negation also holds if the engine gives up."""
+    if not match.spelling:
+        return [[]]
+    mismatch = syntax.expression(f"^(?!{match.spelling})")
+    return [[f"!{{ {sample} -m reg {mismatch} }}"] for sample in (paths.NORMALIZED, paths.LOOSE)]
 
 
 def _rule(number: int, rule: Rule, names: Mapping[Backend, str]) -> Iterator[str]:
@@ -238,5 +251,6 @@ def _rule(number: int, rule: Rule, names: Mapping[Backend, str]) -> Iterator[str
     limits = list(accumulate(choice.weight for choice in rule.choices))
     for choice, limit in zip(rule.choices, limits, strict=True):
         share = [f"{{ var(txn.dice) -m int lt {limit * DICE // limits[-1]} }}"] if limit < limits[-1] else []
-        condition = " ".join([*words, *share]) or "TRUE"
-        yield f"use_backend {names[choice.backend]} if {condition}  # {syntax.literal(rule.origin.key)}"
+        for spelling in _spellings(match):
+            condition = " ".join([*words, *spelling, *share]) or "TRUE"
+            yield f"use_backend {names[choice.backend]} if {condition}  # {syntax.literal(rule.origin.key)}"

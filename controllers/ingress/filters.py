@@ -131,7 +131,8 @@ def _path_change(settings: Object, match: Match) -> PathChange | None:
         raise Unsupported("ReplacePrefixMatch needs a path of the type PathPrefix")
     text = model.url_path(path.get("replacePrefixMatch") or "/").rstrip("/")
     # Without a new prefix, the slash after the old one is replaced too. So a path never becomes empty.
-    return PathChange(text, len(match.path)) if text else PathChange("/", len(match.path) + 1)
+    length = len(match.path) if text else len(match.path) + 1
+    return PathChange(text or "/", length, matched=match.path)
 
 
 def _redirect(settings: Object) -> Redirect:

@@ -2,24 +2,25 @@
 
 The host decides first: a name, then a wildcard, then rules without a host. Then an exact path wins, then the
 longest path, then the oldest Ingress. A default backend follows the paths of each host of its Ingress, and
-once more at the very end.
+once more at the very end. In the class nginx, a request never leaves the rules of its host.
 
 A restricted path must not be reachable through another rule. So it wins a conflict over its Service, stays
-closed where it is not served, precedes broader expressions, and also takes the other spellings of itself.
+closed where it is not served, precedes broader expressions, and also restricts its other spellings.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import groupby
-from urllib.parse import unquote
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.ingress import access, canary, model, regex
+from controllers.ingress import access, canary, htpasswd, model, regex, snippets
 from controllers.ingress.cache import Cache
-from controllers.ingress.ingresses import DEFAULT_BACKEND, Ingress, Path
+from controllers.ingress.ingresses import DEFAULT_BACKEND, SLASH_REDIRECT, Ingress, Path
 from controllers.ingress.model import (
+    SHIFT,
     Backend,
     Broken,
     Certificate,
@@ -32,18 +33,21 @@ from controllers.ingress.model import (
     Ref,
     Rule,
 )
+from controllers.ingress.paths import DOT_SEGMENT
+from controllers.ingress.servers import Server
+from controllers.ingress.spellings import Spellings
 
 ACME = "/.well-known/acme-challenge"  # a certificate authority fetches this before there is a certificate
-SHIFT = 8000  # the machine opens ports 80 and 443 this much higher if it cannot have them
-# Servers resolve dot segments in different ways, so no rule can be chosen for such a path.
-AMBIGUOUS = Match(pattern=r"^(?s:.*(?:\x00|/\x2e(?:/|$)|\x2e\x2e(?:/|$)))", normalized=True)
+# Only some servers see a dot segment in `/..;/` or `\..\`, so no rule can be chosen for such a path.
+AMBIGUOUS = Match(spelling=regex.ANYWHERE + DOT_SEGMENT, spelling_of="a dot segment")
+NO_PATH = "no path"
 
 Key = tuple[Host, bool, str]
 
 
-def _key(rule: Rule) -> Key:
-    """Two rules with the same key are in conflict."""
-    return rule.host, rule.match.exact, rule.match.path
+def _key(path: Path) -> Key:
+    """Two paths with the same key are in conflict."""
+    return path.rule.host, path.exact, path.rule.match.path
 
 
 class Hosts:
@@ -56,23 +60,31 @@ class Hosts:
         self._certified: dict[str, tuple[Ref, bytes]] = {}
         self._secure: set[str] = set()
         self._canaries: dict[tuple[Ref, Key], Path] = {}  # by the main Ingress and its path
-        regex_hosts = {host for each in self._ingresses if each.options.regex for host in each.hosts or [""]}
-        paths = [path for each in self._ingresses for path in each.paths(regex_hosts)]
-        self._restricted = [each for each in paths if each.ingress.restricted and not each.ingress.canary]
+        _limit_hashes(self._ingresses)
+        self._aliases = _aliases(self._ingresses)
+        servers: dict[str, Server] = defaultdict(Server)
+        # A default backend without rules has the path `/` of unknown hosts, whatever its age.
+        for ingress in sorted(self._ingresses, key=lambda ingress: bool(ingress.all_hosts)):
+            ingress.add_aliases(self._aliases)
+            ingress.add_to(servers)
+        paths = [path for ingress in self._ingresses for path in ingress.paths(servers)]
+        self._restricted = [
+            each for each in paths if each.spellings and each.ingress.restricted and not each.ingress.canary
+        ]
         valid = [each for each in paths if not (each.invalid or each.ingress.canary)]
         self._winners = {scheme: _without_conflicts(_with(scheme, valid)) for scheme in model.PORT_OF}
         self._add_canaries(each for each in paths if each.ingress.canary and not each.invalid)
-        defaults = list(filter(None, (each.default() for each in self._ingresses if not each.canary)))
+        defaults = [path for ingress in self._ingresses for path in ingress.defaults(servers)]
         protected = {each.service for each in defaults if each.ingress.restricted}
         self._defaults = sorted(
             defaults, key=lambda each: each.service in protected and not each.ingress.restricted
         )
         self._closed_hosts = {
-            host: each for each in self._ingresses if each.host_restriction for host in each.hosts
+            host: each for each in self._ingresses if each.host_restriction for host in each.all_hosts
         }
         for ingress in self._ingresses:
             self._read_tls(ingress)
-            for host in ingress.hosts:
+            for host in ingress.all_hosts:
                 if host in self._closed_hosts and not ingress.closed:
                     ingress.note("", self._closure(host))
 
@@ -83,7 +95,7 @@ class Hosts:
     def _closure(self, host: str) -> Broken:
         owner = self._closed_hosts[host]
         cause = f"{owner.host_restriction} of {owner.ref} may restrict the whole host, and cannot be enforced"
-        return Broken(access.REASON, f"{host} is not served: {cause}")
+        return Broken(access.REASON, f"{host or 'a rule without a host'} is not served: {cause}")
 
     def _closing(self) -> Iterator[Path]:
         """One rule for all paths of each closed host."""
@@ -93,10 +105,32 @@ class Hosts:
                 owner, Rule(owner.ref, owner.host_restriction, Host(host), Match(), (choice,)), "", True
             )
 
+    def _ends(self) -> Iterator[Path]:
+        """The 404 that keeps the requests for a host of the class nginx from the rules of broader hosts."""
+        owners = {
+            host: ingress
+            for ingress in self._ingresses
+            if ingress.is_nginx and not ingress.canary
+            for host in ingress.hosts
+        }
+        for host, owner in owners.items():
+            choice = Choice(Backend(DirectResponse(404, f"no path of {host} matches")))
+            yield Path(owner, Rule(owner.ref, NO_PATH, Host(host), Match(), (choice,)), "", invalid=True)
+
+    def _snippet_rules(self) -> dict[Host, list[Rule]]:
+        """The locations of server snippets. They precede the paths of all Ingresses of their host."""
+        rules: dict[Host, list[Rule]] = {}
+        for ingress in self._ingresses:
+            for match, backend in ingress.server_snippet.locations:
+                for host in map(Host, ingress.all_hosts):
+                    rule = Rule(ingress.ref, snippets.OF_SERVER, host, match, (Choice(backend),))
+                    rules.setdefault(host, []).append(rule)
+        return rules
+
     def _add_canaries(self, canaries: Iterable[Path]) -> None:
-        mains = {_key(each.rule): each.ingress for paths in self._winners.values() for each in paths}
+        mains = {_key(each): each.ingress for paths in self._winners.values() for each in paths}
         for path in canaries:
-            ingress, place, key = path.ingress, path.rule.place, _key(path.rule)
+            ingress, place, key = path.ingress, path.rule.place, _key(path)
             if key not in mains:  # the same text as an expression keeps the slash at its end
                 key = *key[:2], f"{key[2]}/"
             main = mains.get(key)
@@ -119,7 +153,7 @@ class Hosts:
 
     def _canary_of(self, path: Path) -> Path | None:
         is_main = not path.invalid and path.rule.place != DEFAULT_BACKEND
-        return self._canaries.get((path.ingress.ref, _key(path.rule))) if is_main else None
+        return self._canaries.get((path.ingress.ref, _key(path))) if is_main else None
 
     def _services(self, path: Path) -> set[str]:
         """The Services that get the requests of a path."""
@@ -128,18 +162,19 @@ class Hosts:
     def _shields(self, served: list[Path], scheme: str) -> Iterator[Path]:
         """More rules for restricted paths, on the hosts where another rule leads to the same Service.
 
-        A shield follows a rule with the same path, and then takes only the other spellings.
+        A shield follows a rule with the same path, and then restricts only the other spellings.
         """
         exposed: dict[str, dict[Host, None]] = {}
         for each in served:
             for service in self._services(each):
                 exposed.setdefault(service, {})[each.rule.host] = None
-        places = {(each.ingress.ref, each.rule.place) for each in served}
+        places = {(each.ingress.ref, each.rule.place, each.rule.host) for each in served}
         for path in self._restricted:
             own, shield = path.rule.host, path if scheme in path.ingress.options.schemes else _absent(path)
+            shield = shield._replace(shield=True)
             leading = (host for service in sorted(self._services(path)) for host in exposed.get(service, ()))
             hosts = [host for host in dict.fromkeys(leading) if host.overlaps(own)]
-            if hosts and (path.ingress.ref, path.rule.place) not in places:
+            if hosts and (path.ingress.ref, path.rule.place, own) not in places:
                 yield shield
             yield from (_on(shield, host.name) for host in hosts if host.rank < own.rank)
 
@@ -153,10 +188,11 @@ class Hosts:
 
         def rank(path: Path) -> tuple[object, ...]:
             _, place, host, match, _ = path.rule
-            services = self._services(path) if match.pattern and not path.ingress.restricted else ()
+            may_expose = match.pattern and not path.ingress.restricted and not path.spellings
+            services = self._services(path) if may_expose else ()
             rivals = (each for service in services for each in restricted.get((host, service), ()))
             ranks = [(match.rank, False), *((each.rank, True) for each in rivals if _is_broader(match, each))]
-            return host.rank, host.name, place == DEFAULT_BACKEND, max(ranks)
+            return host.rank, host.name, place == NO_PATH, place == DEFAULT_BACKEND, max(ranks)
 
         # Sorts are stable. Of two expressions of one length, ingress-nginx tries the greater first.
         by_text = sorted(
@@ -170,17 +206,24 @@ class Hosts:
         """The rules of the frontend for http or https, in their order."""
         defaults = _with(scheme, self._defaults)
         # For unknown hosts, an Ingress without hosts is preferred.
-        last = sorted(defaults, key=lambda each: bool(each.ingress.hosts))[:1]
-        paths = [_on(each, host) for each in defaults for host in dict.fromkeys(each.ingress.hosts)]
-        paths = [*self._winners[scheme], *paths]
+        for_any_host = (path for path in defaults if not path.rule.host.name)
+        last = sorted(for_any_host, key=lambda path: bool(path.ingress.hosts))[:1]
+        paths = [*self._winners[scheme], *(path for path in defaults if path.rule.host.name)]
         paths += self._shields([*paths, *last], scheme)
+        paths += self._ends()
         paths = [*(each for each in paths if each.rule.host.name not in self._closed_hosts), *self._closing()]
-        found = list(self._www_redirects())
-        groups = [list(group) for _, group in groupby(self._in_order(paths), lambda each: each.rule.host)]
-        for group in (*groups, last):
-            found += self._ambiguous(group, last)
-            found += self._of_host(group, scheme)
-        return tuple(rule._replace(choices=_with_scheme(rule.choices, scheme)) for rule in found)
+        groups = {
+            host: list(group) for host, group in groupby(self._in_order(paths), lambda path: path.rule.host)
+        }
+        of_snippets = self._snippet_rules()
+        spellings = Spellings()
+        rules = list(self._www_redirects())
+        for host in sorted({*groups, *of_snippets}, key=lambda host: (host.rank, host.name)):
+            rules += of_snippets.get(host, ())
+            rules += self._ambiguous(groups.get(host, []), last)
+            rules += self._of_host(groups.get(host, []), scheme, spellings)
+        rules += self._of_host(last, scheme, spellings)
+        return tuple(rule._replace(choices=_with_scheme(rule.choices, scheme)) for rule in rules)
 
     def _www_redirects(self) -> Iterator[Rule]:
         named = {host for each in self._ingresses for host in each.hosts}
@@ -192,24 +235,25 @@ class Hosts:
                     yield Rule(ingress.ref, "from-to-www-redirect", Host(other), Match(), (choice,))
 
     def _ambiguous(self, paths: list[Path], last: list[Path]) -> Iterator[Rule]:
-        """The refusal of dot segments. The `last` default backend has the other paths of each host."""
+        """The refusal of hidden dot segments. The `last` default backend has the other paths of each host."""
         behind = (each for each in last if any(each.service in self._services(path) for path in paths))
         if restricted := next((each.rule for each in (*paths, *behind) if each.ingress.restricted), None):
-            why = "the host has a restricted path, and this path has a dot segment or a wrong escape"
+            why = "the host has a restricted path, and some servers see a dot segment in this path"
             refusal = Choice(Backend(DirectResponse(400, why)))
             yield restricted._replace(host=paths[0].rule.host, match=AMBIGUOUS, choices=(refusal,))
 
-    def _of_host(self, paths: list[Path], scheme: str) -> Iterator[Rule]:
+    def _of_host(self, paths: list[Path], scheme: str, spellings: Spellings) -> Iterator[Rule]:
         for ingress, rule, *_ in paths:
             if (root := ingress.options.app_root) and not ingress.closed:
                 yield Rule(ingress.ref, "app-root", rule.host, Match("/", True), (Choice(Backend(root)),))
                 break
         for path in paths:
-            matches = [path.rule.match]
-            if path.ingress.restricted and path.rule.match.path:
-                matches.append(_normalized(path.rule.match))
-            for match in matches:
-                yield from self._of_path(path, path.rule._replace(match=match), scheme)
+            if not path.shield:
+                for rule in self._of_path(path, path.rule, scheme):
+                    yield from spellings.rules_before(rule)
+                    yield rule
+            if path.spellings and (path.shield or path.rule.match.path):
+                yield from spellings.restrict(path.rule, path.spellings)
 
     def _of_path(self, path: Path, rule: Rule, scheme: str) -> Iterator[Rule]:
         other = self._canary_of(path)
@@ -239,6 +283,7 @@ class Hosts:
         entries = enumerate(o.spec(ingress.obj).get("tls") or ())
         for number, entry in sorted(entries, key=lambda each: not each[1].get("hosts")):
             hosts = entry.get("hosts") or list(dict.fromkeys(ingress.hosts))
+            hosts = [*hosts, *(alias for host in hosts for alias in self._aliases.get(host, ()))]
             self._secure.update(hosts)
             if not entry.get("secretName"):
                 continue
@@ -261,6 +306,37 @@ class Hosts:
         first, pem = self._certified[certificate.name]
         if first != ingress.ref and pem != certificate.pem:
             ingress.note(place, Broken("Conflict", f"{first} has a certificate for {certificate.name}"))
+
+
+def _limit_hashes(ingresses: list[Ingress]) -> None:
+    """Close the newest Ingresses whose passwords would make each reload too slow for all."""
+    loaded: set[tuple[model.User, ...]] = set()
+    left = htpasswd.MAX_COST_OF_ALL
+    for ingress in ingresses:
+        if ingress.closed or ingress.access is None or ingress.access.users in loaded:
+            continue
+        if (cost := htpasswd.cost_of(ingress.access.users)) > left:
+            message = "the hashes of all Ingresses take too long together: share Secrets, or use a lower cost"
+            ingress.closed = Broken(access.REASON, message)
+            ingress.note("it is not served", ingress.closed)
+        else:
+            loaded.add(ingress.access.users)
+            left -= cost
+
+
+def _aliases(ingresses: list[Ingress]) -> dict[str, list[str]]:
+    """The other names of each host.
+
+    The oldest Ingress decides, and a name with rules of its own is no alias.
+    """
+    taken = {host for ingress in ingresses for host in ingress.hosts}
+    aliases: dict[str, list[str]] = {}
+    for ingress in ingresses:
+        for host in ingress.hosts:
+            if ingress.aliases and host not in aliases:
+                aliases[host] = sorted(set(ingress.aliases) - taken)
+                taken.update(ingress.aliases)
+    return aliases
 
 
 def _is_broader(expression: Match, other: Match) -> bool:
@@ -289,24 +365,17 @@ def _without_conflicts(paths: Iterable[Path]) -> list[Path]:
     """The oldest wins, unless it would serve without restriction what a newer one restricts."""
     taken: dict[Key, Path] = {}
     for path in paths:
-        first = taken.setdefault(_key(path.rule), path)
-        if first is path:
+        first = taken.setdefault(_key(path), path)
+        if first is path or path.rule.place == SLASH_REDIRECT:
             continue
         if path.service == first.service and path.ingress.restricted and not first.ingress.restricted:
-            taken[_key(path.rule)] = path
+            taken[_key(path)] = path
             message = f"{path.ingress.ref} restricts access to this host, path and Service"
             first.ingress.note(first.rule.place, Broken("Overridden", message))
         else:
             message = f"{first.ingress.ref} has this host and path already"
             path.ingress.note(path.rule.place, Broken("Conflict", message))
     return list(taken.values())
-
-
-def _normalized(match: Match) -> Match:
-    """The match for the other spellings that a server may take for this path, such as `//%41dmin`."""
-    path = regex.escape("/".join(filter(None, unquote(match.path).split("/"))))
-    end = r"/?(?:\x23|$)" if match.exact else r"(?:[/\x23]|$)"
-    return match._replace(pattern=match.pattern or f"^(?i:/{path}{end})", normalized=True)
 
 
 def _inheriting(other: Path, main: Path) -> Rule:

@@ -1,13 +1,14 @@
 """Reads the users of basic authentication from a Secret. Pure.
 
 HAProxy has one thread, and computes each hash of crypt(3) once whenever it loads its configuration. So the
-cost of one hash and that of a whole Secret have limits. The unit of cost is one round of bcrypt.
+costs of one hash, of one Secret and of all Secrets have limits. The unit of cost is one round of bcrypt.
 """
 
 from __future__ import annotations
 
 import base64
 import re
+from collections.abc import Iterable
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -16,6 +17,8 @@ from controllers.ingress.model import Unsupported, User
 MAX_USERS = 1000
 MAX_NAME = 255
 MAX_COST, MAX_TOTAL_COST = 2**12, 2**15
+MAX_COST_OF_ALL = 2**19
+SECONDS_PER_COST = 0.0003  # five times what an idle core needs
 SHA_ROUNDS = 5000  # the default of SHA-256 and SHA-512 in crypt(3). A hundred cost as much as one of bcrypt
 _DIGIT = "[./0-9A-Za-z]"
 _CRYPT = re.compile(
@@ -43,9 +46,13 @@ def users_of(secret: Object, key: str | None) -> tuple[User, ...]:
     for number, line in enumerate(lines, 1):
         user = _user(line, f"entry {number} of {subject}")
         users.setdefault(user.name, user)
-    if sum(_cost(user.hash) for user in users.values()) > MAX_TOTAL_COST:
+    if cost_of(users.values()) > MAX_TOTAL_COST:
         raise Unsupported(f"the hashes of {subject} take too long together: use fewer users or a lower cost")
     return tuple(users.values())
+
+
+def cost_of(users: Iterable[User]) -> int:
+    return sum(_cost(user.hash) for user in users)
 
 
 def _decoded(content: bytes) -> str:

@@ -6,11 +6,11 @@ to the Service of a shorter path.
 
 from __future__ import annotations
 
+import contextlib
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import NamedTuple
-from urllib.parse import quote
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -24,6 +24,8 @@ from controllers.ingress import (
     model,
     nginx,
     regex,
+    snippets,
+    spellings,
 )
 from controllers.ingress.annotations import NGINX, TRAEFIK, Annotations
 from controllers.ingress.cache import Cache
@@ -38,30 +40,43 @@ from controllers.ingress.model import (
     Match,
     Notice,
     PathChange,
+    Redirect,
     Ref,
     Rule,
     Unsupported,
     Upstream,
 )
+from controllers.ingress.servers import ROOT, Location, Server
 
 DEFAULT_BACKEND = "spec.defaultBackend"
+SLASH_REDIRECT = "a path that ends with a slash"
 MAX_MESSAGE = 1000
-_EXPRESSION = re.compile(r"[*()\[\]|^$\\]")
+_EXPRESSION = re.compile(r"[*()\[\]|^$\\{]|\.[+?]")
 _USE_REGEX = dict.fromkeys((None, "nginx"), f'{NGINX}use-regex: "true"')
 _USE_REGEX["traefik"] = f"{TRAEFIK}router.pathmatcher: PathRegexp"
 
 
 class Path(NamedTuple):
-    """A rule of an Ingress, and its Service's key. The rule of an `invalid` path takes all it may mean."""
+    """A rule of an Ingress, and its Service's key. The rule of an `invalid` path takes all it may mean.
+
+    A path that is invalid or a `shield` serves nothing. Its restriction holds for all that fits `spellings`.
+    """
 
     ingress: Ingress
     rule: Rule
     service: str
     invalid: bool = False
+    exact: bool = False  # its type, also if it has become an expression
+    spellings: str = ""
+    shield: bool = False
 
 
 class Ingress:
-    """One Ingress. It is `restricted` if it asks for access control, and `closed` if it serves nothing."""
+    """One Ingress. It is `restricted` if it asks for access control, and `closed` if it serves nothing.
+
+    In the class nginx, paths mean just what they mean to ingress-nginx. In a class of no other controller,
+    they mean what the API says, but a restriction covers as much as it would there.
+    """
 
     def __init__(self, cache: Cache, obj: Object) -> None:
         self.obj, self.ref, self._cache = obj, Ref.of(obj), cache
@@ -70,13 +85,32 @@ class Ingress:
         self.access: Access | None = None
         self.closed: Broken | None = None
         self._controller = classes.controller_of(obj)
+        self.is_nginx = self._controller == "nginx"
+        self._reads_nginx = self._controller in (None, "nginx")
+        self.aliases: tuple[str, ...] = ()
+        self.server_snippet = snippets.Snippet()
         self._certificates = model.BackendTLS()
         self._read_annotations(annotations := Annotations(obj))
         self.host_restriction = access.of_host(annotations)
         self.restricted = self.access is not None or (
             self.closed is not None and self.closed.reason == access.REASON
         )
-        self.hosts = [host.name for host, _, _ in self._rules() if host.name]
+        self._annotations = annotations
+        self._rules = list(self._read_rules())
+
+    @property
+    def all_hosts(self) -> list[str]:
+        """The hosts of its rules, with "" for a rule without one."""
+        return list(dict.fromkeys(host.name for host, _, _ in self._rules))
+
+    @property
+    def hosts(self) -> list[str]:
+        return list(filter(None, self.all_hosts))
+
+    def add_aliases(self, aliases: Mapping[str, list[str]]) -> None:
+        """Repeat each rule for the aliases of its host."""
+        for host, place, rule in list(self._rules):
+            self._rules += [(Host(alias), place, rule) for alias in aliases.get(host.name, ())]
 
     def note(self, place: str, error: Broken) -> None:
         notice = Notice(self.ref, error.reason, f"{place and f'{place}: '}{error}"[:MAX_MESSAGE])
@@ -91,10 +125,13 @@ class Ingress:
                 self.options = nginx.Options(own, protocol=nginx.protocol(annotations))
             else:
                 self.options = dialects.read(annotations, self._controller)
-            if self._controller in (None, "nginx"):
+            if self._reads_nginx:
                 self._certificates = backendtls.read(annotations, self._cache, o.namespace(self.obj))
         except Broken as error:
             self.closed, self.options = error, nginx.Options(regex=nginx.has_regex(annotations))
+        if self._reads_nginx and not self.canary:
+            self.aliases = annotations.get("server-alias", nginx.aliases, ())
+            self._read_snippets(annotations)
         try:
             chain = self._middlewares(annotations)
             self.options = chain.options
@@ -106,10 +143,19 @@ class Ingress:
             return
         for invalid in annotations.invalid:
             self.note("", invalid)
-        if unread := annotations.unread():
+        if unread := list(map(annotations.describe_unread, annotations.unread())):
             self.note(
                 "", Broken("UnsupportedAnnotation", f"these annotations have no effect: {', '.join(unread)}")
             )
+
+    def _read_snippets(self, annotations: Annotations) -> None:
+        self.server_snippet = snippets.read(annotations, snippets.OF_SERVER)
+        filters = self.options.filters
+        for snippet in (self.server_snippet, snippets.read(annotations, snippets.OF_PATHS)):
+            filters = filters._replace(
+                request=(*filters.request, *snippet.request), response=(*filters.response, *snippet.response)
+            )
+        self.options = self.options._replace(filters=filters)
 
     def _middlewares(self, annotations: Annotations) -> middlewares.Chain:
         """Raises Broken. Where the annotation stays unread, it closes the Ingress."""
@@ -123,42 +169,140 @@ class Ingress:
         except Broken as error:
             raise Broken(access.REASON, str(error)) from None
 
-    def _rules(self) -> Iterator[tuple[Host, str, Object]]:
+    def _read_rules(self) -> Iterator[tuple[Host, str, Object]]:
         for number, rule in enumerate(o.spec(self.obj).get("rules") or ()):
             try:
                 yield Host(model.host_name(rule.get("host") or "")), f"spec.rules[{number}]", rule
             except Broken as error:
                 self.note(f"spec.rules[{number}].host", error)
 
-    def paths(self, regex_hosts: set[str]) -> Iterator[Path]:
-        """On `regex_hosts`, some Ingress has switched expressions on. That counts for the whole host."""
-        for host, place, rule in self._rules():
+    def _entries(self) -> Iterator[tuple[Host, str, Object]]:
+        for host, place, rule in self._rules:
             for index, entry in enumerate(o.dig(rule, "http", "paths") or ()):
                 if dialects.action_of(entry["backend"]) not in self.options.ssl_actions:
-                    yield self._path(f"{place}.http.paths[{index}]", host, entry, host.name in regex_hosts)
+                    yield host, f"{place}.http.paths[{index}]", entry
 
-    def default(self) -> Path | None:
-        """The default backend, for all hosts."""
+    def _needs_regex(self, text: str) -> bool:
+        """ingress-nginx does not rewrite a path to itself, so `/` with the target `/` keeps all paths."""
+        return self._annotations.flag("use-regex") or self._annotations.text("rewrite-target") not in (
+            "",
+            text,
+        )
+
+    def add_to(self, servers: Mapping[str, Server]) -> None:
+        """Record its hosts and paths, if ingress-nginx would read them."""
+        if self.canary or not self._reads_nginx:
+            return
+        if not self._rules and servers[""].creator is None:
+            servers[""].creator = self.ref
+            servers[""].add(ROOT, needs_regex=False)
+        for server in (servers[name] for name in self.hosts):
+            if server.creator is None:
+                server.creator = self.ref
+                server.default_needs_regex = self._needs_regex("/")
+        for host, _, entry in self._entries():
+            location = _location(entry)
+            servers[host.name].add(location, needs_regex=self._needs_regex(location.text))
+
+    def paths(self, servers: Mapping[str, Server]) -> Iterator[Path]:
+        for host, place, entry in self._entries():
+            server = servers[host.name]
+            path = self._path(place, host, entry, server)
+            if self.is_nginx and not self.canary and not path.invalid:
+                yield from self._as_in_nginx(path, _location(entry), server)
+            else:
+                yield path
+
+    def _as_in_nginx(self, path: Path, location: Location, server: Server) -> Iterator[Path]:
+        """Leave out a path that ingress-nginx never chooses, and add the redirect that nginx adds."""
+        rule = path.rule
+        if location == ROOT and not rule.host.name and server.creator:
+            self.note(
+                rule.place, Broken("Conflict", f"the default backend of {server.creator} has this path")
+            )
+            path = path._replace(invalid=True)
+        elif location == Location("/", exact=True) and server.uses_regex:
+            message = "this host's paths are expressions, so the exact path / is never chosen: write /$"
+            self.note(rule.place, Broken("Conflict", message))
+            only_root = Match("/", exact=True)
+            path = path._replace(rule=rule._replace(match=only_root), invalid=True)
+            path = path._replace(spellings=spellings.pattern_of(only_root))
+        elif server.redirects_to(location):
+            shorter = Match(rule.match.path.rstrip("/"), exact=True)
+            with_slash = Filters(path=PathChange(f"{shorter.path}/"))
+            choice = Choice(Backend(Redirect(301, "", "", model.SAME_PORT), with_slash))
+            yield Path(self, Rule(self.ref, SLASH_REDIRECT, rule.host, shorter, (choice,)), "", exact=True)
+        yield path
+
+    def defaults(self, servers: Mapping[str, Server]) -> Iterator[Path]:
+        """The default backend for each host of the Ingress, and for all other hosts."""
         backend = o.spec(self.obj).get("defaultBackend")
-        if not backend:
-            return None
-        choice = Choice(self._backend(DEFAULT_BACKEND, backend, Match(), None))
-        return Path(self, Rule(self.ref, DEFAULT_BACKEND, Host(), Match(), (choice,)), self._service(backend))
+        if not backend or self.canary:
+            return
+        for name in (*self.hosts, ""):
+            if self.is_nginx and servers[name].creator != self.ref:
+                if name or not self.hosts:
+                    only = f"for {name}" if name else "without rules"
+                    message = f"in this class, only that of the oldest Ingress {only} counts"
+                    self.note(DEFAULT_BACKEND, Broken("Conflict", message))
+                continue
+            rewrite = self._rewrite("/") if self.is_nginx and name else None
+            choice = Choice(
+                self._backend(DEFAULT_BACKEND, backend, Match(pattern="^/" if rewrite else ""), rewrite)
+            )
+            yield Path(
+                self, Rule(self.ref, DEFAULT_BACKEND, Host(name), Match(), (choice,)), self._service(backend)
+            )
 
-    def _path(self, place: str, host: Host, entry: Object, host_has_regex: bool) -> Path:
-        text, kind, service = entry.get("path") or "/", entry.get("pathType"), self._service(entry["backend"])
+    def _rewrite(self, text: str) -> nginx.Rewrite | None:
+        rewrite = self.options.rewrite
+        return rewrite if rewrite and rewrite.text != text else None
+
+    def _path(self, place: str, host: Host, entry: Object, server: Server) -> Path:
+        text, exact = _location(entry)
+        kind = entry.get("pathType")
+        service = self._service(entry["backend"])
         try:
-            match = self._match(text, kind, host_has_regex)
+            if self.is_nginx:
+                match = self._match_in_nginx(text, kind, server)
+            else:
+                match = self._match(text, kind, server.uses_regex)
+                exact = match.exact
         except Broken as error:
             self.note(place, error)
-            prefix = re.sub(r"[^!-~].*", "", regex.literal_prefix(text[: regex.MAX_LENGTH]), flags=re.DOTALL)
+            prefix = re.sub(
+                r"[^!-$&-~].*", "", regex.literal_prefix(text[: regex.MAX_LENGTH]), flags=re.DOTALL
+            )
             match = Match(text[: model.MAX_PATH], pattern=f"^(?i:{regex.escape(prefix)})")
             closed = Choice(Backend(DirectResponse(503, str(error), closed=True)))
-            return Path(self, Rule(self.ref, place, host, match, (closed,)), service, invalid=True)
-        # ingress-nginx does not rewrite a path to itself, so `/` with the target `/` keeps all paths.
-        rewrite = self.options.rewrite if self.options.rewrite and self.options.rewrite.text != text else None
-        choice = Choice(self._backend(place, entry["backend"], match, rewrite))
-        return Path(self, Rule(self.ref, place, host, match, (choice,)), service)
+            rule = Rule(self.ref, place, host, match, (closed,))
+            return Path(self, rule, service, invalid=True, spellings=match.pattern)
+        backend = self._backend(place, entry["backend"], match, self._rewrite(text))
+        path = Path(self, Rule(self.ref, place, host, match, (Choice(backend),)), service, exact=exact)
+        # People also hide a path by leading it to a Service that does not exist.
+        if self.restricted or (self.is_nginx and isinstance(backend.destination, DirectResponse)):
+            return path._replace(spellings=self._spellings(match, text, kind, server))
+        return path
+
+    def _spellings(self, match: Match, text: str, kind: str | None, server: Server) -> str:
+        """The expression for all that a restriction of this path may be meant to cover."""
+        # To NGINX's own controller and to Traefik, ImplementationSpecific is a prefix of the text.
+        is_text_prefix = (
+            kind not in ("Exact", "Prefix") and not match.exact and not text.endswith(("/", "/*"))
+        )
+        pattern = spellings.pattern_of(match, as_text_prefix=is_text_prefix)
+        if self._controller is None and server.uses_regex and text != "/":
+            with contextlib.suppress(Unsupported):
+                in_nginx = spellings.pattern_of(_location_match(text, text))
+                return in_nginx if match.pattern and "%" not in text else f"{pattern}|{in_nginx}"
+        return pattern
+
+    def _match_in_nginx(self, text: str, kind: str | None, server: Server) -> Match:
+        """Raises Unsupported."""
+        if server.uses_regex:
+            location = Location(text, kind == "Exact")
+            return _location_match(text, server.expression_of(location, needs_regex=self._needs_regex(text)))
+        return _plain_match(text.replace("%", "%25"), kind, self._controller, strict=self.restricted)
 
     def _match(self, text: str, kind: str | None, host_has_regex: bool) -> Match:
         """Raises Unsupported."""
@@ -216,13 +360,17 @@ class Ingress:
         return upstream._replace(http2=protocol.startswith("GRPC"), tls=protocol.endswith("S"))
 
 
+def _location(entry: Object) -> Location:
+    return Location(entry.get("path") or "/", entry.get("pathType") == "Exact")
+
+
 def _plain_match(text: str, kind: str | None, controller: str | None, *, strict: bool) -> Match:
-    """ImplementationSpecific is Prefix here, and may end with `/*`. Raises Unsupported.
+    """ImplementationSpecific is Prefix here, and may end with `/*` except for nginx. Raises Unsupported.
 
     With `strict`, no path may look like an expression: as plain text it would restrict less than was meant.
     """
     specific = kind not in ("Exact", "Prefix")
-    text = text.removesuffix("*") if specific and text.endswith("/*") else text
+    text = text.removesuffix("*") if specific and text.endswith("/*") and controller != "nginx" else text
     if (specific or strict) and _EXPRESSION.search(text):
         switch = _USE_REGEX.get(controller)
         remedy = f"needs the annotation {switch}" if switch else "is not supported in this class"
@@ -241,6 +389,22 @@ def _prefix_change(match: Match, prefix: str) -> PathChange:
 
 def _regex_match(text: str, *, exact: bool) -> Match:
     """The expression ignores case, and is anchored at the start. Raises Unsupported."""
-    encoded = re.sub(r"[^!-~]", lambda found: quote(found[0]), text)
+    encoded = re.sub(r"\\?%([0-9a-fA-F]{2})", r"\\x\1", _in_ascii(text))  # the pattern gets decoded paths
     pattern = f"^{regex.translate(encoded, ignore_case=True)}{'$' * exact}"
     return Match(text if exact or text != "/" else "", exact, pattern=pattern)
+
+
+def _location_match(text: str, expression: str) -> Match:
+    """nginx's `location ~* "^EXPRESSION"`.
+
+    The anchor holds only for the first alternative. Raises Unsupported.
+    """
+    pattern = regex.translate(f"^{_in_ascii(expression)}", ignore_case=True)
+    if "|" in expression and not regex.literal_prefix(expression):
+        pattern = regex.ANYWHERE + pattern
+    return Match("" if text == "/" else text, pattern=pattern)
+
+
+def _in_ascii(expression: str) -> str:
+    """Write each other character as its bytes. A backslash before it has no meaning."""
+    return re.sub(r"\\[!-~]|\\?([^!-~])", lambda token: regex.escape(token[1] or "") or token[0], expression)

@@ -4,10 +4,24 @@ from __future__ import annotations
 
 import re
 from typing import NamedTuple
-from urllib.parse import unquote, unquote_plus, urlsplit
+from urllib.parse import unquote_plus, urlsplit
 
-from controllers.ingress import model
-from controllers.ingress.model import Frontend, Match, PathChange, Redirect, Rule
+from controllers.ingress import model, paths
+from controllers.ingress.model import (
+    Backend,
+    Choice,
+    DirectResponse,
+    Frontend,
+    Host,
+    Match,
+    PathChange,
+    Redirect,
+    Ref,
+    Rule,
+)
+
+_BAD_PATH = DirectResponse(400, "the path has a wrong escape, or its dot segments cannot be resolved")
+MALFORMED = Rule(Ref("the", "proxy"), "before all rules", Host(), Match(), (Choice(Backend(_BAD_PATH)),))
 
 
 class Request(NamedTuple):
@@ -31,6 +45,10 @@ class Request(NamedTuple):
 
 def find(frontend: Frontend, request: Request) -> Rule | None:
     """The rule that takes the request. Without one, the response is 404."""
+    normalized = paths.normalize(request.path)
+    if normalized is None:
+        return MALFORMED
+    request = request._replace(path=normalized)
     return next(
         (rule for rule in frontend.rules if rule.host.matches(request.host) and _fits(rule.match, request)),
         None,
@@ -55,28 +73,43 @@ def _fits(match: Match, request: Request) -> bool:
 
 
 def _path_fits(match: Match, path: str) -> bool:
-    if match.normalized:
-        if re.search("%(?![0-9a-fA-F]{2})", path):
-            return True
-        path = re.sub(r"[/\\]+", "/", re.sub(";[^/]*", "", unquote(path, "latin-1")))
+    if match.spelling and not any(
+        re.match(match.spelling, form, re.ASCII) for form in (path, paths.loosen(path))
+    ):
+        return False
     if match.pattern:
         return re.match(match.pattern, path, re.ASCII) is not None
-    return path == match.path if match.exact else f"{path}/".startswith(f"{match.path}/")
+    wanted = paths.decode(match.path)
+    return path == wanted if match.exact else f"{path}/".startswith(f"{wanted}/")
 
 
 def target(request: Request, change: PathChange | None) -> str:
-    """The path and the query after a rewrite."""
-    path, query = request.path, request.query
+    """The path and the query that the pod gets."""
+    path = request.path
+    query = request.query
+    normalized = paths.normalize(path) or "/"
+    if re.search(paths.DOT_SEGMENT, paths.decode(path)) or (change and not _applies_as_sent(change, path)):
+        path = paths.encode(normalized)
     if change and not change.pattern:
         path = change.text + ("" if change.length is None else path[change.length :])
     elif change:
-        if found := re.match(change.pattern, path, re.ASCII):
-            groups = dict(enumerate(found.groups(""), 1))
-            path = re.sub(
-                r"\$([1-9])", lambda each: groups.get(int(each[1]), ""), change.text.removesuffix("?")
-            )
-        path, query = "/" * (not path.startswith("/")) + path, "" if change.text.endswith("?") else query
+        path = _rewritten(normalized if change.normalized else path, change)
+        query = "" if change.text.endswith("?") else query
     return f"{path}{'&' if '?' in path else '?'}{query}" if query else path
+
+
+def _applies_as_sent(change: PathChange, path: str) -> bool:
+    return f"{path}/".startswith(f"{change.matched}/") and bool(re.match(change.pattern, path, re.ASCII))
+
+
+def _rewritten(path: str, change: PathChange) -> str:
+    groups = re.match(change.pattern, path, re.ASCII)
+    result = ""
+    for text, number, safe in paths.parts_of(change):
+        result += text
+        if groups and number and groups[number]:
+            result += paths.encode(groups[number], safe) if change.normalized else groups[number]
+    return result if result.startswith("/") else f"/{result}"
 
 
 def location(request: Request, redirect: Redirect, change: PathChange | None) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 from typing import NamedTuple
-from urllib.parse import quote
+from urllib.parse import quote, unquote_to_bytes
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -21,6 +21,16 @@ TIMEOUT = 300_000  # milliseconds that a request may be without a byte, unless i
 PORT_OF = {"http": 80, "https": 443}
 SCHEMES, HTTPS = frozenset(PORT_OF), frozenset({"https"})
 SAME_PORT, USUAL_PORT = 0, -1  # of a redirect: that in the request's Host, and that of the scheme
+SHIFT = 8000  # the machine opens ports 80 and 443 this much higher if it cannot have them
+# The variables of nginx that can be a header's value, with their samples in HAProxy.
+VARIABLES = {
+    "$host": "var(txn.host)",
+    "$http_host": "var(txn.authority)",
+    "$remote_addr": "src",
+    "$req_id": "var(txn.id)",
+    "$request_uri": "var(txn.uri)",
+    "$scheme": "var(txn.scheme)",
+}
 _HOST = re.compile(r"(\*\.)?[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _NOT_IN_PATHS = re.compile(r"[\x00-\x1f\x7f?#]")
 IN_URLS = "/%!$&'()*+,;=:@[]|^"  # browsers and curl send these as they are
@@ -93,8 +103,9 @@ class Host(NamedTuple):
 class Match(NamedTuple):
     """The conditions of a rule besides the host. A prefix has no slash at its end.
 
-    With a `pattern`, that regular expression decides, and `path` only ranks the match. If it is `normalized`,
-    the pattern gets the decoded path without parameters and double slashes, and matches when in doubt.
+    They hold for the normalized path (`paths.py`). With a `pattern`, that regular expression decides, and
+    `path` only ranks the match. A `spelling` is one more expression, which the normalized or the loose path
+    must fit. It matches when in doubt. It stands for the restricted path `spelling_of`.
     """
 
     path: str = ""
@@ -103,14 +114,15 @@ class Match(NamedTuple):
     headers: tuple[tuple[str, str], ...] = ()
     query: tuple[tuple[str, str], ...] = ()
     pattern: str = ""
-    normalized: bool = False
+    spelling: str = ""
+    spelling_of: str = ""
     header_patterns: tuple[tuple[str, str], ...] = ()
     cookies: tuple[tuple[str, str], ...] = ()
 
     @property
     def rank(self) -> tuple[bool, int, bool, int, int]:
         """Sorts the more specific first, in the order of HTTPRoute's `matches`."""
-        return not self.exact, -len(self.path), not self.method, -len(self.headers), -len(self.query)
+        return not self.exact, -len(self.path.encode()), not self.method, -len(self.headers), -len(self.query)
 
 
 def host_name(text: str) -> str:
@@ -133,7 +145,8 @@ def url_path(text: str) -> str:
 
 def path_match(text: str, *, exact: bool) -> Match:
     """The match of one path. Raises Unsupported."""
-    return Match(url_path(text), True) if exact else Match(url_path(text).rstrip("/"))
+    path = quote(unquote_to_bytes(url_path(text)), IN_URLS.replace("%", ""))  # `/%61` and `/a` are one path
+    return Match(path, True) if exact else Match(path.rstrip("/"))
 
 
 # -- what a rule does ----------------------------------------------------------------------------------------
@@ -185,22 +198,27 @@ class DirectResponse:
 
 
 class HeaderChange(NamedTuple):
-    """`verb` is set, add or remove."""
+    """`verb` is set, add or remove. The value is plain text, or one of VARIABLES."""
 
     verb: str
     name: str
     value: str = ""
+    is_variable: bool = False
 
 
 class PathChange(NamedTuple):
     """`text` replaces the first `length` characters of the path, or with None all of it.
 
     With a `pattern`, `$1` to `$9` in the text stand for its groups, and the text may have a query.
+    A `normalized` change works on the normalized path, as nginx's `rewrite` does. Others keep the client's
+    escapes, if the path as it was sent fits the pattern, or has the prefix `matched`.
     """
 
     text: str
     length: int | None = None
     pattern: str = ""
+    normalized: bool = False
+    matched: str = ""
 
 
 class User(NamedTuple):
@@ -278,6 +296,7 @@ class Filters(NamedTuple):
     cors: Cors | None = None
     affinity: Cookie | None = None
     pod_as_host: bool = False
+    drops_odd_headers: bool = False  # those with `_` or `.` in their names, as nginx does
     hash_by: tuple[str, str] | None = None
 
 

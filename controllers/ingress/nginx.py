@@ -28,6 +28,7 @@ CORS_HEADERS = (
 )
 CORS_MAX_AGE = 1_728_000
 MAX_ORIGINS = 100
+MAX_ALIASES = 20
 BURST, MAX_BURST = 5, 1000
 _URL = re.compile(r"(?:(https?|\$scheme)://(\$host|[^/:$?#]+)(?::([0-9]{1,5}))?)?(.*)", re.DOTALL)
 _ORIGIN = re.compile(r"([a-z][a-z0-9+.-]{0,30}://)(\*(?=\.))?([a-z0-9._-]{1,253}(?::[0-9]{1,5})?)/?|null")
@@ -80,7 +81,7 @@ def read(annotations: Annotations, controller: str | None) -> Options:
     """
     for_nginx = controller == "nginx" or any(key.startswith(NGINX) for key in annotations.values)
     return Options(
-        filters=_filters(annotations),
+        filters=_filters(annotations)._replace(drops_odd_headers=controller == "nginx"),
         regex=has_regex(annotations),
         rewrite=annotations.strict("rewrite-target", _rewrite, None),
         redirect=_redirect(annotations, "temporal-redirect", 302)
@@ -106,7 +107,7 @@ def protocol(annotations: Annotations) -> str:
 
 
 def _filters(annotations: Annotations) -> Filters:
-    prefix = annotations.get("x-forwarded-prefix", _constant, "")
+    prefix = annotations.get("x-forwarded-prefix", constant, "")
     # HAProxy has one timeout for both directions.
     send = annotations.get("proxy-send-timeout", milliseconds, 0)
     return Filters(
@@ -137,14 +138,20 @@ def _limits(annotations: Annotations) -> Limits | None:
 # -- values --------------------------------------------------------------------------------------------------
 
 
-def _constant(text: str) -> str:
+def constant(text: str) -> str:
     if found := re.search(r"\$\{?\w*", text):
         raise Unsupported(f"the variable {found[0][:80]} is not supported here")
     return filters.header_value(text)
 
 
+def aliases(text: str) -> tuple[str, ...]:
+    if len(names := items(text.lower())) > MAX_ALIASES:
+        raise Unsupported(f"it has more than {MAX_ALIASES} names")
+    return tuple(map(model.host_name, names))
+
+
 def _vhost(text: str) -> str:
-    _constant(_OF_SERVICE.sub("x" * 63, text))  # no name is longer
+    constant(_OF_SERVICE.sub("x" * 63, text))  # no name is longer
     return text
 
 
@@ -198,29 +205,34 @@ def _rewrite(text: str) -> Rewrite:
     is_url = redirect.port != model.SAME_PORT
     if not is_url and (rest[0] not in "/$" or "#" in rest):
         raise Unsupported(f"{text[:80]!r} is neither a path nor a URL")
-    return Rewrite(text, PathChange(rest or "/"), redirect if is_url else None)
+    return Rewrite(text, PathChange(rest or "/", normalized=True), redirect if is_url else None)
 
 
 def _redirect(annotations: Annotations, name: str, status: int) -> Backend | None:
     def parse(text: str) -> Backend:
         code = annotations.get(f"{name}-code", one_of(*map(str, filters.REDIRECTS)), str(status))
-        redirect, rest = _url(text, int(code))
-        if rest[:1] not in ("", "/", "?", "#", "$"):
-            raise Unsupported(f"{text[:80]!r} is neither a path nor a URL")
-        if not rest.endswith("$request_uri"):
-            return Backend(redirect._replace(target=rest and _constant(rest)))
-        prefix = rest.removesuffix("$request_uri")
-        return Backend(
-            redirect, Filters(path=PathChange(model.url_path(_constant(prefix)), 0) if prefix else None)
-        )
+        return redirect_to(text, int(code))
 
     return annotations.strict(name, parse, None)
+
+
+def redirect_to(url: str, status: int) -> Backend:
+    """Raises Unsupported."""
+    redirect, rest = _url(url, status)
+    if rest[:1] not in ("", "/", "?", "#", "$"):
+        raise Unsupported(f"{url[:80]!r} is neither a path nor a URL")
+    if not rest.endswith("$request_uri"):
+        return Backend(redirect._replace(target=rest and constant(rest)))
+    prefix = rest.removesuffix("$request_uri")
+    return Backend(
+        redirect, Filters(path=PathChange(model.url_path(constant(prefix)), 0) if prefix else None)
+    )
 
 
 def _app_root(text: str) -> Redirect:
     if not text.startswith("/") or text == "/":
         raise Unsupported(f"{text[:80]!r} is not a path below /")
-    redirect, rest = _url(_constant(text), 302)
+    redirect, rest = _url(constant(text), 302)
     return redirect._replace(target=rest)
 
 
@@ -232,7 +244,7 @@ def _cors(annotations: Annotations) -> Cors | None:
         return None
 
     def listed(name: str, default: str) -> str:
-        return annotations.get(name, lambda text: _constant(" ".join(text.split())), default)
+        return annotations.get(name, lambda text: constant(" ".join(text.split())), default)
 
     # Invalid origins must not become the default, which allows all.
     given = annotations.text("cors-allow-origin")

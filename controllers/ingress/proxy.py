@@ -48,7 +48,7 @@ class Proxy:
             await asyncio.to_thread(self._write, config)
             commands = None if old is None else config.commands_after(old)
             if commands is None or len(commands) > MOST_COMMANDS or not await self._accepts(commands):
-                await self._reload()
+                await self._reload(START_TIMEOUT + config.hashing_seconds)
                 await asyncio.to_thread(self._remove_unused, config)
             await self._update_replaced(config.server_commands(old or config)[:MOST_COMMANDS])
         self._running = config
@@ -86,8 +86,8 @@ class Proxy:
             return await self._command(f"@!{pid} {command}")
         return ""
 
-    async def _reload(self) -> None:
-        async with deadline(START_TIMEOUT, "a new process of HAProxy (its log may say why)"):
+    async def _reload(self, seconds: float) -> None:
+        async with deadline(seconds, "a new process of HAProxy (its log may say why)"):
             old = await self._worker(other_than="")
             await self._command("reload")
             await self._worker(other_than=old)

@@ -18,6 +18,7 @@ MAX_DEPTH = 20
 MAX_COUNT = 1000
 MAX_SIZE = 30_000  # an upper estimate of the compiled bytes. PCRE2 allows 64 KiB
 SET_SIZE, GROUP_SIZE, ITEM_SIZE = 40, 12, 6
+ANYWHERE = "^(?s:.*?)"  # before an expression, it lets a match begin at any place
 _LITERAL = r"\\x[0-9a-fA-F]{2}|\\[^A-Za-z0-9]"
 _TOKEN = re.compile(
     rf"""
@@ -37,11 +38,11 @@ _IN_SET = re.compile(rf"(\\[dDwWsS])|({_CHARACTER})(?:-({_CHARACTER}))?|(\\.)")
 _SPECIAL = re.compile(r"[\\.^$|()\[\]{}*+?]")
 
 
-def escape(text: str) -> str:
+def escape(text: str | bytes) -> str:
     """The expression that matches the UTF-8 bytes of a text."""
     return "".join(
         chr(byte) if bytes([byte]).isalnum() or byte == ord("/") else f"\\x{byte:02x}"
-        for byte in text.encode()
+        for byte in (text.encode() if isinstance(text, str) else text)
     )
 
 
@@ -62,7 +63,7 @@ def translate(text: str, *, ignore_case: bool = False) -> str:
         if len(text) > MAX_LENGTH or not (text.isascii() and text.isprintable()):
             raise ValueError(f"it must have at most {MAX_LENGTH} printable characters of ASCII")
         flags = "i" if ignore_case or text.startswith("(?i)") else ""
-        written = f"(?{flags}s:{_Writer().write(text.replace('(?i)', '') if flags else text)})"
+        written = f"(?{flags}:{_Writer().write(text.replace('(?i)', '') if flags else text)})"
         re.compile(written)
     except (ValueError, re.error) as error:
         reason = error.msg if isinstance(error, re.error) else error

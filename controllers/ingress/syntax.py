@@ -45,16 +45,16 @@ def digest(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()[:16]
 
 
-def hexadecimal(text: str) -> str:
+def hexadecimal(text: str, encoding: str = "utf-8") -> str:
     """A text as the converter `hex` gives it."""
-    return text.encode().hex().upper()
+    return text.encode(encoding).hex().upper()
 
 
-def compared(sample: str, how: str, text: str) -> str:
+def compared(sample: str, how: str, text: str, encoding: str = "utf-8") -> str:
     """A test of a sample against any text. `how` is str, beg or end."""
     if _PLAIN.fullmatch(text):
         return f"{sample} -m {how} {text}"
-    return f"{sample},hex -m {how} {hexadecimal(text)}"
+    return f"{sample},hex -m {how} {hexadecimal(text, encoding)}"
 
 
 def literal(text: str) -> str:

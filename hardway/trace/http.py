@@ -192,8 +192,8 @@ def _certificate(frontend: Frontend, server: str) -> str:
 def _conditions(rule: Rule) -> str:
     match = rule.match
     kind = "path" if match.exact else "expression" if match.pattern else "prefix"
-    kind = "another spelling of" if match.normalized else kind
     parts = [f"host {rule.host.name or '*'}", f"{kind} {match.path or '/'}"]
+    parts += [f"another spelling of {match.spelling_of or '/'}"] if match.spelling else []
     parts += [f"method {match.method}"] if match.method else []
     parts += [f"header {name}: {value}" for name, value in match.headers]
     parts += [f"header {name} fits an expression" for name, _ in match.header_patterns]
@@ -203,7 +203,11 @@ def _conditions(rule: Rule) -> str:
 
 def _others(frontend: Frontend, request: Request) -> str:
     """The paths of the request's host, or else the hosts."""
-    paths = [rule.match.path or "/" for rule in frontend.rules if rule.host.matches(request.host)]
+    paths = [
+        rule.match.path or "/"
+        for rule in frontend.rules
+        if rule.host.matches(request.host) and not rule.match.spelling
+    ]
     shown = list(dict.fromkeys(paths or (rule.host.name for rule in frontend.rules)))
     return f" (there are rules for {', '.join(shown[:5])}{', ...' * (len(shown) > 5)})" if shown else ""
 
@@ -227,7 +231,7 @@ def _changes(filters: Filters, path: str) -> str:
     parts += ["the response gets the headers of CORS"] if filters.cors else []
     parts += [f"the cookie {filters.affinity.name} chooses the pod"] if filters.affinity else []
     for side, changes in (("header", filters.request), ("response header", filters.response)):
-        parts += [f"{verb} {side} {name}{value and f': {value}'}" for verb, name, value in changes]
+        parts += [f"{verb} {side} {name}{value and f': {value}'}" for verb, name, value, _ in changes]
     return "; ".join(parts)
 
 

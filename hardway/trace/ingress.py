@@ -12,10 +12,13 @@ from apimachinery.objects import Object
 from controllers.ingress import certificates, loadbalancers, regex
 from controllers.ingress.cache import Cache
 from controllers.ingress.controller import WATCHED
+from controllers.ingress.hosts import NO_PATH
 from controllers.ingress.informers import VERSIONS
+from controllers.ingress.ingresses import SLASH_REDIRECT
 from controllers.ingress.loadbalancers import NAME, NAMESPACE
 from controllers.ingress.model import Frontend, LoadBalancer, Match, Ref, Rule, Upstream
 from controllers.ingress.plan import Plan, compute_plan
+from controllers.ingress.snippets import OF_SERVER
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.gateway import urls
 from deploy.gateway.services import ON_LOCALHOST
@@ -101,7 +104,7 @@ def best_listener(plan: Plan, wanted: Ref) -> ListenerAddress | None:
     """The rule that is easiest to reach: one of this object, or without a kind one for this Service. Pure."""
 
     def fits(rule: Rule) -> bool:
-        if rule.match.normalized:
+        if rule.match.spelling or rule.place in (NO_PATH, OF_SERVER, SLASH_REDIRECT):
             return False
         if wanted.kind:
             return rule.origin == wanted

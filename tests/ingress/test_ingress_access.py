@@ -111,7 +111,7 @@ def test_a_restriction_that_is_not_enforced_closes_its_paths(key: str, value: st
     [
         {f"{NGINX}auth-tls-secret": "default/ca"},
         {f"{NGINX}auth-tls-verify-client": "on"},
-        {f"{NGINX}server-snippet": "location /admin { return 403; }"},
+        {f"{NGINX}server-snippet": "location /admin { allow 10.0.0.1; deny all; }"},
         {"haproxy.org/client-ca": "default/ca"},
         {"nginx.org/basic-auth-secret": "users", "nginx.org/mergeable-ingress-type": "master"},
     ],
@@ -229,7 +229,7 @@ def test_a_path_that_lost_a_conflict_keeps_its_other_spellings() -> None:
             ingress("older", ("x", "Prefix", "/admin", "b")),
             annotated(admin(host=host), **NOBODY),
         ]
-        assert [decision(objects, f"http://x{each}") for each in ("/admin", "//admin", "/x/../admin")] == [
+        assert [decision(objects, f"http://x{each}") for each in ("/admin", "/ADMIN", "/x/..;/admin")] == [
             "open",
             "restricted",
             400,
@@ -246,8 +246,13 @@ def test_a_canary_does_not_expose_a_restricted_path(host: str) -> None:
 
 def test_dot_segments_do_not_lead_around_a_restricted_default_backend() -> None:
     objects = [admin("/public"), annotated(ingress("rest", defaultBackend=make.backend("a")), **NOBODY)]
-    paths = "/public", "/secret", "/public/../secret"
-    assert [decision(objects, f"http://x{each}") for each in paths] == ["open", "restricted", 400]
+    paths = "/public", "/secret", "/public/../secret", "/public/..;/secret"
+    assert [decision(objects, f"http://x{each}") for each in paths] == [
+        "open",
+        "restricted",
+        "restricted",
+        400,
+    ]
 
 
 def test_a_path_that_is_restricted_for_https_alone_is_not_open_for_http() -> None:
@@ -297,6 +302,56 @@ def test_a_canary_inherits_restrictions_and_loses_none(
     backends = [each.backend for each in plan.frontends[0].rules[-1].choices]
     assert [each.destination.service for each in backends] == [f"default/{each}" for each in services]
     assert (bool(backends[0].filters.access), bool(plan.notices)) == (restricted, not restricted)
+
+
+@pytest.mark.parametrize("name", ["nginx", "hardway"])
+@pytest.mark.parametrize(
+    ("kind", "path", "regex", "requested"),
+    [
+        ("ImplementationSpecific", "/admin", "", "/admin.php"),
+        ("ImplementationSpecific", "/admin/.+", "true", "/admin/users"),
+        ("Prefix", "/a.b", "true", "/axbc"),
+        ("Exact", "/metrics", "true", "/metrics/1"),
+        ("Prefix", "/admin|/secret", "true", "/x/secret"),
+    ],
+)
+def test_a_restriction_covers_its_location(
+    name: str, kind: str, path: str, regex: str, requested: str
+) -> None:
+    marked = {"kubernetes.io/ingress.class": name}
+    objects = [annotated(OPEN, marked, use_regex=regex), annotated(admin(path, kind), marked, **NOBODY)]
+    assert [decision(objects, f"http://x{one}") for one in (requested, "/x")] == ["restricted", "open"]
+
+
+def test_another_spelling_is_not_published_and_escapes_no_other_restriction() -> None:
+    objects = [USERS, annotated(admin(), **BASIC)]
+    assert decision(objects, "http://x/ADMIN") == 404
+    assert decision([*objects, annotated(OPEN, **NOBODY)], "http://x/ADMIN") == 403
+
+
+def test_the_rules_do_not_grow_with_the_square_of_the_paths() -> None:
+    def rules(count: int) -> int:
+        paths = [ingress(f"i{n}", ("x", "Prefix", f"/(en|de)/{n:03}", "a")) for n in range(count)]
+        objects = [
+            annotated(one, use_regex="true", **(NOBODY if n % 2 else {})) for n, one in enumerate(paths)
+        ]
+        return len(make.planned(objects).frontends[0].rules)
+
+    assert rules(200) < 2.5 * rules(100)
+
+
+def test_the_newest_ingress_is_closed_if_all_hashes_take_too_long() -> None:
+    objects = []
+    for number in range(18):
+        users = b"".join(b"%d-%d:$2y$12$%s\n" % (number % 17, user, b"a" * 53) for user in range(8))
+        one = ingress(f"i{number}", (f"h{number}", "Prefix", "/", "a"), born=number)
+        objects += [
+            opaque(f"s{number}", auth=users),
+            annotated(one, auth_type="basic", auth_secret=f"s{number}"),
+        ]
+    [notice] = make.planned(objects).notices
+    assert "take too long together" in notice.message
+    assert [decision(objects, f"http://h{n}/") for n in (15, 16, 17)] == ["restricted", 503, "restricted"]
 
 
 # -- through HAProxy -----------------------------------------------------------------------------------------
@@ -387,9 +442,10 @@ def test_other_spellings_of_a_restricted_path(served: Served, path: str, regex: 
         "/admin/%0a",
     ]
     refused += ["/" * 20_000 + "admin", "/admin/" + "x" * 40_000]
-    ambiguous = ["/x/../admin", "/./admin", "/x/%2e%2E%2fadmin", "/x/..;/admin", "/%zz", "/admin%00"]
+    refused += ["/x/../admin", "/./admin", "/x/%2e%2E%2fadmin"]
+    ambiguous = ["/../admin", "/x/..;/admin", "/%zz", "/admin%00"]
     expected = dict.fromkeys(refused, 403) | dict.fromkeys(ambiguous, 400)
-    expected |= dict.fromkeys(["/", "/administer", "/x/admin", "/a..b/.c", "/100%25"], 200)
+    expected |= dict.fromkeys(["/", "/administer", "/x/admin", "/a..b/.c", "/100%25", "/wiki/Wait..."], 200)
     got = {}
     for each in expected:
         with contextlib.closing(served.connect("http://x")) as connection:

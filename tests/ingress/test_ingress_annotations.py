@@ -202,7 +202,7 @@ def test_haproxy(served: Served, name: str) -> None:
         ({"backend_protocol": "FCGI"}, "UnsupportedValue"),
         ({"rewrite_target": "/" + "x" * 100_000}, "UnsupportedValue"),
         ({"permanent_redirect": "example.org"}, "UnsupportedValue"),
-        ({"configuration_snippet": "add_header a b;"}, "UnsupportedAnnotation"),
+        ({"configuration_snippet": "add_header a $b;"}, "UnsupportedAnnotation"),
         ({"cors_allow_origin": "*"}, "UnsupportedAnnotation"),
         ({"ssl_passthrough": "true"}, "UnsupportedAnnotation"),
     ],

@@ -26,7 +26,6 @@ def trusting(pem: bytes) -> Object:
 @pytest.mark.parametrize(
     ("changed", "pem", "words"),
     [
-        ({"proxy_ssl_secret": ""}, None, "proxy-ssl-secret is missing"),
         ({"proxy_ssl_secret": "gone"}, None, "Secret default/gone does not exist"),
         ({"proxy_ssl_secret": "other/ca"}, None, "not in the namespace"),
         ({"proxy_ssl_name": "a verify none"}, None, "is not a DNS name"),
@@ -41,6 +40,13 @@ def test_a_pod_that_cannot_be_verified_gets_no_request(
     objects = [web(**VERIFY | changed), trusting(pem or make.pair("pod")[0])]
     [notice] = make.planned(objects).notices
     assert (words in notice.message, predicted(objects, "http://x/")) == (True, 503)
+
+
+def test_without_a_secret_nothing_is_verified_as_in_ingress_nginx() -> None:
+    objects = [web(**VERIFY | {"proxy_ssl_secret": ""})]
+    [notice] = make.planned(objects).notices
+    assert notice.message.endswith("no effect: nginx.ingress.kubernetes.io/proxy-ssl-verify")
+    assert predicted(objects, "http://x/") == "a /"
 
 
 def test_a_canary_is_verified_too() -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from controllers.ingress import config
+from controllers.ingress import config, paths
 from controllers.ingress.loadbalancers import FALLBACK_SECRET
 from controllers.ingress.model import Upstream
 from tests.ingress import make
@@ -96,7 +96,13 @@ def test_haproxy_accepts_what_hostile_objects_compile_to(
     assert done.returncode == 0, done.stderr[-2000:]
     assert "Malformed" not in {each.reason for each in plan.notices}
     assert written.text.count("use_backend") > 1500, "most hostile text is served, not refused"
-    assert not re.search(rf"\s{MARK}|[^\n -~]|[$']", written.text.partition("\n")[2])
+    # Our own expressions have quotes. Those for a rewrite also name its prefix.
+    harmless = make.filter_of("URLRewrite", path={"type": "ReplaceFullPath", "replaceFullPath": "/"})
+    plain = make.planned([gateway(), route("plain", rule("a", filters=[harmless]))])
+    own_lines = config.render(plain.frontends, plain.endpoints, config.Settings(str(folder))).text.split("\n")
+    rest = "\n".join(set(written.text.split("\n")) - set(own_lines))
+    rest = rest.replace(f"'{paths.NORMALIZED},{paths.encoder()}'", "")
+    assert not re.search(rf"\s{MARK}|[^\n -~]|[$']", rest)
 
 
 VALID = {

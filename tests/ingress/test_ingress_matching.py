@@ -64,7 +64,7 @@ INGRESS: dict[str, Table] = {
         paths(
             (EXACT, "/a.b", "a"), (PREFIX, "/café x", "b"), (EXACT, "/$HOME'(1)*", "c"), (EXACT, "/%41", "d")
         ),
-        {"x/a.b": "a", "x/axb": 404, "x/caf%C3%A9%20x/1": "b", "x/$HOME'(1)*": "c", "x/%41": "d", "x/A": 404},
+        {"x/a.b": "a", "x/axb": 404, "x/caf%C3%A9%20x/1": "b", "x/$HOME'(1)*": "c", "x/%41": "d", "x/A": "d"},
     ),
     "a host has no case, port or last dot": (
         hosts(a="shop.example"),

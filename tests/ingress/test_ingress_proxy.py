@@ -33,6 +33,10 @@ ALL_TO_A = ingress("all", ("", "Prefix", "/", "a"))
 def test_pods_learn_the_client_and_not_what_it_claims(served: Served, scheme: str, port: str) -> None:
     served.serve(ALL_TO_A, FALLBACK)
     claims = {"X-Forwarded-For": "10.9.9.9", "X-Forwarded-Proto": "ftp", "Forwarded": "for=10.9.9.9"}
+    others = ("X-Forwarded-Scheme", "X-Scheme", "Proxy", "X_Forwarded_For", "X-Real_IP", "X-Forwarded-Prefix")
+    claims |= dict.fromkeys(
+        (*others, "X-Original-Forwarded-For", "X-Forwarded-Ssl", "Connection"), "x-real-ip"
+    )
     headers = served.request(f"{scheme}://shop.example/", **claims).echoed["headers"]
     assert {name: values for name, values in headers.items() if name != "accept-encoding"} == {
         "host": ["shop.example"],
@@ -41,11 +45,13 @@ def test_pods_learn_the_client_and_not_what_it_claims(served: Served, scheme: st
         "x-forwarded-host": ["shop.example"],
         "x-forwarded-port": [port],
         "x-forwarded-proto": [scheme],
+        "x-forwarded-scheme": [scheme],
+        "x-scheme": [scheme],
     }
 
 
 @pytest.mark.parametrize(
-    ("host", "port"), [("x:8080", "8080"), ("x:y", "80"), ("[::1]", "80"), ("x:70000", "80")]
+    ("host", "port"), [("x:8080", "8080"), ("x:y", "80"), ("x:443", "80"), ("[::1]", "80"), ("x:70000", "80")]
 )
 def test_pods_learn_the_port_that_the_client_used(served: Served, host: str, port: str) -> None:
     served.serve(ALL_TO_A)

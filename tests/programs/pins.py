@@ -94,6 +94,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "go": (GO, "go/bin/go"),
     "etcd>=3.5": (ETCD, "usr/bin/etcd"),
     "buildah": (Distribution("buildah"), "usr/bin/buildah"),
+    "nginx": (Distribution("nginx"), "usr/sbin/nginx"),
     "umoci": (Distribution("umoci"), "usr/bin/umoci"),
     "mmdebstrap": (Distribution("mmdebstrap"), "usr/bin/mmdebstrap"),
 }
