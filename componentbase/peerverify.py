@@ -11,6 +11,10 @@ libssl that the ssl module uses.
 
 It must fail closed. A certificate counts as verified only while its digest is in the list of accepted ones.
 That holds for resumed sessions too. An error inside the callback fails the handshake.
+
+OpenSSL keeps bare pointers to the callbacks, so none may be freed while a context has it. Those that all
+contexts share are made once, at import. A cache would not do: two threads can each fill it, and one result is
+lost.
 """
 
 from __future__ import annotations
@@ -21,7 +25,9 @@ import functools
 import hashlib
 import logging
 import ssl
+import threading
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import Any
 
 log = logging.getLogger(__name__)
@@ -35,6 +41,19 @@ _VERIFY_MODES = {ssl.CERT_OPTIONAL: 1, ssl.CERT_REQUIRED: 3}
 
 _Callback = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
 _ErrorCallback = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)
+
+
+def _failing_closed(callback: Callable[[int, int], int]) -> Callable[[int, int], int]:
+    """After an exception, ctypes would give C an undefined value, which may mean "verified"."""
+
+    def guarded(first: int, second: int) -> int:
+        try:
+            return callback(first, second)
+        except BaseException:
+            log.exception("a certificate could not be verified")
+            return 0
+
+    return guarded
 
 
 class _PySSLContext(ctypes.Structure):
@@ -60,8 +79,9 @@ class PeerVerifier:
         self._library = library
         self._accepted: OrderedDict[bytes, None] = OrderedDict()
         self._reasons: OrderedDict[bytes, str] = OrderedDict()
+        self._lock = threading.Lock()  # handshakes of one context may run in several threads
         # C code keeps a bare pointer to the callback, so it must live as long as the context.
-        self.callback = _Callback(self._verify)
+        self.callback = _Callback(_failing_closed(self._verify))
 
     def reason(self, der: bytes) -> str:
         """The reason why this certificate must not be trusted; "" if it was verified."""
@@ -73,12 +93,13 @@ class PeerVerifier:
     def _verify(self, store_context: int, _: int) -> int:
         accepted = self._library.X509_verify_cert(store_context) == 1
         digest = hashlib.sha256(self._leaf(store_context)).digest()
-        if accepted:
-            _remember(self._accepted, digest, None)
-            return 1
-        self._accepted.pop(digest, None)
         code = self._library.X509_STORE_CTX_get_error(store_context)
-        _remember(self._reasons, digest, self._library.X509_verify_cert_error_string(code).decode())
+        with self._lock:
+            if accepted:
+                _remember(self._accepted, digest, None)
+            else:
+                self._accepted.pop(digest, None)
+                _remember(self._reasons, digest, self._library.X509_verify_cert_error_string(code).decode())
         return 1
 
     def _leaf(self, store_context: int) -> bytes:
@@ -137,11 +158,11 @@ def _address(library: ctypes.CDLL, context: ssl.SSLContext) -> int | None:
     return None
 
 
-@functools.cache  # C code keeps a bare pointer to the callback
-def _usage_callback(library: ctypes.CDLL, usage: int) -> Any:
+def _usage_callback(usage: int) -> Any:
     def decide(passed: int, store_context: int) -> int:
-        if passed:
-            return 1
+        library = _openssl()
+        if passed or library is None:
+            return passed
         error = library.X509_STORE_CTX_get_error(store_context)
         if error != _INVALID_PURPOSE or library.X509_STORE_CTX_get_error_depth(store_context) != 0:
             return 0
@@ -152,7 +173,10 @@ def _usage_callback(library: ctypes.CDLL, usage: int) -> Any:
         library.X509_STORE_CTX_set_error(store_context, 0)
         return 1
 
-    return _ErrorCallback(decide)
+    return _ErrorCallback(_failing_closed(decide))
+
+
+_USAGE_CALLBACKS = {usage: _usage_callback(usage) for usage in (_SERVER_AUTH, _CLIENT_AUTH)}
 
 
 def check_usage_as_go(context: ssl.SSLContext) -> None:
@@ -164,7 +188,7 @@ def check_usage_as_go(context: ssl.SSLContext) -> None:
     if library is not None and (address := _address(library, context)):
         usage = _CLIENT_AUTH if context.protocol == ssl.PROTOCOL_TLS_SERVER else _SERVER_AUTH
         store = library.SSL_CTX_get_cert_store(address)
-        library.X509_STORE_set_verify_cb(store, _usage_callback(library, usage))
+        library.X509_STORE_set_verify_cb(store, _USAGE_CALLBACKS[usage])
 
 
 def lenient(context: LenientContext) -> bool:
@@ -178,6 +202,6 @@ def lenient(context: LenientContext) -> bool:
         return False
     context.num_tickets = 0
     context.options |= ssl.OP_NO_TICKET
-    context.verifier = PeerVerifier(library)
+    context.verifier = context.verifier or PeerVerifier(library)
     library.SSL_CTX_set_cert_verify_callback(address, context.verifier.callback, None)
     return True

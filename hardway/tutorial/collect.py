@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -28,8 +29,16 @@ def _probe(state: State, host: topology.Host) -> Host:
     except subprocess.TimeoutExpired:
         raise OSError(f"{host.name} has not responded within {TIMEOUT} s") from None
     if done.returncode:
-        raise OSError(f"cannot look at {host.name}: {''.join(done.stderr.splitlines()[-1:])}")
+        raise OSError(f"cannot look at {host.name}: {_cause(done.returncode, done.stderr)}")
     return Host(**json.loads(done.stdout))
+
+
+def _cause(code: int, stderr: str) -> str:
+    """A program in between reports a signal as 128 plus its number."""
+    for number in signal.Signals:
+        if code in (-number, 128 + number):
+            return f"the probe was killed by {number.name}"
+    return "".join(stderr.splitlines()[-1:]) or f"the probe exited with code {code}"
 
 
 def collect(state: State) -> Facts:

@@ -6,11 +6,14 @@ import contextlib
 import logging
 import ssl
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from componentbase import log, tlserrors, tlsutil
+from componentbase import log, peerverify, tlserrors, tlsutil
 
 NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
 # Name -> extensions, good for a server, good for a client.
@@ -128,3 +131,24 @@ def test_a_refused_client_is_logged_at_a_limited_rate(
     for number in range(100):
         tlserrors.log_unverified(str(number))
     assert len(caplog.records) == 1 + log.Limited.TEXTS
+
+
+def test_threads_give_openssl_the_same_callback(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A second one would be freed while OpenSSL has it. If threads make any, both do."""
+    library, together = Mock(), threading.Barrier(2, timeout=30)
+    install = library.X509_STORE_set_verify_cb
+    monkeypatch.setattr(peerverify, "_openssl", lambda: library)
+    monkeypatch.setattr(peerverify, "_address", lambda *_: 1)
+    monkeypatch.setattr(peerverify, "_ErrorCallback", lambda _: together.wait())
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(peerverify.check_usage_as_go, [ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)] * 2))
+    first, second = (call.args[1] for call in install.call_args_list)
+    assert first is second
+
+
+def test_an_error_in_a_callback_refuses_the_certificate(monkeypatch: pytest.MonkeyPatch) -> None:
+    library = Mock()
+    library.X509_verify_cert.side_effect = library.X509_STORE_CTX_get_error.side_effect = MemoryError
+    monkeypatch.setattr(peerverify, "_openssl", lambda: library)
+    callbacks = [peerverify.PeerVerifier(library).callback, *peerverify._USAGE_CALLBACKS.values()]
+    assert [callback(0, 0) for callback in callbacks] == [0, 0, 0]
