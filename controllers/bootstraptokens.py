@@ -28,7 +28,7 @@ PREFIX = "bootstrap-token-"
 SIGNATURE = "jws-kubeconfig-"
 TOKENS_NAMESPACE = "kube-system"
 CLUSTER_INFO = "kube-public/cluster-info"
-_ID, _SECRET = re.compile(r"[a-z0-9]{6}"), re.compile(r"[a-z0-9]{16}")
+_ID = re.compile(r"[a-z0-9]{6}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,12 +45,15 @@ class Token:
 
 
 def parse(secret: Object) -> Token | None:
-    """The token in a Secret; None when it holds no usable one."""
+    """The token in a Secret; None when it holds no usable one.
+
+    Any secret can sign. Only the API server asks for 16 letters and digits.
+    """
     if secret.get("type") != TYPE:
         return None
     data = {name: _decoded(text) for name, text in (secret.get("data") or {}).items()}
     name, value = data.get("token-id", ""), data.get("token-secret", "")
-    if not _ID.fullmatch(name) or not _SECRET.fullmatch(value) or o.name(secret) != PREFIX + name:
+    if not _ID.fullmatch(name) or not value or o.name(secret) != PREFIX + name:
         return None
     expires = _expiration(data["expiration"]) if data.get("expiration") else None
     return Token(name, value, expires, data.get("usage-bootstrap-signing") == "true")
@@ -69,7 +72,7 @@ def sign(content: str, token: Token) -> str:
     """The compact JWS of `content` without its payload."""
     header = _base64url(orjson.dumps({"alg": "HS256", "kid": token.id}))
     signed = f"{header}.{_base64url(content.encode())}".encode()
-    signature = hmac.new(token.secret.encode(), signed, hashlib.sha256).digest()
+    signature = hmac.new(token.secret.encode(errors="surrogateescape"), signed, hashlib.sha256).digest()
     return f"{header}..{_base64url(signature)}"
 
 
@@ -91,7 +94,7 @@ def _base64url(content: bytes) -> str:
 
 
 def _decoded(text: str) -> str:
-    return base64.b64decode(text).decode(errors="replace")
+    return base64.b64decode(text).decode(errors="surrogateescape")
 
 
 class BootstrapSigner(Controller):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hmac
 from typing import Any
 
 import jwt
@@ -47,7 +48,7 @@ def test_the_signature_is_a_detached_jws_over_the_content() -> None:
     "bad",
     [
         {"token_id": "other1"},  # not the name of the Secret
-        {"token_secret": "SHORT"},
+        {"token_secret": ""},
         {"token_id": ""},
     ],
 )
@@ -105,3 +106,14 @@ def test_signatures_follow_the_tokens_until_they_expire() -> None:
             await world.until(lambda: signers() == set())
 
     run(scenario())
+
+
+@pytest.mark.parametrize("secret", [b"ShortOne", b"\xff not text \n"])
+def test_any_secret_signs(secret: bytes) -> None:
+    stored = token()
+    stored["data"]["token-secret"] = base64.b64encode(secret).decode()
+    _, signed = bt.compute_signatures({"kubeconfig": "abc"}, [stored], 0).values()
+    header, _, signature = signed.split(".")
+    assert base64.urlsafe_b64decode(f"{signature}=") == hmac.digest(
+        secret, f"{header}.YWJj".encode(), "sha256"
+    )
