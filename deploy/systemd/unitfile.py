@@ -7,6 +7,7 @@ setting is refused by name.
 
 from __future__ import annotations
 
+import math
 import re
 import shlex
 from collections import defaultdict
@@ -17,8 +18,42 @@ from deploy.plan.units import Rules, Unit
 
 ENV = "/usr/bin/env"
 PYTHON = (ENV, "python", "-m")
-VARIABLE = re.compile(r"\$\{(\w+)\}|\$\$|%%")
-SECONDS = {"ms": 0.001, "": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600}
+VARIABLE = re.compile(r"\$\{(\w+)\}|\$\$")
+SPECIFIER = re.compile(r"%([%A-Za-z0-9])")
+# The specifiers of systemd.unit(5), for a system service that is no template.
+FIXED_SPECIFIERS = {
+    "%": "%",
+    "i": "",
+    "I": "",
+    "u": "root",
+    "U": "0",
+    "g": "root",
+    "G": "0",
+    "h": "/root",
+    "s": "/bin/sh",
+    "t": "/run",
+    "S": "/var/lib",
+    "C": "/var/cache",
+    "L": "/var/log",
+    "E": "/etc",
+    "T": "/tmp",
+    "V": "/var/tmp",
+}
+SPECIFIER_FILES = {
+    **dict.fromkeys("Hlq", "/proc/sys/kernel/hostname"),
+    "v": "/proc/sys/kernel/osrelease",
+    "b": "/proc/sys/kernel/random/boot_id",
+    "m": "/etc/machine-id",
+}
+WITH_SPECIFIERS = ("ExecStartPre", "ExecStart", "Environment", "EnvironmentFile", "Requires")
+SECONDS: dict[str, float] = {
+    **dict.fromkeys(("us", "usec"), 1e-6),
+    **dict.fromkeys(("ms", "msec"), 0.001),
+    **dict.fromkeys(("", "s", "sec", "second", "seconds"), 1),
+    **dict.fromkeys(("m", "min", "minute", "minutes"), 60),
+    **dict.fromkeys(("h", "hr", "hour", "hours"), 3600),
+    **dict.fromkeys(("d", "day", "days"), 86_400),
+}
 DURATION = re.compile(r"(\d{1,9}(?:\.\d+)?) *([a-z]*) *")
 TYPES = ("simple", "exec", "idle", "notify", "oneshot")
 # These have no effect on a simulated host: documentation, boot order, and accounting and limits that its
@@ -106,6 +141,33 @@ def expand(name: str, word: str, environment: Mapping[str, str]) -> str:
     return VARIABLE.sub(value, word)
 
 
+def _specifier(name: str, letter: str, read: Read) -> str:
+    """The value of a specifier, such as the host's name for `%H`. Raises UnitFileError."""
+    known = {**FIXED_SPECIFIERS, "n": f"{name}.service", "N": name, "p": name, "j": name.rpartition("-")[2]}
+    if letter in known:
+        return known[letter]
+    if letter not in SPECIFIER_FILES:
+        raise UnitFileError(
+            f"{name}.service: the specifier %{letter} is not supported; write %% for a percent sign"
+        )
+    try:
+        value = read(SPECIFIER_FILES[letter]).strip()
+    except FileNotFoundError:
+        raise UnitFileError(f"{name}.service: %{letter}: {SPECIFIER_FILES[letter]} is absent") from None
+    if letter in "lq":
+        return value.partition(".")[0]
+    return value.replace("-", "") if letter == "b" else value
+
+
+def _stop_timeout(name: str, values: Sequence[str]) -> float:
+    """To systemd, both `infinity` and 0 mean that it never kills."""
+    if not values:
+        return Unit.grace
+    if values[-1] == "infinity":
+        return math.inf
+    return _seconds(name, "TimeoutStopSec", values) or math.inf
+
+
 def _seconds(name: str, key: str, values: Sequence[str]) -> float | None:
     """The last value of a setting that is a time span, such as `1min 30s`."""
     if not values:
@@ -156,7 +218,7 @@ def _program(name: str, command: str, environment: Mapping[str, str]) -> tuple[s
     return words[0], tuple(words[1:])
 
 
-def gather(name: str, texts: Sequence[str]) -> Mapping[str, list[str]]:
+def gather(name: str, texts: Sequence[str]) -> dict[str, list[str]]:
     """The values of each setting, from a file and its drop-ins. Raises UnitFileError."""
     lists: dict[str, list[str]] = defaultdict(list)
     for each in texts:
@@ -175,7 +237,10 @@ def parse(name: str, text: str | Sequence[str], read: Read, inherited: Mapping[s
     UnitFileError.
     """
     lists = gather(name, [text] if isinstance(text, str) else text)
-    grace = _seconds(name, "TimeoutStopSec", lists["TimeoutStopSec"])
+    for key in WITH_SPECIFIERS:
+        lists[key] = [
+            SPECIFIER.sub(lambda match: _specifier(name, match[1], read), value) for value in lists[key]
+        ]
     commands, words = (
         lists["ExecStart"],
         _words(f"{name}.service: Environment", " ".join(lists["Environment"])),
@@ -192,7 +257,7 @@ def parse(name: str, text: str | Sequence[str], read: Read, inherited: Mapping[s
         program=program,
         arguments=arguments,
         environment=environment,
-        grace=Unit.grace if grace is None else grace,
+        grace=_stop_timeout(name, lists["TimeoutStopSec"]),
         rules=_rules(name, lists, {**inherited, **environment}),
     )
 

@@ -130,3 +130,20 @@ def test_what_a_host_cannot_do_is_refused_by_name(content: str, why: str) -> Non
 
 def test_an_optional_environment_file_may_be_absent() -> None:
     parse("[Service]\nEnvironmentFile=-/e\nExecStart=/bin/x\n")
+
+
+def test_specifiers_are_expanded_once_and_not_in_environment_files() -> None:
+    files = {"/proc/sys/kernel/hostname": "node-0.lab\n", "/etc/default/my-app": "B=%H"}
+    content = "[Service]\nEnvironment=A=%l\nEnvironmentFile=%E/default/%N\nExecStart=/x %H %%H %n ${A} $B 5%"
+    unit = unitfile.parse("my-app", content, files.__getitem__, {})
+    assert unit.arguments == ("node-0.lab", "%H", "my-app.service", "node-0", "%H", "5%")
+    with pytest.raises(UnitFileError, match="%F is not supported; write %%"):
+        unitfile.parse("my-app", "[Service]\nExecStart=/bin/date +%F", files.__getitem__, {})
+
+
+@pytest.mark.parametrize(
+    ("value", "seconds"), [("0", "inf"), ("0s", "inf"), ("infinity", "inf"), ("2 minutes", "120")]
+)
+def test_the_time_to_stop(value: str, seconds: str) -> None:
+    unit = unitfile.parse("a", f"[Service]\nExecStart=/x\nTimeoutStopSec={value}", str, {})
+    assert unit.grace == float(seconds)
