@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from componentbase import wellknown
 from hardway.chaos import certificates, daemons, disks, hosts, links, machine
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import Fault
@@ -178,6 +179,22 @@ ENTRIES = (
         HOST,
         links.throttled,
         (_number("kbit", 1000, "kilobits per second", 8, 10_000_000),),
+    ),
+    Entry(
+        "stall",
+        "one connection stays open and brings no more data; new ones work",
+        UNIT,
+        links.stalled,
+        (
+            _choice(
+                "connection",
+                "watches",
+                "that of its `watches`, of its `requests`, or `all`",
+                "requests",
+                "all",
+            ),
+            _number("port", wellknown.API_PORT, "the server's port", 1, 65535),
+        ),
     ),
     Entry(
         "small-disk",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from itertools import dropwhile
 
 from hardway.chaos.checker.checks import check_history
 from hardway.chaos.checker.violation import Violation
@@ -203,6 +204,15 @@ def _pods_stay(run: Run, wrong: list[Violation]) -> list[str]:
     return [f"pod {uid} was replaced" for uid in gone]
 
 
+def _pods_ready(run: Run, wrong: list[Violation]) -> list[str]:
+    looks = [look for look in run.service.looks if look.nodes is not None]
+    since_whole = list(dropwhile(lambda look: not run.is_whole(look), looks))
+    if not since_whole:
+        return ["the Deployment was never whole"]
+    fewest = min(len(look.nodes or ()) for look in since_whole)
+    return [] if all(map(run.is_whole, since_whole)) else [f"at times only {fewest} pods were Ready"]
+
+
 def _backups_complete(run: Run, wrong: list[Violation]) -> list[str]:
     """Without a quorum, a backup may fail. It may never lack a write."""
     found = [] if run.backups else ["no fault lasted, so no backup was made"]
@@ -230,6 +240,7 @@ CHECKS: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
     "service-continues": _service_continues,
     "pods-moved": _pods_moved,
     "pods-stay": _pods_stay,
+    "pods-ready": _pods_ready,
     "no-restart": _no_restart,
     "rolls-out": _rolls_out,
     "backups-complete": _backups_complete,

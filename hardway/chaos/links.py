@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal, cast
@@ -10,7 +11,7 @@ from componentbase import wellknown
 from deploy.access.control import HostDown
 from deploy.plan import configs
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults import network
+from hardway.chaos.faults import network, stall
 from hardway.chaos.faults.delay import delayed as delayed_link
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
@@ -121,3 +122,33 @@ def throttled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str
     """Limit the bandwidth of packets that the host sends."""
     kilobits = int(float(str(values["kbit"])))
     return _on_host(cluster, targets[0], lambda where: network.throttled(where, kilobits))
+
+
+def stalled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Let a connection of the unit fall silent."""
+    target = targets[0]
+    port = int(float(str(values["port"])))
+    where = namespace(cluster, target.host)
+
+    def find() -> Sequence[stall.Connection]:
+        own = _open_files(cluster, target)
+        candidates = [
+            one
+            for one in stall.connections(where)
+            if one.peer_port == port and f"socket:[{one.inode}]" in own
+        ]
+        if not candidates:
+            raise FaultError(f"stall: {target} has no connection to a port {port}")
+        return stall.choose(candidates, str(values["connection"]))
+
+    return stall.stalled(where, find, f"chaos_{key}")
+
+
+def _open_files(cluster: Cluster, target: Target) -> set[str]:
+    """The names that /proc has for the open files of a unit's process. Raises HostDown."""
+    pid = cluster.control(target.host).call("status")["units"][target.unit]["pid"]
+    names = set()
+    for link in (cluster.root(target.host) / f"proc/{pid}/fd").glob("*"):
+        with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
+            names.add(str(link.readlink()))
+    return names

@@ -49,6 +49,7 @@ ASKED: Mapping[str, str] = {
     "service-continues": "the Service responded on every worker that was up while each fault was in force",
     "pods-moved": "the Deployment became whole on other nodes while the fault was in force",
     "pods-stay": "no pod of the Deployment was evicted",
+    "pods-ready": "every pod of the Deployment stayed Ready, so no node was taken for lost",
     "no-restart": "no container of the Deployment was restarted, though each has a liveness probe",
     "rolls-out": "after the faults: every node reported and was Ready, and a new Deployment rolled out",
     "backups-complete": "a backup during each fault restores, with all writes acknowledged before it began",

@@ -4,6 +4,7 @@ Every fault is a `Fault`: a context manager that also has `apply` and `undo`.
 
     process.py   kill, paused                                   by pid
     network.py   partitioned, lossy, throttled                  by the path of a network namespace
+    stall.py     stalled                                        by the path of a network namespace
     delay.py     delayed                                        by the path of a network namespace
     disk.py      full, small_disk, flip_byte                    by directory or file
     fsync.py     slow and failing fsync of a program started under it

@@ -161,8 +161,9 @@ def _filtered(name: str, namespace: str | Path, rules: dict[str, list[str]], tab
     def apply() -> None:
         run_inside(namespace, "nft", "-f", "-", feed=ruleset(table, rules))
 
-    def undo() -> None:
-        if Path(namespace).exists() and table in run_inside(namespace, "nft", "list", "tables"):
-            run_inside(namespace, "nft", "delete", "table", "inet", table)
+    return Fault(name, apply, lambda: delete_table(namespace, table))
 
-    return Fault(name, apply, undo)
+
+def delete_table(namespace: str | Path, table: str) -> None:
+    if Path(namespace).exists() and table in run_inside(namespace, "nft", "list", "tables").split():
+        run_inside(namespace, "nft", "delete", "table", "inet", table)

@@ -3,8 +3,8 @@ title: The machine sleeps
 why: |
   Every process is frozen while the clocks run on, for longer than any lease and than the grace period of nodes.
   Afterwards all deadlines are over at once. But nothing has failed, so no pod may be evicted or restarted.
-length: 56s
+length: 66s
 workload: {storeClients: 2, apiWriters: 1, pause: 250ms}
 faults:
-  - {at: 1s, fault: sleep, target: all, for: 55s}
+  - {at: 1s, fault: sleep, target: all, for: 65s}
 expect: [rolls-out, pods-stay, no-restart]

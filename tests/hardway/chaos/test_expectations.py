@@ -115,6 +115,10 @@ def was_evicted(run: Run) -> None:
     run.service.looks.append(Look(29.0, 3, {"p0": "w0", "p1": "w1", "p9": "w0"}))
 
 
+def was_not_ready(run: Run) -> None:
+    run.service.looks.insert(3, Look(2.5, 2, {"p0": "w0", "p1": "w1"}))
+
+
 def backup_is_old(run: Run) -> None:
     run.backups = [Backup("partition c0", 7.5, {"w0-k0": 6})]
 
@@ -142,6 +146,7 @@ def backup_fails(run: Run) -> None:
         (service_stands_still, "service-continues", "no response from the Service on w0"),
         (did_not_move, "pods-moved", "did not become whole elsewhere in 5 s"),
         (was_evicted, "pods-stay", "pod p2 was replaced"),
+        (was_not_ready, "pods-ready", "only 2 pods were Ready"),
         (backup_is_old, "backups-complete", "w0-k0 had 7, the backup has 6"),
         (backup_fails, "backups-complete", "partition c0: no member"),
     ],
