@@ -41,7 +41,7 @@ class Options:
     horizontal_pod_autoscaler_initial_readiness_delay: float = 30.0
 
     node_monitor_period: float = 5.0
-    node_monitor_grace_period: float = 40.0
+    node_monitor_grace_period: float = 50.0
     node_startup_grace_period: float = 60.0
     node_eviction_rate: float = 0.1
     secondary_node_eviction_rate: float = 0.01

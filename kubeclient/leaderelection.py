@@ -17,6 +17,7 @@ import logging
 import random
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Self
 
 from apimachinery import objects as o
@@ -211,8 +212,12 @@ class LeaderElector:
 
     async def _renew_once(self) -> None:
         """All leaders of a machine renew at the same moment, so etcd can commit their writes together."""
+        tried_at = self._clock.monotonic()
         while not self._taken_by_other():
-            await self._stalls.sleep(until_beat(self._clock.monotonic(), self._retry_period))
+            now = self._clock.monotonic()
+            if now - tried_at < self._retry_period:  # else the last try has taken the time of the pause
+                await self._stalls.sleep(until_beat(now, self._retry_period))
+            tried_at = self._clock.monotonic()
             if await self._try_acquire_or_renew():
                 return
         self.is_leader = False
@@ -269,9 +274,9 @@ class LeaderElector:
         if self._lease:
             wall = o.format_micro_time(self._clock.now())
             spec = self._observed.claim(self._identity, int(self._duration), wall)
-            self._see(await self._client.update(LEASES, {**self._lease, "spec": spec}))
+            self._see(await self._in_time(self._client.update(LEASES, {**self._lease, "spec": spec})))
         else:
-            self._see(await self._client.create(LEASES, self._new_lease()))
+            self._see(await self._in_time(self._client.create(LEASES, self._new_lease())))
         self.fence.renewed(now)
         return True
 
@@ -283,11 +288,33 @@ class LeaderElector:
         store. Older versions are ignored.
         """
         if not self._lease:
-            self._see(await self._client.get(LEASES, self._name, self._namespace))
+            self._see(await self._in_time(self._client.get(LEASES, self._name, self._namespace)))
             return
-        found = await self._client.get(LEASES, self._name, self._namespace, params={"resourceVersion": "0"})
+        found = await self._in_time(
+            self._client.get(LEASES, self._name, self._namespace, params={"resourceVersion": "0"})
+        )
         if _revision(found) >= _revision(self._lease):
             self._see(found)
+
+    async def _in_time(self, request: Awaitable[dict[str, Any]]) -> dict[str, Any]:
+        """Give a request half of the renew deadline, so a second try fits in. Raises ConnectionFailed."""
+        seconds = max(1.0, self._renew_deadline / 2)
+
+        def expire(stalled_before: float) -> None:
+            nonlocal timer
+            if self._stood_still(stalled_before):  # a new connection would only add to the machine's work
+                timer = self._clock.call_later(seconds, partial(expire, self._stalls.seconds))
+            else:
+                deadline.reschedule(0)
+
+        timer = self._clock.call_later(seconds, partial(expire, self._stalls.seconds))
+        try:
+            async with asyncio.timeout(None) as deadline:
+                return await request
+        except TimeoutError:
+            raise ConnectionFailed(f"no response within {seconds:g}s") from None
+        finally:
+            timer.cancel()
 
     def _new_lease(self) -> dict[str, Any]:
         wall = o.format_micro_time(self._clock.now())

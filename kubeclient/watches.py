@@ -2,15 +2,22 @@
 
 With HTTP/1.1 each costs a TLS handshake, and a controller-manager has over fifty. All other requests go to
 the pool. So do watches, if the server has no HTTP/2 or allows no more streams.
+
+A quiet watch looks the same as one whose server is frozen, and a balancer in between keeps TCP alive. So a
+silent connection gets a PING, and all its watches fail if that is not acknowledged.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import socket
 import ssl
 from collections.abc import AsyncIterator, Callable
 from typing import cast
 
+from componentbase.grpcwire.keepalive import Keepalive, Watchdog
+from componentbase.http2 import frames
 from componentbase.http2.client import ClientEndpoint
 from componentbase.http2.connection import Limits, Stream
 from componentbase.http2.frames import ErrorCode
@@ -21,6 +28,10 @@ from kubeclient.http1.pool import Pool
 
 LIMITS = Limits(stream_window=HIGH_WATER)
 FIRST_STREAMS = 100  # until the server has named its limit (RFC 9113, 6.5.2)
+# A node's last heartbeat may be 10 s old when the silence begins, and it counts as lost after 50 s. So these
+# must add up to less than 40 s. client-go has 30 and 15.
+PINGS = Keepalive(interval=20.0, timeout=15.0)
+STOOD_STILL = 1.0  # seconds; a timer that is so late shows that this process did not run
 
 
 class SharedWatches:
@@ -57,11 +68,15 @@ class SharedWatches:
 
     async def _dial(self) -> _Connection | None:
         self._context = self._context or self._make_context()
-        connection = await self._pool.dial(lambda: _Connection(self._open), self._context)
+        connection = await self._pool.dial(
+            lambda: _Connection(self._open, self._pool.close_idle), self._context
+        )
         self._shares &= connection.is_http2
         if not self._shares:
             connection.abort()
-        return connection if self._shares else None
+            return None
+        connection.start_pings()
+        return connection
 
     async def aclose(self) -> None:
         self._shares = False
@@ -73,11 +88,15 @@ class SharedWatches:
 class _Connection(asyncio.Protocol):
     """It is in `others` while it is open. A `retired` one takes no new watches, and closes after its last."""
 
-    def __init__(self, others: set[_Connection]) -> None:
-        self.core: ClientEndpoint[_Watch] = ClientEndpoint(LIMITS, asyncio.get_running_loop().time)
+    def __init__(self, others: set[_Connection], on_silence: Callable[[], None]) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.core: ClientEndpoint[_Watch] = ClientEndpoint(LIMITS, self._loop.time)
         self.is_http2 = self.retired = False
         self._others = others
         self._transport: asyncio.Transport | None = None
+        self._on_silence = on_silence
+        self._watchdog = Watchdog(PINGS, self._loop.time())
+        self._timer: asyncio.TimerHandle | None = None
 
     @property
     def usable(self) -> bool:
@@ -93,7 +112,31 @@ class _Connection(asyncio.Protocol):
         if self.is_http2:
             self._others.add(self)
 
+    def start_pings(self) -> None:
+        """They replace the keepalive of TCP. `hardway chaos stall` knows this connection by that."""
+        if self._transport is not None:
+            with contextlib.suppress(OSError):  # the connection may be closed already
+                self._transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 0)
+            self._check_silence(self._loop.time())
+
+    def _check_silence(self, due: float) -> None:
+        now = self._loop.time()
+        # After a pause of this process, the acknowledgement may be waiting in the socket.
+        if now - due > STOOD_STILL or not self.core.streams:
+            self._watchdog.received(now)
+        try:
+            if self._watchdog.check(now):
+                self.core.out.append(frames.ping(bytes(8)))
+        except TimeoutError:
+            self.abort(f"http2: client connection lost: no response to a PING within {PINGS.timeout:g}s")
+            self._on_silence()
+            return
+        delay = self._watchdog.next_check(now)
+        self._timer = self._loop.call_later(delay, self._check_silence, now + delay)
+        self.flush()
+
     def data_received(self, data: bytes) -> None:
+        self._watchdog.received(self._loop.time())
         self.core.receive(data)
         self.flush()
 
@@ -112,6 +155,8 @@ class _Connection(asyncio.Protocol):
     def abort(self, reason: str = "the connection was closed") -> None:
         transport, self._transport = self._transport, None
         self._others.discard(self)
+        if self._timer is not None:
+            self._timer.cancel()
         self.core.reset_all(reason)
         if transport is not None:
             transport.abort()

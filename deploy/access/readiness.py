@@ -31,7 +31,7 @@ def lacks_only_network(ready: Object) -> bool:
 def node_lacking(api: Api, name: str, since: str, *, network: bool = True) -> str | None:
     """The reason why the node is not Ready, or None. Without `network`, it may lack the network of pods.
 
-    After a crash, the old Ready condition stays true for 40 s. So the kubelet must also have renewed its
+    After a crash, the old Ready condition stays true for 50 s. So the kubelet must also have renewed its
     lease at or after `since` (RFC 3339, Z).
     """
     try:

@@ -12,6 +12,7 @@ import contextlib
 import os
 import socket
 import ssl
+import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable
 from typing import TypeVar
@@ -19,7 +20,7 @@ from urllib.parse import urlsplit
 
 from componentbase import tlsutil
 from kubeclient.http1.connection import Broken, Connection
-from kubeclient.http1.message import IDEMPOTENT, NotSent, Request, Response, Stream
+from kubeclient.http1.message import IDEMPOTENT, ConnectionFailed, NotSent, Request, Response, Stream
 from kubeclient.http1.proxy import Proxy
 
 P = TypeVar("P", bound=asyncio.Protocol)
@@ -43,6 +44,8 @@ would miss its health checks and its clients' leases.
 LONGEST_DIAL_QUEUE = 64
 """With so many waiting, a request dials at once. Thousands of simulated nodes would take too long."""
 _FRESH = 1.0
+_UNANSWERED = 0.9  # seconds; a request that is given up sooner says nothing about the server
+_CLOCK_RESOLUTION = 0.01
 _CLOSE_TIMEOUT = 5.0
 
 # With these options a lost server is detected within half a minute, even by a watch that only reads.
@@ -152,10 +155,14 @@ class Pool:
         if connection is None:
             connection, kept = await self._wait_or_dial(request.timeout)
         while True:
+            sent_at = time.monotonic()
             try:
                 return connection, await connection.exchange(request, data)
-            except Broken as error:
-                if not (kept and error.silent and (request.repeatable or request.method in IDEMPOTENT)):
+            except (ConnectionFailed, asyncio.CancelledError) as error:
+                if (waited := time.monotonic() - sent_at) >= _UNANSWERED:
+                    self.close_idle(waited)
+                was_closed = kept and isinstance(error, Broken) and error.silent
+                if not (was_closed and (request.repeatable or request.method in IDEMPOTENT)):
                     raise
             finally:
                 if not request.stream:
@@ -196,6 +203,14 @@ class Pool:
                 continue
             return connection
         return None
+
+    def close_idle(self, seconds: float = 0.0) -> None:
+        """Close the connections that have been idle for so long, because another one has fallen silent.
+
+        They may lead to the same frozen server. A retry would try them all before it opens a new one.
+        """
+        while self._idle and self._idle[0].idle_seconds + _CLOCK_RESOLUTION >= seconds:
+            self._idle.popleft().abort()
 
     def give_back(self, connection: Connection) -> None:
         """Return a connection to the pool after its exchange."""

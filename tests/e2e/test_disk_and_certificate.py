@@ -1,6 +1,6 @@
 """A node with a full disk and a node with an expired certificate: status, evictions and recovery.
 
-A node is Unknown after 40 s without a heartbeat. The disk tests run during this time.
+A node is Unknown after 50 s without a heartbeat. The disk tests run during this time.
 """
 
 from __future__ import annotations

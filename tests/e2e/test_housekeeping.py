@@ -234,7 +234,7 @@ def test_draining_waits_for_the_budget(here: Space) -> None:
 
 
 def test_pods_leave_a_node_that_falls_silent(here: Space) -> None:
-    """A node is Unknown after 40 s without a heartbeat, as with the real manager's defaults."""
+    """A node is Unknown after 50 s without a heartbeat, as with the real manager's defaults."""
     unreachable = {
         "key": "node.kubernetes.io/unreachable",
         "operator": "Exists",

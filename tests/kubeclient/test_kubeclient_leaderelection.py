@@ -389,3 +389,32 @@ def test_the_fence_counts_from_when_a_renewal_was_sent_and_stops_the_work_meanwh
             leader.cancel()
 
     on_loop(test)
+
+
+@pytest.mark.parametrize("was_written", [False, True])
+def test_a_renewal_without_a_response_is_tried_again_in_time(was_written: bool) -> None:
+    class Hanging(LeaseStore):
+        hangs = True
+
+        async def update(self, gvr: GVR, obj: dict[str, Any]) -> dict[str, Any]:
+            if self.hangs:
+                self.hangs = False
+                if was_written:
+                    await super().update(gvr, obj)
+                await asyncio.Event().wait()
+            return await super().update(gvr, obj)
+
+    async def test() -> None:
+        world, store = Candidates(FakeClock()), Hanging()
+        async with asyncio.TaskGroup() as group:
+            leader = group.create_task(world.elector("a", store).run(world.work("a")))
+            writes = []
+            for _ in range(80):
+                await world.clock.settle()
+                writes.append(store.writes - was_written)
+                world.clock.advance(0.25)
+            assert writes.index(2) * 0.25 == 2 + 5
+            assert world.leading == {"a"}
+            leader.cancel()
+
+    on_loop(test)

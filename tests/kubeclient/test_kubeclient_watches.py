@@ -12,6 +12,10 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from componentbase import tlsutil
+from componentbase.grpcwire.keepalive import Keepalive
+from controllers.options import Options
+from kubeclient import watches
+from kubeclient.http1 import pool
 from kubeclient.http1.message import ConnectionFailed, NotSent, Request, Response, Transport
 from kubeclient.transport import Target, open_transport
 from kubeclient.watches import SharedWatches
@@ -113,3 +117,52 @@ def test_watches_share_a_failed_attempt() -> None:
             assert {type(error) for error in errors} == {NotSent} and pool.dial.call_count == attempts
 
     on_loop(test)
+
+
+def test_a_quiet_connection_stays_and_a_silent_one_fails(
+    certificates: Certificates, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watches, "PINGS", Keepalive(interval=0.01, timeout=1.0))
+
+    async def test(transport: Any) -> None:
+        before = await watch(transport, "/200/1/stays")
+        [connection] = transport._open
+        acknowledged: asyncio.Queue[bytes] = asyncio.Queue()
+        connection.core.on_pong = acknowledged.put_nowait
+        for _ in range(3):
+            await acknowledged.get()
+        connection._transport.pause_reading()
+        with pytest.raises(ConnectionFailed, match="client connection lost"):
+            await before.read()
+        after = await watch(transport, "/200/1/stays")
+        assert before.headers["port"] != after.headers["port"]
+
+    run(certificates, test)
+
+
+def test_silence_is_noticed_before_a_healthy_node_counts_as_lost() -> None:
+    between_heartbeats = 10
+    assert (
+        between_heartbeats + watches.PINGS.interval + watches.PINGS.timeout
+        < Options().node_monitor_grace_period
+    )
+
+
+@pytest.mark.parametrize("cancelled", [False, True])
+def test_a_request_without_a_response_leads_to_a_new_connection(
+    certificates: Certificates, monkeypatch: pytest.MonkeyPatch, cancelled: bool
+) -> None:
+    monkeypatch.setattr(pool, "_UNANSWERED", 0)
+
+    async def test(transport: Transport) -> None:
+        async def port_of(path: bytes, timeout: float = 60) -> str:
+            headers = [(b"Host", b"localhost"), (b"Authorization", b"Bearer a")]
+            return (await transport.send(Request("GET", path, headers, timeout=timeout))).headers["port"]
+
+        kept = set(await asyncio.gather(port_of(b"/200/1/ends"), port_of(b"/200/1/ends")))
+        with pytest.raises(TimeoutError if cancelled else ConnectionFailed):
+            async with asyncio.timeout(0.02 if cancelled else 60):
+                await port_of(b"/200/1/stays", 60 if cancelled else 0.02)
+        assert len(kept | {await port_of(b"/200/1/ends")}) == 3
+
+    run(certificates, test)
