@@ -35,7 +35,7 @@ from kubelet.cri.interface import Runtime
 from kubelet.embedded.endpoint import NAME as EMBEDDED
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
-from kubelet.node import preflight, watchdog
+from kubelet.node import firewall, preflight, watchdog
 from kubelet.node.address import choose_node_ips
 from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
@@ -152,6 +152,8 @@ async def serve_watched(settings: Settings, credentials: Credentials) -> None:
     """Run the kubelet, and notify systemd's watchdog if its unit has one."""
     async with Background("watchdog") as tasks:
         tasks.spawn("watchdog", watchdog.run(os.environ, RealClock()))
+        if settings.config.closes_loopback:
+            tasks.spawn("firewall", firewall.keep_loopback_closed(RealClock()))
         await serve_for_ever(settings, credentials)
 
 

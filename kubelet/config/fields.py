@@ -144,6 +144,7 @@ USED: Mapping[str, Field] = {
     "podsPerCore": Field("pods_per_core", number(0)),
     "enableControllerAttachDetach": Field("controller_attaches", flag, True),
     "protectKernelDefaults": Field("protect_kernel_defaults", flag),
+    "makeIPTablesUtilChains": Field("closes_loopback", flag, True),
     "failSwapOn": Field("fail_swap_on", flag, True),
     "containerLogMaxSize": Field("log_max_size", text),
     "containerLogMaxFiles": Field("log_max_files", number(2), True),
@@ -196,7 +197,6 @@ FIXED: Mapping[str, Only] = {
     "evictionSoftGracePeriod": EMPTY,
     "evictionMaxPodGracePeriod": Only((0,)),
     "evictionMinimumReclaim": EMPTY,
-    "makeIPTablesUtilChains": Only((False,)),
     "reservedSystemCPUs": NONE,
     "showHiddenMetricsForVersion": NONE,
     "systemReservedCgroup": NONE,
@@ -213,7 +213,6 @@ MOOT_VALUES: Mapping[str, tuple[object, str]] = {
     "cgroupDriver": ("systemd", "the runtime's driver counts"),
     "enableContentionProfiling": (True, commonflags.NO_PROFILER),
     "enableProfilingHandler": (True, commonflags.NO_PROFILER),
-    "makeIPTablesUtilChains": (True, "this kubelet makes no chains"),
 }
 """Further values of fixed fields, which have no effect here, with the reason. The log repeats it."""
 

@@ -118,6 +118,7 @@ class KubeletConfig:
     oom_score_adj: int | None = None
     max_open_files: int = 1_000_000
     protect_kernel_defaults: bool = False
+    closes_loopback: bool = True
     fail_swap_on: bool | None = None
     """Kubernetes' default is true. Here the default only warns, since files of the first release run on
     machines that swap.

@@ -95,3 +95,24 @@ def test_a_guard_that_the_kernel_refuses_gives_the_cause(monkeypatch: pytest.Mon
     monkeypatch.setattr(network, "LOOPBACK_GUARD", "delete table %s absent")
     with namespace() as node:
         assert "No such file or directory" in network.guard_loopbacks(node)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root", "nft", "iptables")
+@pytest.mark.parametrize("has_nft", [True, False])
+def test_the_kubelet_keeps_a_pod_from_the_loopback_of_its_node(has_nft: bool) -> None:
+    code = "import asyncio; from kubelet.node import firewall\n"
+    code += "" if has_nft else "firewall.NFT_RULES = 'refused'\n"
+    code += "for _ in range(2): assert asyncio.run(firewall.close_loopback()) == ''"
+    with namespace() as node, namespace() as pod:
+        cable = f"link add cni0 up type veth peer name eth0 netns {pod}"
+        network.run(f"/proc/{node}/ns/net", [cable, "address add 10.200.0.1/24 dev cni0", "link set lo up"])
+        route = "route add 127.0.0.0/8 via 10.200.0.1"
+        network.run(f"/proc/{pod}/ns/net", ["address add 10.200.0.2/24 dev eth0", "link set eth0 up", route])
+        assert arrives(pod, "127.0.0.1")
+        enter = ["nsenter", f"--net=/proc/{node}/ns/net"]
+        subprocess.run([*enter, sys.executable, "-c", code], check=True, timeout=60)
+        assert not arrives(pod, "127.0.0.1")
+        assert arrives(pod, "10.200.0.1") and arrives(node, "127.0.0.1")
+        listing = ["nft", "list", "ruleset"] if has_nft else ["iptables", "-S"]
+        assert subprocess.check_output([*enter, *listing]).count(b"block incoming localnet") == 1
