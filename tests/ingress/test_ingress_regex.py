@@ -10,6 +10,7 @@ import pytest
 
 from controllers.ingress import regex
 from controllers.ingress.model import Unsupported
+from controllers.ingress.paths import normalize
 from tests.ingress.make import annotated, ingress
 from tests.ingress.running import Served
 
@@ -109,13 +110,17 @@ def test_haproxy_accepts_random_expressions_and_agrees_with_python(served: Serve
     while len(patterns) < 400:
         text = largest.pop() if largest else "/" + "".join(rng.choices(PIECES, k=rng.randint(1, 7)))
         with contextlib.suppress(Unsupported):
-            patterns[text] = regex.translate(text.replace(" ", "%20"), ignore_case=True)
+            patterns[text] = regex.translate(text, ignore_case=True)
     paths = [(f"h{number}", "Prefix", text, "a") for number, text in enumerate(patterns)]
     served.serve(annotated(ingress("one", *paths), rewrite_target="/$1"))
     for number, (text, pattern) in enumerate(patterns.items()):
         for path in ("/" + "".join(rng.choices("aAb/.-1", k=length)) for length in (0, 2, 4)):
-            found = re.match(pattern, path)
+            normalized = normalize(path)
+            found = normalized and re.match(pattern, normalized)
             expected = found and f"/{(*found.groups(''), '')[0]}"
+            if expected and {".", ".."} & set(expected.split("/")):
+                expected = None  # a rewrite must not make a dot segment
+            expected = expected and "/" + expected.lstrip("/")  # the echo server merges these
             assert served.request(f"http://h{number}{path}").echoed.get("path") == expected, (text, path)
 
 
