@@ -9,6 +9,7 @@ import os
 import ssl
 import sys
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -17,15 +18,15 @@ from componentbase import flags, log, tasks, tlsutil
 from componentbase.grpcwire.keepalive import Keepalive
 from etcdlite import defaults, otherflags
 from etcdlite.consensus.config import ConsensusConfig
-from etcdlite.consensus.engine import WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
+from etcdlite.consensus.membership import check_own_urls, parse_cluster
 from etcdlite.consensus.node import Consensus
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.server import compactor, traces
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Settings
 from etcdlite.server.grpcserver import ServerTLS
 from etcdlite.server.server import EtcdServer, ListenConfig
-from etcdlite.wal.log import is_segment
+from etcdlite.snapshot import datadir
 from etcdlite.wal.records import WalCorrupt
 
 _SETTINGS = Settings()
@@ -156,29 +157,10 @@ def _declare_behaviour(known: flags.Flags) -> None:
 
 
 def _initial_cluster(given: flags.Values) -> dict[str, list[str]]:
-    """Members of `a=http://1,b=http://2,a=http://3` with their URLs; by default this member alone."""
+    """The first members with their URLs; by default this member alone."""
     if not given.initial_cluster:
         return {given.name: list(given.initial_advertise_peer_urls)}
-    members: dict[str, list[str]] = {}
-    for part in given.initial_cluster.split(","):
-        name, equals, url = part.strip().partition("=")
-        if not equals or not name or not url:
-            raise ConfigurationError(f"--initial-cluster: {part!r} is not name=URL")
-        members.setdefault(name, []).append(url)
-    return members
-
-
-def _check_cluster(given: flags.Values, cluster: Mapping[str, Sequence[str]]) -> None:
-    """Require both flags to give this member the same peer URLs. Raises ConfigurationError."""
-    if given.name not in cluster:
-        raise ConfigurationError(
-            f"couldn't find local name {given.name!r} in the initial cluster configuration"
-        )
-    if sorted(cluster[given.name]) != sorted(given.initial_advertise_peer_urls):
-        raise ConfigurationError(
-            f"--initial-cluster has {given.name}={','.join(cluster[given.name])} but missing from "
-            f"--initial-advertise-peer-urls={','.join(given.initial_advertise_peer_urls)}"
-        )
+    return parse_cluster(given.initial_cluster)
 
 
 def _check(given: flags.Values) -> None:
@@ -277,24 +259,33 @@ def _settings(given: flags.Values) -> Settings:
 
 
 def build(given: flags.Values) -> EtcdServer:
-    """The member that the flags describe. Raises ConfigurationError, DatabaseDamaged, OSError."""
+    """The member that the flags describe. Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError."""
     _check(given)
     data_dir = Path(given.data_dir or f"{given.name}.etcd")
     cluster = _initial_cluster(given)
-    logs = [path.name for path in (data_dir / WAL_FOLDER).glob("*.wal")]
-    if any(map(is_segment, logs)):  # the log knows the members
+    listen = _listen_config(given)
+    compaction = compactor.parse(given.auto_compaction_mode, given.auto_compaction_retention)
+    origin = datadir.prepare(data_dir)
+    if origin is datadir.Origin.NEW:
+        check_own_urls(cluster, given.name, given.initial_advertise_peer_urls)
+    else:  # the log knows the members
         cluster.setdefault(given.name, list(given.initial_advertise_peer_urls))
-    elif logs:
-        raise ConfigurationError(
-            f"{data_dir} belongs to the real etcd; `hardway etcd snapshot restore` can read its v2 keys"
+    config = replace(_consensus_config(given, cluster, data_dir), restored=origin is datadir.Origin.RESTORED)
+    with datadir.kept_if_damaged(data_dir):
+        return EtcdServer(
+            data_dir,
+            _settings(given),
+            listen,
+            lambda state_machine: Consensus(config, state_machine),
+            compaction=compaction,
         )
-    else:
-        _check_cluster(given, cluster)
-    config = _consensus_config(given, cluster, data_dir)
+
+
+def _listen_config(given: flags.Values) -> ListenConfig:
     tls = _client_tls(given)
     if tls is not None:
         tls.context()  # report a file that cannot be read now, not after the election
-    listen = ListenConfig(
+    return ListenConfig(
         client_urls=given.listen_client_urls,
         metrics_urls=given.listen_metrics_urls,
         tls=tls,
@@ -305,14 +296,6 @@ def build(given: flags.Values) -> EtcdServer:
             timeout=given.grpc_keepalive_timeout,
             min_time=given.grpc_keepalive_min_time,
         ),
-    )
-    compaction = compactor.parse(given.auto_compaction_mode, given.auto_compaction_retention)
-    return EtcdServer(
-        data_dir,
-        _settings(given),
-        listen,
-        lambda state_machine: Consensus(config, state_machine),
-        compaction=compaction,
     )
 
 
@@ -347,7 +330,7 @@ def main(argv: Sequence[str]) -> int:
         try:
             traces.setup(given)
             server = build(given)
-        except (ConfigurationError, DatabaseDamaged, OSError, ValueError) as error:
+        except (ConfigurationError, DatabaseDamaged, WalCorrupt, OSError, ValueError) as error:
             print(f"etcdlite: {error}", file=sys.stderr)
             refused = True
             return

@@ -11,8 +11,8 @@ from functools import lru_cache
 from typing import Any
 
 from apimachinery import errors
-from apimachinery.protobuf import MEDIA_TYPE, decode, encode, wire
-from apimachinery.schema import table
+from apimachinery.protobuf import MEDIA_TYPE, encode, envelope, wire
+from apimachinery.protobuf.envelope import MAGIC, META, definition_of
 
 __all__ = [
     "MAGIC",
@@ -28,14 +28,10 @@ __all__ = [
     "write",
 ]
 
-MAGIC = b"k8s\0"
 WATCH_MEDIA_TYPE = MEDIA_TYPE + ";stream=watch"
-META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 _PARTIAL = "PartialObjectMetadata"
 _ITEMS_FIRST = "meta.k8s.io/v1beta1"  # its list has the items as field 1, and the metadata as field 2
 _CLOSING = wire.delimited(3, b"") + wire.delimited(4, b"")  # content encoding and type, empty as in Go
-# Kinds that exist in every group version.
-_COMMON = {"DeleteOptions": META + "DeleteOptions", "Status": META + "Status"}
 
 
 def read(body: bytes) -> dict[str, Any]:
@@ -45,13 +41,9 @@ def read(body: bytes) -> dict[str, Any]:
     if not body.startswith(MAGIC):
         raise errors.bad_request("the protobuf body does not start with the expected prefix")
     try:
-        version, kind, raw = _unknown(body[len(MAGIC) :])
-        name = definition_of(version, kind)
-        if name is None:
-            raise errors.unsupported_media_type(
-                f"{kind} in version {version!r} is not supported as protobuf; send it as application/json"
-            )
-        return {"kind": kind, "apiVersion": version, **decode.message(raw, name)}
+        return envelope.read(body)
+    except envelope.UnknownKind as error:
+        raise errors.unsupported_media_type(f"{error}; send it as application/json") from None
     except wire.Malformed as error:
         raise errors.bad_request(f"the protobuf body cannot be decoded: {error}") from None
 
@@ -103,26 +95,3 @@ def _message(obj: Mapping[str, Any], version: str, kind: str) -> bytes:
 @lru_cache(512)
 def _opening(version: str, kind: str) -> bytes:
     return MAGIC + wire.delimited(1, wire.delimited(1, version.encode()) + wire.delimited(2, kind.encode()))
-
-
-def definition_of(version: str, kind: str) -> str | None:
-    """The definition of a kind, such as `apps/v1`, `Deployment`. None if it has no protobuf encoding."""
-    group, _, short = version.rpartition("/")
-    name = table.load().definition_of(group, short, kind) or _COMMON.get(kind)
-    return name if name and any(field.numbers for field in table.load()[name].fields.values()) else None
-
-
-def _unknown(data: bytes) -> tuple[str, str, bytes]:
-    """The apiVersion, kind and bytes in a `runtime.Unknown`. Raises Malformed."""
-    fields = dict(wire.fields(data))
-    types = dict(wire.fields(_bytes(fields.get(1, b""))))
-    if fields.get(3):
-        raise wire.Malformed("content encodings are not supported")
-    version, kind = (_bytes(types.get(number, b"")) for number in (1, 2))
-    return version.decode(errors="replace"), kind.decode(errors="replace"), _bytes(fields.get(2, b""))
-
-
-def _bytes(value: int | bytes) -> bytes:
-    if not isinstance(value, bytes):
-        raise wire.Malformed("expected length-delimited bytes")
-    return value

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import shlex
-import subprocess
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from apimachinery.objects import Object
+from apimachinery.protobuf import envelope
 from deploy.access.control import HostDown
 from deploy.backup import programs
 from deploy.backup.archive import ENCRYPTION, SNAPSHOT, BackupError, Writer
 from deploy.backup.programs import Failed, Way
-from deploy.plan.units import ETC, ETCDCTL, Unit, units_for
+from deploy.plan.units import ETC, ETCDCTL, units_for
 from deploy.topology import Host, Topology
 
 # A member responds to this read only with a quorum, and only once it has applied all acknowledged writes.
@@ -60,16 +59,14 @@ def _save_snapshot(topology: Topology, way: Way, writer: Writer, say: Callable[[
     raise BackupError(f"no etcd member gives a snapshot with all writes: {said}")
 
 
-def objects(snapshot: Path, prefixes: Iterable[str]) -> dict[str, Object] | None:
-    """The objects of a snapshot by their keys. None if the real etcd has made it. Raises BackupError.
+def objects(snapshot: Path, prefixes: Iterable[str]) -> dict[str, Object]:
+    """The objects of a snapshot by their keys. Raises BackupError.
 
-    Objects that are encrypted, or that the real kube-apiserver wrote as protobuf, are left out.
+    Objects that are encrypted are left out.
     """
     from etcdlite.mvcc.errors import DatabaseDamaged
     from etcdlite.tools import offline
 
-    if not offline.is_ours(snapshot):
-        return None
     try:
         values = offline.values(snapshot, tuple(prefix.encode() for prefix in prefixes))
     except DatabaseDamaged as error:
@@ -77,7 +74,9 @@ def objects(snapshot: Path, prefixes: Iterable[str]) -> dict[str, Object] | None
     found = {}
     for key, value in values.items():
         with contextlib.suppress(ValueError):
-            found[key.decode()] = json.loads(value)
+            found[key.decode()] = (
+                envelope.read(value) if value.startswith(envelope.MAGIC) else json.loads(value)
+            )
     return found
 
 
@@ -95,12 +94,9 @@ def change(snapshot: Path, changed: Mapping[str, Object]) -> None:
 def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path) -> None:
     """Make the data directory of the etcd member on `host`. Raises BackupError."""
     unit = next(unit for unit in units_for(topology, host, cgroup_root="/") if unit.name == "etcdlite")
-    if unit.package is None:
-        _restore_etcd(snapshot, unit, data_dir)
-        return
     from etcdlite.consensus.errors import ConfigurationError
     from etcdlite.mvcc.errors import DatabaseDamaged
-    from etcdlite.tools.restore import Restore, restore
+    from etcdlite.tools.restore import Layout, Restore, restore
 
     members = dict(part.split("=", 1) for part in unit.flags["initial-cluster"].split(","))
     wanted = Restore(
@@ -111,19 +107,9 @@ def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path) 
         initial_cluster_token=unit.flags["initial-cluster-token"],
         bump_revision=REVISIONS,
         mark_compacted=True,
+        layout=Layout.ETCD if unit.package is None else Layout.ETCDLITE,
     )
     try:
         restore(wanted)
     except (ConfigurationError, DatabaseDamaged) as error:
         raise BackupError(f"the snapshot cannot be restored: {error}") from None
-
-
-def _restore_etcd(snapshot: Path, unit: Unit, data_dir: Path) -> None:
-    """The same with the tool of the real etcd, which knows its own snapshots only."""
-    names = ("name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls")
-    flags = [f"--{name}={unit.flags[name]}" for name in names]
-    command = ["etcdctl", "snapshot", "restore", str(snapshot), f"--data-dir={data_dir}", *flags]
-    environment = {**os.environ, "ETCDCTL_API": "3"}
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise BackupError(f"etcd cannot restore the snapshot: {(done.stderr or done.stdout).strip()}")

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.localpath import plan as localpath
-from deploy.backup.archive import IMAGES, VOLUMES, About
+from deploy.backup.archive import IMAGES, About
 from ociimage.reference import full_name
 
 STORED_VOLUMES, STORED_PODS = "/registry/persistentvolumes/", "/registry/pods/"
@@ -82,7 +82,7 @@ def _some(names: Collection[str]) -> str:
     return shown + (f" and {len(names) - SHOWN} more" if len(names) > SHOWN else "")
 
 
-def former_registries(about: About, stored: Mapping[str, Object] | None, registry: str) -> list[str]:
+def former_registries(about: About, stored: Mapping[str, Object], registry: str) -> list[str]:
     """The other names under which pods know the local registry. Each cluster has its own port."""
     if not registry or IMAGES in about.without:
         return []
@@ -99,8 +99,8 @@ def _repository(image: str) -> str:
     return re.split("[:@]", image.partition("/")[2])[0]
 
 
-def _pods(stored: Mapping[str, Object] | None) -> list[Object]:
-    pods = [each for key, each in (stored or {}).items() if key.startswith(STORED_PODS)]
+def _pods(stored: Mapping[str, Object]) -> list[Object]:
+    pods = [each for key, each in stored.items() if key.startswith(STORED_PODS)]
     return [pod for pod in pods if pod["metadata"].get("namespace") != SYSTEM]
 
 
@@ -111,12 +111,10 @@ def _images(pods: Sequence[Object]) -> set[str]:
     }
 
 
-def losses(about: About, stored: Mapping[str, Object] | None, registry: str) -> Iterator[str]:
+def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterator[str]:
     """The losses besides volumes of the default class. `registry` names the new local one, if any."""
-    if stored is None and (about.format == 1 or VOLUMES in about.without):
-        yield "all volumes of the default class: delete their claims, so that new ones are made"
     pods = _pods(stored)
-    yield from _files_of_hosts(stored or {}, pods)
+    yield from _files_of_hosts(stored, pods)
     if about.format == 1:
         used = _images(pods)
         yield "loaded and pushed images" + (f"; pods use {_some(used)}" if used else "")

@@ -89,7 +89,7 @@ def _fitted(content: Content, topology: Topology) -> Restoration:
     stored = etcd.objects(content.snapshot, (plan.STORED_VOLUMES, plan.STORED_PODS))
     saved = {tar: volumes.names(tar) for tar in content.below(archive.VOLUMES)}
     workers = [host.name for host in topology.nodes]
-    placement = plan.place(stored or {}, {tar.stem: names for tar, names in saved.items()}, workers)
+    placement = plan.place(stored, {tar.stem: names for tar, names in saved.items()}, workers)
     etcd.change(content.snapshot, placement.changed)
     registry = "" if topology.on_machines else topology.local_registry_name or ""
     gone = (*placement.gone, *plan.losses(content.about, stored, registry))

@@ -5,26 +5,25 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from etcdlite import defaults
+from etcdlite.tools import options as shared
 
 
 def options(etcd: argparse.ArgumentParser) -> None:
-    """Declare `etcd snapshot restore`, `etcd dump-wal` and `etcd dump-db`, which `run` executes."""
+    """Declare `etcd snapshot ...`, `etcd dump-wal` and `etcd dump-db`, which `run` executes."""
     tools = etcd.add_subparsers(required=True, metavar="tool")
     snapshot = tools.add_parser("snapshot", help="snapshot files").add_subparsers(
         required=True, metavar="action"
     )
     restoring = snapshot.add_parser("restore", help="create the data directory for a member of a new cluster")
     restoring.add_argument("snapshot", type=Path)
-    restoring.add_argument("--data-dir", type=Path, required=True)
-    restoring.add_argument("--name", dest="member", default=defaults.NAME, help="the name of the member")
-    restoring.add_argument("--initial-cluster", default=f"{defaults.NAME}={defaults.PEER_URL}")
-    restoring.add_argument("--initial-cluster-token", default=defaults.CLUSTER_TOKEN)
-    restoring.add_argument("--bump-revision", type=int, default=0, help="how much to add to the revision")
-    restoring.add_argument(
-        "--mark-compacted", action="store_true", help="close the watches of the old cluster"
-    )
+    shared.declare_restore(restoring)
     restoring.set_defaults(tool="restore")
+    status = snapshot.add_parser(
+        "status", help="check a snapshot, and print its hash, revision, keys and size"
+    )
+    status.add_argument("snapshot", type=Path)
+    shared.declare_status(status)
+    status.set_defaults(tool="status")
     wal = tools.add_parser("dump-wal", help="print the records of a member's log")
     wal.add_argument("data_dir", type=Path)
     wal.set_defaults(tool="dump-wal")

@@ -1,7 +1,8 @@
 """Hashes of passwords. They are made where a request arrives, so log and database hold no password.
 
-The hash is scrypt (RFC 7914) from the standard library, stored with its parameters. Both functions take tens
-of milliseconds of CPU by design: call them outside the event loop.
+The hash is bcrypt, as in etcd, so that users can log in wherever a snapshot is restored. Versions up to 0.2
+used scrypt (RFC 7914). We still do for a password that is too long for bcrypt. Both functions take tens of
+milliseconds of CPU by design: call them outside the event loop.
 """
 
 from __future__ import annotations
@@ -11,27 +12,34 @@ import hashlib
 import hmac
 import os
 
+import bcrypt
+
+SCRYPT = "scrypt$"  # then `n$r$p$salt$hash`
+_BCRYPT_COST = 10
+_BCRYPT_BYTES = 72  # it ignores the rest of a password
 _N, _R, _P = 1 << 14, 8, 1  # needs 16 MiB of memory
 _SALT_BYTES = 16
 
 
-def _derive(password: str, salt: bytes, n: int, r: int, p: int) -> bytes:
-    return hashlib.scrypt(password.encode(), salt=salt, n=n, r=r, p=p, maxmem=256 * n * r, dklen=32)
-
-
 def hash_password(password: str) -> str:
-    """The hash of a new password, as `scrypt$n$r$p$salt$hash`."""
-    salt = os.urandom(_SALT_BYTES)
-    derived = _derive(password, salt, _N, _R, _P)
-    encoded = (base64.b64encode(each).decode() for each in (salt, derived))
-    return f"scrypt${_N}${_R}${_P}$" + "$".join(encoded)
+    """The hash of a new password, with its parameters."""
+    if len(password.encode()) <= _BCRYPT_BYTES:
+        return bcrypt.hashpw(password.encode(), bcrypt.gensalt(_BCRYPT_COST, prefix=b"2a")).decode()
+    return _scrypt(password, os.urandom(_SALT_BYTES))
 
 
 def matches(password: str, stored: str) -> bool:
-    """True if `stored` is the hash of `password`. False for other kinds of hashes."""
-    parts = stored.split("$")
-    if len(parts) != 6 or parts[0] != "scrypt":
+    """True if `stored` is the hash of `password`. False if it is no hash."""
+    try:
+        if stored.startswith(SCRYPT):
+            salt = base64.b64decode(stored.split("$")[-2])
+            return hmac.compare_digest(_scrypt(password, salt), stored)
+        return bcrypt.checkpw(password.encode()[:_BCRYPT_BYTES], stored.encode())
+    except ValueError:
         return False
-    n, r, p = (int(each) for each in parts[1:4])
-    salt, derived = (base64.b64decode(each) for each in parts[4:])
-    return hmac.compare_digest(_derive(password, salt, n, r, p), derived)
+
+
+def _scrypt(password: str, salt: bytes) -> str:
+    derived = hashlib.scrypt(password.encode(), salt=salt, n=_N, r=_R, p=_P, maxmem=256 * _N * _R, dklen=32)
+    encoded = (base64.b64encode(part).decode() for part in (salt, derived))
+    return f"{SCRYPT}{_N}${_R}${_P}$" + "$".join(encoded)

@@ -19,7 +19,8 @@ from etcdlite.pb import rpc_pb2 as rpc
 
 ROOT: Final = "root"
 TABLES: Final = ("auth", "auth_user", "auth_role")
-_REVISION, _ENABLED = b"revision", b"enabled"
+REVISION_ROW: Final = b"revision"
+ENABLED_ROW: Final = b"enabled"
 _ROW_BYTES: Final = 511  # the longest key of the database
 
 Save = Callable[[str, bytes, bytes | None], None]
@@ -49,8 +50,8 @@ class AuthStore:
     def restore(self, rows: Callable[[str], Iterable[tuple[bytes, bytes]]]) -> None:
         """Load everything from the database."""
         settings = dict(rows("auth"))
-        self.enabled = bool(settings.get(_ENABLED))
-        self.revision = int.from_bytes(settings.get(_REVISION, b"\x01"), "big")
+        self.enabled = bool(settings.get(ENABLED_ROW))
+        self.revision = int.from_bytes(settings.get(REVISION_ROW, b"\x01"), "big")
         users = (auth_pb2.User.FromString(value) for _, value in rows("auth_user"))
         self.users = {user.name.decode(): user for user in users}
         roles = (auth_pb2.Role.FromString(value) for _, value in rows("auth_role"))
@@ -61,18 +62,18 @@ class AuthStore:
 
     def _bump(self) -> None:
         self.revision += 1
-        self._save("auth", _REVISION, self.revision.to_bytes(8, "big"))
+        self._save("auth", REVISION_ROW, self.revision.to_bytes(8, "big"))
 
     def _keep_user(self, user: auth_pb2.User) -> None:
         name = user.name.decode()
         self.users[name] = user
-        self._save("auth_user", _row(name), user.SerializeToString())
+        self._save("auth_user", row_of(name), user.SerializeToString())
         self.tokens.invalidate(name)
         self._bump()
 
     def _keep_role(self, role: auth_pb2.Role) -> None:
         self.roles[role.name.decode()] = role
-        self._save("auth_role", _row(role.name.decode()), role.SerializeToString())
+        self._save("auth_role", row_of(role.name.decode()), role.SerializeToString())
         self._bump()
 
     # -- switching
@@ -87,7 +88,7 @@ class AuthStore:
         if ROOT not in root.roles:
             raise errors.RootRoleNotExist
         self.enabled = True
-        self._save("auth", _ENABLED, b"\x01")
+        self._save("auth", ENABLED_ROW, b"\x01")
         self.tokens.invalidate()
 
     def disable(self) -> None:
@@ -95,7 +96,7 @@ class AuthStore:
         if not self.enabled:
             return
         self.enabled = False
-        self._save("auth", _ENABLED, None)
+        self._save("auth", ENABLED_ROW, None)
         self.tokens.invalidate()
         self._bump()
 
@@ -124,7 +125,7 @@ class AuthStore:
             raise errors.InvalidAuthManagement
         self.user(name)
         del self.users[name]
-        self._save("auth_user", _row(name), None)
+        self._save("auth_user", row_of(name), None)
         self.tokens.invalidate(name)
         self._bump()
 
@@ -176,12 +177,12 @@ class AuthStore:
             raise errors.InvalidAuthManagement
         self.role(name)
         del self.roles[name]
-        self._save("auth_role", _row(name), None)
+        self._save("auth_role", row_of(name), None)
         for user in self.users.values():
             if name in user.roles:
                 user.roles.remove(name)
                 holder = user.name.decode()
-                self._save("auth_user", _row(holder), user.SerializeToString())
+                self._save("auth_user", row_of(holder), user.SerializeToString())
                 self.tokens.invalidate(holder)
         self._bump()
 
@@ -242,7 +243,7 @@ class AuthStore:
                     yield _range(each)
 
 
-def _row(name: str) -> bytes:
+def row_of(name: str) -> bytes:
     """Key of a user's or role's row: its name.
 
     For a name over 511 bytes it is a hash after the byte 0xff, with which no name begins.

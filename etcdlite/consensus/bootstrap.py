@@ -1,6 +1,7 @@
 """Finds a member's ids before it takes part in the cluster: in its log, in its flags, or with its peers.
 
-log exists        The log decides. With "new", the flags must belong to the same cluster.
+log exists        The log decides. With "new", the flags must belong to the same cluster, unless a restore
+                  has founded it.
 "new", no log     It is an initial member, and both ids follow from the flags. If peers know that it has run
                   before, then its data is lost, and with it its vote: it must not start again.
 "existing"        The member asks its peers, and finds itself among the members by its peer URLs.
@@ -18,7 +19,7 @@ from etcdlite.consensus import newmember, transport, wire
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.engine import Engine
 from etcdlite.consensus.errors import BadChange, ConfigurationError
-from etcdlite.consensus.membership import Member, Membership, cluster_id, member_id
+from etcdlite.consensus.membership import Member, Membership, cluster_id, follows_from, member_id
 from etcdlite.consensus.transport import Identity
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft.types import NodeId, Role
@@ -142,6 +143,12 @@ def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> No
     has an id that follows from this cluster's token, and this member has the name or a peer URL of
     the flags. Raises ConfigurationError.
     """
+    if config.restored:
+        if len(engine.membership_in_log.members) == 1 and len(config.initial_cluster) > 1:
+            log.warning(
+                "this restored member is a cluster of its own, although --initial-cluster names others"
+            )
+        return
     given = from_flags(config)
     if config.initial_cluster_state != "new" or given.identity == identity:
         return
@@ -151,7 +158,7 @@ def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> No
         own.name == config.name or bool(set(own.peer_urls) & set(config.initial_cluster[config.name]))
     )
     token = config.initial_cluster_token
-    if not mine or not any(member_id(member.peer_urls, token) == member.id for member in members.values()):
+    if not mine or not any(follows_from(member, token) for member in members.values()):
         raise ConfigurationError(
             f"the data directory belongs to member {identity.member_id:x} of cluster {identity.cluster_id:x},"
             f" not to member {given.identity.member_id:x} of cluster {given.identity.cluster_id:x};"

@@ -31,6 +31,7 @@ class ConsensusConfig:
     initial_cluster_token: str = defaults.CLUSTER_TOKEN
     # "new", or "existing": without a log in data_dir, the peers are asked.
     initial_cluster_state: str = defaults.CLUSTER_STATE
+    restored: bool = False  # the ids come from a restore, so the `initial` settings need not fit them
     force_new_cluster: bool = False
     listen_peer_urls: Sequence[str] = ()  # default: this member's URLs in initial_cluster
     advertise_client_urls: Sequence[str] = ()  # published to the other members

@@ -7,7 +7,7 @@ import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from etcdlite.consensus.errors import BadChange
+from etcdlite.consensus.errors import BadChange, ConfigurationError
 from etcdlite.raft.types import ConfState, NodeId
 
 
@@ -49,6 +49,38 @@ def member_id(peer_urls: Sequence[str], token: str, added_at: int | None = None)
     """Id of a member. `added_at` (nanoseconds) gives a new id to a member that is added again."""
     parts = [*sorted(peer_urls), token]
     return NodeId(_hash64(parts if added_at is None else [*parts, str(added_at)]))
+
+
+def member_id_in_etcd(peer_urls: Sequence[str], token: str) -> int:
+    """The id that the real etcd and its tools give to one of the first members."""
+    return _hash64(["".join(sorted(peer_urls)) + token])
+
+
+def follows_from(member: Member, token: str) -> bool:
+    """True if a member is among the first of a cluster with this token, by our ids or by etcd's."""
+    return member.id in (member_id(member.peer_urls, token), member_id_in_etcd(member.peer_urls, token))
+
+
+def parse_cluster(text: str) -> dict[str, list[str]]:
+    """The members of `a=http://1,b=http://2,a=http://3` with their URLs. Raises ConfigurationError."""
+    members: dict[str, list[str]] = {}
+    for part in text.split(","):
+        name, equals, url = part.strip().partition("=")
+        if not equals or not name or not url:
+            raise ConfigurationError(f"--initial-cluster: {part!r} is not name=URL")
+        members.setdefault(name, []).append(url)
+    return members
+
+
+def check_own_urls(cluster: Mapping[str, Sequence[str]], name: str, peer_urls: Sequence[str]) -> None:
+    """Require both flags to give a member the same peer URLs. Raises ConfigurationError."""
+    if name not in cluster:
+        raise ConfigurationError(f"couldn't find local name {name!r} in the initial cluster configuration")
+    if sorted(cluster[name]) != sorted(peer_urls):
+        raise ConfigurationError(
+            f"--initial-cluster has {name}={','.join(cluster[name])} but missing from "
+            f"--initial-advertise-peer-urls={','.join(peer_urls)}"
+        )
 
 
 def cluster_id(initial_cluster: Mapping[str, Sequence[str]], token: str) -> int:

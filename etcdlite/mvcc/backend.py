@@ -14,7 +14,7 @@ import contextlib
 import hashlib
 import os
 import threading
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -32,8 +32,12 @@ TABLES: Final = ("lease", "alarm", "auth", "auth_user", "auth_role")
 LATER_TABLES: Final = ("v2",)  # created with their first row, so that other databases stay as they were
 _META_FIELDS: Final = ("applied_index", "applied_term", "revision", "compacted", "compacted_physically")
 _CHUNK_BYTES: Final = 64 * 1024
+_LOAD_BYTES: Final = 4 << 20  # of one transaction that fills a new file; LMDB keeps them in memory
+MAX_KEY_BYTES: Final = 511
 SNAPSHOT_MAGIC: Final = b"etcdlite-snapshot-1\n"
-_SECTOR: Final = 512  # etcdctl accepts a snapshot whose size is a multiple of 512, plus a SHA-256
+_SECTOR: Final = 512  # the stream is padded to a multiple of this, and a SHA-256 follows
+
+TableRow = tuple[str, bytes, bytes]  # table, key, value
 
 _DAMAGE: Final = (
     lmdb.CorruptedError,
@@ -59,6 +63,10 @@ class Meta:
     compacted: int = 0  # reads below this are refused
     compacted_physically: int = 0  # revisions that only such reads needed are deleted up to here
 
+    def rows(self) -> Iterator[TableRow]:
+        for name in _META_FIELDS:
+            yield "meta", name.encode(), int(getattr(self, name)).to_bytes(8, "big")
+
 
 @dataclass(slots=True)
 class Batch:
@@ -83,6 +91,39 @@ def _unseal(key: bytes, sealed: bytes) -> bytes:
     if google_crc32c.extend(google_crc32c.value(key), value) != int.from_bytes(sealed[:4], "big"):
         raise DatabaseDamaged(f"database: checksum mismatch at key {key.hex()}")
     return value
+
+
+@dataclass(frozen=True, slots=True)
+class Content:
+    """All tables at one moment. Later commits do not change it."""
+
+    meta: Meta
+    tables: Mapping[str, Any]
+    txn: Any
+
+    def rows(self, table: str) -> Iterator[tuple[bytes, bytes]]:
+        """The keys and values of a table, in order. Raises DatabaseDamaged."""
+        for key, sealed in self.txn.cursor(db=self.tables[table]):
+            yield key, _unseal(key, sealed)
+
+
+def has_rows(path: Path) -> bool:
+    """True if anything was ever committed to this file. It changes nothing. Raises DatabaseDamaged."""
+    if not path.exists() or path.stat().st_size == 0:
+        return False
+    try:
+        with lmdb.open(str(path), subdir=False, readonly=True, lock=False, max_dbs=16) as env:
+            if path.stat().st_size < _full_length(env):
+                return True  # a new file is never short, and reading this one could kill the process
+            with env.begin() as txn:
+                names = [bytes(name) for name, _ in txn.cursor()]
+                return any(txn.stat(env.open_db(name, txn=txn, create=False))["entries"] for name in names)
+    except lmdb.Error as error:
+        raise DatabaseDamaged(f"database {path.name}: {error}") from error
+
+
+def _full_length(env: Any) -> int:
+    return (int(env.info()["last_pgno"]) + 1) * int(env.stat()["psize"])
 
 
 class Backend:
@@ -127,7 +168,7 @@ class Backend:
         A shorter file can be complete. Pages at its end that were used and freed within one transaction were
         never written. If data was cut off, it now reads as zeros and fails its checksum.
         """
-        wanted = (self._env.info()["last_pgno"] + 1) * self._env.stat()["psize"]
+        wanted = self.size()
         length = self.path.stat().st_size
         if length < wanted and self._readonly:
             raise DatabaseDamaged(f"database {self.path.name}: {length} bytes long, should be {wanted}")
@@ -214,7 +255,7 @@ class Backend:
 
     def size(self) -> int:
         """Size of the file in bytes, free pages included."""
-        return (int(self._env.info()["last_pgno"]) + 1) * int(self._env.stat()["psize"])
+        return _full_length(self._env)
 
     def size_in_use(self) -> int:
         """Bytes of the file that hold data, without free pages."""
@@ -253,9 +294,8 @@ class Backend:
                     txn.delete(row, db=self._tables[table])
                 else:
                     txn.put(row, _seal(row, value), db=self._tables[table])
-            for name in _META_FIELDS:
-                value = int(getattr(meta, name)).to_bytes(8, "big")
-                txn.put(name.encode(), _seal(name.encode(), value), db=self._meta)
+            for _, name, value in meta.rows():
+                txn.put(name, _seal(name, value), db=self._meta)
 
     def copy_compacted(self, target: Path) -> None:
         """Write a copy without free pages. Runs in a thread, while nothing commits. Raises DatabaseFull."""
@@ -280,25 +320,21 @@ class Backend:
     # -- snapshots
 
     def snapshot(self) -> tuple[Meta, Snapshot]:
-        """A consistent copy as a stream, with the state of the returned Meta."""
-        txn = self._env.begin()
-        snapshot = Snapshot(txn, _snapshot_chunks(txn, self._databases()))
-        self._snapshots.add(snapshot)
-        return self._read_meta(txn), snapshot
+        """A consistent copy for another member, with the state of the returned Meta."""
+        return self.stream(_snapshot_chunks)
 
-    def snapshot_bytes(self) -> int:
-        """Exact length of a snapshot taken now."""
-        with self._env.begin() as txn:
-            length = sum(len(record) for record in _records(txn, self._databases())) + len(SNAPSHOT_MAGIC)
-        return length + -length % _SECTOR + hashlib.sha256().digest_size
+    def stream(self, encode: Callable[[Content], Generator[bytes]]) -> tuple[Meta, Snapshot]:
+        """The current state, in the format that `encode` writes."""
+        txn = self._env.begin()
+        tables = {"key": self._revisions, "meta": self._meta, **self._tables}
+        content = Content(self._read_meta(txn), tables, txn)
+        snapshot = Snapshot(txn, encode(content))
+        self._snapshots.add(snapshot)
+        return content.meta, snapshot
 
     def _abort_snapshots(self) -> None:
         for snapshot in list(self._snapshots):
             snapshot.end()
-
-    def _databases(self) -> list[tuple[bytes, Any]]:
-        named = [(name.encode(), database) for name, database in self._tables.items()]
-        return [(b"key", self._revisions), (b"meta", self._meta), *named]
 
     def install(self, chunks: Iterator[bytes]) -> None:
         """Replace everything by a snapshot. It is durable when this returns.
@@ -306,24 +342,44 @@ class Backend:
         Raises DatabaseDamaged if the stream is not a complete snapshot, and DatabaseFull if it does not fit.
         Both leave the old state.
         """
+        self.install_rows(_snapshot_rows(chunks))
+
+    def install_rows(self, rows: Iterator[TableRow]) -> None:
+        """Replace everything by these rows, as `install` does. After an error the old state stays."""
         fresh = self.path.with_name(self.path.name + ".tmp")
         fresh.unlink(missing_ok=True)
         try:
-            self._write_snapshot(fresh, chunks)
+            _write_database(fresh, rows, self._map_bytes)
+            self.replace_by(fresh)
         except _NO_SPACE as error:
-            fresh.unlink(missing_ok=True)  # it holds space that the other files of this disk need
             raise DatabaseFull from error
-        self.replace_by(fresh)
-
-    def _write_snapshot(self, path: Path, chunks: Iterator[bytes]) -> None:
-        """Write a new database that holds a snapshot."""
-        target = lmdb.open(
-            str(path), subdir=False, map_size=self._map_bytes, max_dbs=16, lock=False, mode=0o600
-        )
-        try:
-            _load_snapshot(target, chunks)
         finally:
-            target.close()
+            fresh.unlink(missing_ok=True)  # it holds space that the other files of this disk need
+
+
+def _write_database(path: Path, rows: Iterator[TableRow], map_bytes: int) -> None:
+    """Write a new file. Nobody uses it before it is complete, so one sync at the end is enough."""
+    with lmdb.open(
+        str(path), subdir=False, map_size=map_bytes, max_dbs=16, lock=False, sync=False, mode=0o600
+    ) as env:
+        tables = {name: env.open_db(name.encode()) for name in ("key", "meta", *TABLES)}
+        while _write_some(env, tables, rows):
+            pass
+        env.sync(True)
+
+
+def _write_some(env: Any, tables: dict[str, Any], rows: Iterator[TableRow]) -> bool:
+    """Write the next rows in one transaction. False if they were the last."""
+    written = 0
+    with env.begin(write=True) as txn:
+        for table, key, value in rows:
+            if table not in tables:
+                tables[table] = env.open_db(table.encode(), txn=txn)
+            txn.put(key, _seal(key, value), db=tables[table])
+            written += len(key) + len(value)
+            if written >= _LOAD_BYTES:
+                return True
+    return False
 
 
 class Snapshot(Iterator[bytes]):
@@ -339,7 +395,11 @@ class Snapshot(Iterator[bytes]):
         with self._using:
             if self._ended:
                 raise SnapshotAborted
-            return next(self._chunks)
+            try:
+                return next(self._chunks)
+            except BaseException:  # also at the end
+                self._txn.abort()
+                raise
 
     def close(self) -> None:
         """Release the pages. Safe to repeat."""
@@ -362,31 +422,28 @@ def sync_directory(path: Path) -> None:
         os.close(handle)
 
 
-def _records(txn: Any, databases: list[tuple[bytes, Any]]) -> Iterator[bytes]:
+def _records(content: Content) -> Iterator[bytes]:
     """Records of the stream: database number, key length, value length, key, value. A zero byte ends them."""
-    for number, (_, database) in enumerate(databases, start=1):
-        with txn.cursor(db=database) as cursor:
+    for number, database in enumerate(content.tables.values(), start=1):
+        with content.txn.cursor(db=database) as cursor:
             for key, value in cursor:
                 lengths = len(key).to_bytes(2, "big") + len(value).to_bytes(4, "big")
                 yield b"".join((bytes((number,)), lengths, key, value))
     yield b"\0"
 
 
-def _snapshot_chunks(txn: Any, databases: list[tuple[bytes, Any]]) -> Generator[bytes]:
+def _snapshot_chunks(content: Content) -> Generator[bytes]:
     digest, buffer, length = hashlib.sha256(), bytearray(SNAPSHOT_MAGIC), 0
-    try:
-        for record in _records(txn, databases):
-            buffer += record
-            if len(buffer) >= _CHUNK_BYTES:
-                digest.update(buffer)
-                length += len(buffer)
-                yield bytes(buffer)
-                buffer.clear()
-        buffer += bytes(-(length + len(buffer)) % _SECTOR)
-        digest.update(buffer)
-        yield bytes(buffer) + digest.digest()
-    finally:
-        txn.abort()
+    for record in _records(content):
+        buffer += record
+        if len(buffer) >= _CHUNK_BYTES:
+            digest.update(buffer)
+            length += len(buffer)
+            yield bytes(buffer)
+            buffer.clear()
+    buffer += bytes(-(length + len(buffer)) % _SECTOR)
+    digest.update(buffer)
+    yield bytes(buffer) + digest.digest()
 
 
 class _Reader:
@@ -428,21 +485,19 @@ class _Reader:
             raise DatabaseDamaged("snapshot: checksum mismatch")
 
 
-def _load_snapshot(target: Any, chunks: Iterator[bytes]) -> None:
+def _snapshot_rows(chunks: Iterator[bytes]) -> Iterator[TableRow]:
     reader = _Reader(chunks)
     if reader.take(len(SNAPSHOT_MAGIC)) != SNAPSHOT_MAGIC:
         raise DatabaseDamaged("snapshot: not a snapshot of this version")
-    names = [b"key", b"meta", *(name.encode() for name in (*TABLES, *LATER_TABLES))]
-    databases = [target.open_db(name) for name in names[: -len(LATER_TABLES)]]
-    with target.begin(write=True) as txn:
-        while number := reader.take(1)[0]:
-            while len(databases) < number <= len(names):
-                databases.append(target.open_db(names[len(databases)], txn=txn))
-            if number > len(databases):
-                raise DatabaseDamaged(f"snapshot: unknown table {number}")
-            lengths = reader.take(6)
-            key = reader.take(int.from_bytes(lengths[:2], "big"))
-            value = reader.take(int.from_bytes(lengths[2:], "big"))
-            _unseal(key, value)
-            txn.put(key, value, db=databases[number - 1])
-        reader.verify()
+    tables = ("key", "meta", *TABLES, *LATER_TABLES)
+    while number := reader.take(1)[0]:
+        if number > len(tables):
+            raise DatabaseDamaged(f"snapshot: unknown table {number}")
+        lengths = reader.take(6)
+        key = reader.take(int.from_bytes(lengths[:2], "big"))
+        sealed = reader.take(int.from_bytes(lengths[2:], "big"))
+        value = _unseal(key, sealed)
+        if not 0 < len(key) <= MAX_KEY_BYTES:  # zeros pass the checksum
+            raise DatabaseDamaged(f"snapshot: a key has {len(key)} bytes")
+        yield tables[number - 1], key, value
+    reader.verify()

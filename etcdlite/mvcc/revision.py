@@ -31,6 +31,11 @@ def main_of(packed: int) -> int:
     return packed >> SUB_BITS
 
 
+def sub_of(packed: int) -> int:
+    """The number of a change inside its transaction."""
+    return packed & _SUB_MASK
+
+
 def to_key(packed: int) -> bytes:
     """Key in the database."""
     return packed.to_bytes(KEY_BYTES, "big")

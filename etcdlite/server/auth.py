@@ -15,7 +15,7 @@ from etcdlite.server.context import Member
 
 Request = internal_pb2.InternalRaftRequest
 
-_HASHES_AT_ONCE: Final = 2  # each hash takes 16 MiB and a core
+_HASHES_AT_ONCE: Final = 2  # each hash takes a core, and up to 16 MiB
 _ATTEMPTS: Final = 5  # to authenticate while users are being changed
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import closing
 from urllib.parse import urlsplit
 
+from etcdlite.auth.passwords import SCRYPT
 from etcdlite.consensus import membership
 from etcdlite.consensus.errors import ConsensusError
 from etcdlite.consensus.membership import ChangeKind, MemberChange
@@ -16,6 +18,9 @@ from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import errors, validate
 from etcdlite.server.context import SERVER_VERSION, Member
 from etcdlite.server.corrupt import hash_data
+from etcdlite.snapshot import file as snapshot_file
+
+log = logging.getLogger(__name__)
 
 
 class Cluster:
@@ -222,14 +227,19 @@ class Maintenance:
         ).SerializeToString()
 
     async def snapshot(self, request: rpc.SnapshotRequest) -> AsyncIterator[bytes]:
-        """The whole database at this moment, then its SHA-256."""
+        """The whole database at this moment in etcd's format, then its SHA-256."""
         self._member.check_admin()
         await self._state_machine.flush()
-        backend, loop = self._state_machine.backend, asyncio.get_running_loop()
-        remaining = await loop.run_in_executor(None, backend.snapshot_bytes)
-        _, chunks = backend.snapshot()
+        self._warn_of_scrypt()
+        _, chunks = self._state_machine.backend.stream(snapshot_file.encode)
+        remaining: int | None = None
         with closing(chunks):
-            while (blob := await loop.run_in_executor(None, next, chunks, b"")) != b"":
+            while (blob := await asyncio.to_thread(next, chunks, None)) is not None:
+                if not blob:
+                    continue
+                if remaining is None:
+                    remaining = snapshot_file.database_bytes(blob)
+                    log.info("sending database snapshot to client", extra={"total-bytes": remaining})
                 remaining = max(0, remaining - len(blob))
                 yield rpc.SnapshotResponse(
                     header=self._member.response_header(),
@@ -237,6 +247,13 @@ class Maintenance:
                     blob=blob,
                     version=SERVER_VERSION,
                 ).SerializeToString()
+
+    def _warn_of_scrypt(self) -> None:
+        for name, user in self._state_machine.auth.users.items():
+            if user.password.startswith(SCRYPT.encode()):
+                log.warning(
+                    "the real etcd cannot check this password until it is set again", extra={"user": name}
+                )
 
     async def move_leader(self, request: rpc.MoveLeaderRequest) -> bytes:
         """Hand leadership over. Only the leader accepts this."""

@@ -12,8 +12,8 @@ from etcdlite.mvcc.revision import main_of
 from etcdlite.pb import internal_pb2, kv_pb2
 from etcdlite.raft.types import Entry, EntryKind
 from etcdlite.wal import codec
-from etcdlite.wal.log import is_segment
-from etcdlite.wal.records import HEADER_BYTES, Record, RecordKind, read_records
+from etcdlite.wal.log import is_segment, read_only
+from etcdlite.wal.records import Record, RecordKind
 
 _SECRET = frozenset({"password", "hashedPassword", "token"})
 
@@ -21,22 +21,16 @@ _SECRET = frozenset({"password", "hashedPassword", "token"})
 def dump_wal(data_dir: Path) -> Iterator[str]:
     """The records of a log, oldest first. Raises FileNotFoundError, and WalCorrupt at a damaged record."""
     folder = data_dir / "member" / "wal"
-    paths = sorted(path for path in folder.glob("*") if is_segment(path.name))
-    if not paths:
+    if not any(is_segment(path.name) for path in folder.glob("*")):
         raise FileNotFoundError(f"{folder}: no log")
-    chain: int | None = None
-    for path in paths:
-        data = path.read_bytes()
-        if chain is None:
-            length = int.from_bytes(data[:4], "little")
-            chain = codec.decode_metadata(data[HEADER_BYTES : HEADER_BYTES + length])[1]
-        yield f"segment {path.name}"
+    for segment in read_only(folder):
+        yield f"segment {segment.name}"
         end = 0
-        for record in read_records(str(path), data, chain, last=path == paths[-1]):
+        for record in segment.records:
             yield "  " + _record(record)
-            chain, end = record.chain, record.end
-        if any(data[end:]):  # zeros are reserved for the next records
-            yield f"  torn at offset {end}: {len(data) - end} bytes that were never acknowledged"
+            end = record.end
+        if any(segment.data[end:]):  # zeros are reserved for the next records
+            yield f"  torn at offset {end}: {len(segment.data) - end} bytes that were never acknowledged"
 
 
 def _record(record: Record) -> str:

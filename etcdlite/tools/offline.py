@@ -3,51 +3,58 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from etcdlite.mvcc.backend import SNAPSHOT_MAGIC, Backend, Batch
+from etcdlite.mvcc.backend import Backend, Batch
 from etcdlite.pb import kv_pb2
-
-_READ = 1 << 20
-
-
-def is_ours(snapshot: Path) -> bool:
-    """True if etcdlite has made this snapshot, and not etcd."""
-    with snapshot.open("rb") as file:
-        return file.read(len(SNAPSHOT_MAGIC)) == SNAPSHOT_MAGIC
+from etcdlite.snapshot import file
 
 
 def values(snapshot: Path, prefixes: tuple[bytes, ...]) -> dict[bytes, bytes]:
     """The values of the keys with one of these prefixes. Raises DatabaseDamaged, OSError."""
-    with _database(snapshot) as backend:
+    with _database(snapshot, snapshot.parent) as backend:
         return {key: kv.value for key, (_, kv) in _newest(backend, prefixes).items()}
 
 
 def replace_values(snapshot: Path, changed: Mapping[bytes, bytes]) -> None:
     """Give existing keys other values, at their revisions. Raises DatabaseDamaged, KeyError, OSError."""
-    with _database(snapshot) as backend:
+    with _database(snapshot, snapshot.parent) as backend:
         newest, batch = _newest(backend, tuple(changed)), Batch()
         for key, value in changed.items():
             at, kv = newest[key]
             kv.value = value
             batch.puts[at] = (kv.SerializeToString(), False)
         backend.commit(batch, backend.meta())
-        with contextlib.closing(backend.snapshot()[1]) as chunks, snapshot.open("wb") as file:
-            file.writelines(chunks)
+        _save(backend, snapshot)
+
+
+def convert(snapshot: Path, target: Path) -> None:
+    """Write a snapshot of either format as one that the real etcd reads. Raises DatabaseDamaged, OSError."""
+    with _database(snapshot, target.parent) as backend:
+        _save(backend, target)
 
 
 @contextlib.contextmanager
-def _database(snapshot: Path) -> Iterator[Backend]:
-    space = max(snapshot.stat().st_size * 4, 1 << 30)
+def _database(snapshot: Path, scratch: Path) -> Iterator[Backend]:
     with (
-        tempfile.TemporaryDirectory(dir=snapshot.parent) as folder,
-        contextlib.closing(Backend(Path(folder) / "db", map_bytes=space)) as backend,
+        tempfile.TemporaryDirectory(dir=scratch) as folder,
+        file.loaded(snapshot, Path(folder) / "db") as backend,
     ):
-        with snapshot.open("rb") as file:
-            backend.install(iter(lambda: file.read(_READ), b""))
         yield backend
+
+
+def _save(backend: Backend, target: Path) -> None:
+    unfinished = backend.path.with_name("snapshot")
+    unfinished.touch(mode=0o600)
+    _, chunks = backend.stream(file.encode)
+    with contextlib.closing(chunks), unfinished.open("wb") as output:
+        output.writelines(chunks)
+        output.flush()
+        os.fsync(output.fileno())
+    unfinished.replace(target)
 
 
 def _newest(backend: Backend, prefixes: tuple[bytes, ...]) -> dict[bytes, tuple[int, kv_pb2.KeyValue]]:

@@ -1,31 +1,36 @@
 """Creation of a new cluster's data directory from a snapshot file.
 
-Every member of the new cluster is restored from the same file, with the same flags except its name. The new
-log begins after a marker with the initial membership, and has no entries. So a member that joins later is
-behind the log, and gets the restored data as a snapshot.
+Every member of the new cluster is restored from the same file, with the same flags except its name.
 """
 
 from __future__ import annotations
 
-import shutil
+import contextlib
+import enum
+import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from etcdlite.consensus import wire
-from etcdlite.consensus.engine import SNAPSHOT_FOLDER, WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import Membership, cluster_id, member_id
-from etcdlite.mvcc.backend import Backend, Batch, Meta
-from etcdlite.raft.types import HardState, Index, NodeId, SnapshotMeta, Term
+from etcdlite.consensus.transport import address
+from etcdlite.mvcc.backend import Backend, Batch, Meta, has_rows
+from etcdlite.snapshot import buckets, etcdmember, file, founding
+from etcdlite.snapshot.adoption import ETCD_DATABASE
+from etcdlite.snapshot.datadir import DATABASE
 from etcdlite.v2 import etcdfiles
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import PosixDisk
-from etcdlite.wal.log import Recovered, Wal
 
-_READ = 1 << 20
-_SEGMENT_BYTES = 16 << 20
+_MAX_BUMP = 1 << 62  # revisions are signed numbers of 64 bits
+
+
+class Layout(enum.Enum):
+    """The formats and ids of a restored directory. All members of a cluster need the same ids."""
+
+    ETCDLITE = enum.auto()
+    ETCD = enum.auto()  # the real etcd starts on it, and etcdlite converts it
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +51,8 @@ class Restore:
     initial_cluster_token: str
     bump_revision: int = 0
     mark_compacted: bool = False
+    skip_hash_check: bool = False  # for a copy of etcd's `member/snap/db`, which has no digest
+    layout: Layout = Layout.ETCDLITE
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,77 +69,104 @@ def restore(wanted: Restore) -> Restored:
     """Write the data directory.
 
     Raises ConfigurationError, OSError, and DatabaseDamaged if the file is no snapshot.
-    Then there is no directory.
+    Then nothing is left behind.
     """
-    urls = wanted.initial_cluster.get(wanted.name)
-    if not urls:
+    _check_options(wanted)
+    write = _write_for_etcd if wanted.layout is Layout.ETCD else _write_for_etcdlite
+    with _empty_directory(wanted.data_dir):
+        with founding.building(wanted.data_dir) as folder:
+            owner, meta = write(wanted, folder)
+        founding.finish(wanted.data_dir)
+    return Restored(owner.cluster_id, owner.member_id, meta.revision, meta.compacted)
+
+
+def _write_for_etcdlite(wanted: Restore, folder: Path) -> tuple[Metadata, Meta]:
+    cluster = wanted.initial_cluster
+    token = wanted.initial_cluster_token
+    owner = Metadata(cluster_id(cluster, token), member_id(cluster[wanted.name], token))
+    with _loaded(wanted, folder / "db") as backend:
+        meta = _new_revisions(wanted, backend.meta())
+        founding.found(backend, meta, owner, Membership.initial(cluster, token))
+    return owner, meta
+
+
+def _write_for_etcd(wanted: Restore, folder: Path) -> tuple[Metadata, Meta]:
+    """The data passes through a database of ours. That checks every row, and reads old snapshots too."""
+    owner, members = etcdmember.identify(wanted.name, wanted.initial_cluster, wanted.initial_cluster_token)
+    with tempfile.TemporaryDirectory(dir=folder) as scratch, _loaded(wanted, Path(scratch) / "db") as backend:
+        meta = _new_revisions(wanted, backend.meta())
+        etcdmember.write(folder, backend, meta, owner, members)
+    return owner, meta
+
+
+def _new_revisions(wanted: Restore, old: Meta) -> Meta:
+    revision = old.revision + wanted.bump_revision
+    return replace(old, revision=revision, compacted=revision if wanted.mark_compacted else old.compacted)
+
+
+def _check_options(wanted: Restore) -> None:
+    if not wanted.initial_cluster.get(wanted.name):
         raise ConfigurationError(
             f"couldn't find local name {wanted.name!r} in the initial cluster configuration"
         )
-    if wanted.bump_revision < 0 or (wanted.bump_revision and not wanted.mark_compacted):
+    urls = [url for member_urls in wanted.initial_cluster.values() for url in member_urls]
+    for url in urls:
+        address(url)  # a cluster whose members cannot meet cannot correct their URLs either
+    if len(set(urls)) < len(urls):
+        raise ConfigurationError("--initial-cluster has a duplicate url")
+    if not 0 <= wanted.bump_revision < _MAX_BUMP or (wanted.bump_revision and not wanted.mark_compacted):
         raise ConfigurationError("--bump-revision is a number of revisions and needs --mark-compacted")
-    if wanted.data_dir.exists() and any(wanted.data_dir.iterdir()):
-        raise ConfigurationError(f"data-dir {str(wanted.data_dir)!r} not empty or could not be read")
     if not wanted.snapshot.exists():
         raise ConfigurationError(f"{wanted.snapshot}: no such snapshot")
-    building = wanted.data_dir.with_name(wanted.data_dir.name + ".part")
-    shutil.rmtree(building, ignore_errors=True)
-    try:
-        meta = _write_database(building, wanted)
-        _write_log(building, wanted)
-        building.replace(wanted.data_dir)
-    finally:
-        shutil.rmtree(building, ignore_errors=True)
-    token = wanted.initial_cluster_token
-    return Restored(
-        cluster_id(wanted.initial_cluster, token), member_id(urls, token), meta.revision, meta.compacted
-    )
+    if wanted.snapshot.is_dir() and wanted.layout is Layout.ETCDLITE:
+        _check_v2_backup(wanted.snapshot)
+    elif not wanted.snapshot.is_file():
+        raise ConfigurationError(f"{wanted.snapshot}: a snapshot must be a regular file")
 
 
-def _write_database(folder: Path, wanted: Restore) -> Meta:
-    folder.mkdir(mode=0o700, parents=True)
-    (folder / "member").mkdir(mode=0o700)
-    map_bytes = max(wanted.snapshot.stat().st_size * 4, 1 << 30)
-    with closing(Backend(folder / "member" / "db", map_bytes=map_bytes)) as backend:
-        if wanted.snapshot.is_dir():
+def _check_v2_backup(folder: Path) -> None:
+    """Refuse a folder without v2 keys that has other data, or none: it would give an empty store."""
+    if not any(folder.glob("member/wal/*-*.wal")):
+        raise ConfigurationError(
+            f"{folder} is a folder, and not one of `etcdctl backup`: name a snapshot file"
+        )
+    if _has_v3_data(folder) and not etcdfiles.read(folder).root.children:
+        raise ConfigurationError(
+            f"{folder} has only v3 keys, and a folder gives only its v2 keys: name a snapshot file,"
+            f" or etcd's {ETCD_DATABASE} with --skip-hash-check"
+        )
+
+
+def _has_v3_data(folder: Path) -> bool:
+    if not (folder / ETCD_DATABASE).exists():
+        return has_rows(folder / DATABASE)
+    with file.opened(folder / ETCD_DATABASE, check_hash=False) as database:
+        return any(database.rows(buckets.KEYS))
+
+
+@contextlib.contextmanager
+def _empty_directory(data_dir: Path) -> Iterator[None]:
+    """Create and lock the directory. If the block fails, remove it unless it was there before."""
+    existed = data_dir.exists()
+    PosixDisk(data_dir).make_folder(".")
+    with founding.locked(data_dir):
+        if {path.name for path in data_dir.iterdir()} - {founding.UNFINISHED, "lost+found"}:
+            raise ConfigurationError(f'data-dir "{data_dir}" not empty or could not be read')
+        try:
+            yield
+        except BaseException:
+            if not existed and not any(data_dir.iterdir()):
+                data_dir.rmdir()
+            raise
+
+
+@contextlib.contextmanager
+def _loaded(wanted: Restore, database: Path) -> Iterator[Backend]:
+    if wanted.snapshot.is_dir():
+        with contextlib.closing(Backend(database, map_bytes=1 << 30)) as backend:
             rows = etcdfiles.read(wanted.snapshot).rows()
             backend.commit(Batch(rows={("v2", row): value for row, value in rows}), Meta())
-        else:
-            backend.install(_chunks(wanted.snapshot))
-        old = backend.meta()
-        revision = old.revision + wanted.bump_revision
-        meta = replace(
-            old,
-            applied_index=len(wanted.initial_cluster),
-            applied_term=1,
-            revision=revision,
-            compacted=revision if wanted.mark_compacted else old.compacted,
-        )
-        alarms: dict[tuple[str, bytes], bytes | None] = {
-            ("alarm", row): None for row, _ in backend.rows("alarm")
-        }
-        backend.commit(Batch(rows=alarms), meta)  # alarms name members of the old cluster
-        return meta
-
-
-def _write_log(folder: Path, wanted: Restore) -> None:
-    token = wanted.initial_cluster_token
-    initial_members = Membership.initial(wanted.initial_cluster, token)
-    index = Index(len(initial_members.members))
-    marker = SnapshotMeta(
-        index, Term(1), initial_members.conf_state(), wire.encode_membership(initial_members)
-    )
-    metadata = Metadata(
-        cluster_id(wanted.initial_cluster, token), member_id(wanted.initial_cluster[wanted.name], token)
-    )
-    first = Recovered(metadata, marker, HardState(Term(1), NodeId(0), index))
-    disk = PosixDisk(folder)
-    disk.make_folder(WAL_FOLDER)
-    disk.make_folder(SNAPSHOT_FOLDER)
-    Wal.create(disk, WAL_FOLDER, metadata, first=first, segment_bytes=_SEGMENT_BYTES)
-
-
-def _chunks(path: Path) -> Iterator[bytes]:
-    with path.open("rb") as file:
-        while chunk := file.read(_READ):
-            yield chunk
+            yield backend
+    else:
+        with file.loaded(wanted.snapshot, database, check_hash=not wanted.skip_hash_check) as backend:
+            yield backend

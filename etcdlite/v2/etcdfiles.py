@@ -9,6 +9,7 @@ written before a request is acknowledged, but not synced. `read` is for a backup
 
 from __future__ import annotations
 
+import enum
 import json
 import logging
 import os
@@ -31,11 +32,21 @@ log = logging.getLogger(__name__)
 
 _APPEND: Final = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
 _SEGMENT_BYTES: Final = 8 << 20
-_METADATA, _ENTRY, _STATE, _CRC, _MARKER = range(1, 6)  # types of records in etcd's log
+CONF_CHANGE: Final = 1  # the type of an entry
 _TERM: Final = 1
 _NEVER: Final = "0001-01-01T00:00:00Z"
 _KEYS: Final = "/1"  # where etcd keeps the clients' keys; its own are below /0
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class RecordType(enum.IntEnum):
+    """The types of records in etcd's log."""
+
+    METADATA = 1
+    ENTRY = 2
+    STATE = 3
+    CRC = 4
+    MARKER = 5
 
 
 def _as_dict(node: Node) -> dict[str, Any]:
@@ -58,9 +69,14 @@ def _snapshot(tree: Tree, index: int) -> bytes:
     empty = _as_dict(Node("/", 0, 0, children={}))
     top = {"0": {**empty, "Path": "/0"}, "1": _as_dict(tree.root)}
     root = {**empty, "Path": "/", "Children": top}
+    return snapshot_file(root, tree.index, index, files.ConfState())
+
+
+def snapshot_file(root: Mapping[str, Any], v2_index: int, log_index: int, voters: files.ConfState) -> bytes:
+    """The content of a `.snap` file with these v2 keys."""
     snapshot = files.Snapshot(
-        data=encode({"Root": root, "CurrentIndex": tree.index, "CurrentVersion": 2}),
-        metadata=files.SnapshotMetadata(conf_state=files.ConfState(), index=index, term=_TERM),
+        data=encode({"Root": root, "CurrentIndex": v2_index, "CurrentVersion": 2}),
+        metadata=files.SnapshotMetadata(conf_state=voters, index=log_index, term=_TERM),
     ).SerializeToString()
     return files.SnapshotFile(crc=extend(0, snapshot), snapshot=snapshot).SerializeToString()
 
@@ -71,7 +87,8 @@ class EtcdFiles:
     def __init__(self, folder: Path, tree: Tree) -> None:
         self._folder, self._tree = folder, tree
         self._index = tree.index  # of the log; it grows with each segment too
-        self._segment = self._crc = self._size = self._limit = 0
+        self._record = RecordEncoder().encode
+        self._segment = self._size = self._limit = 0
         self._path: Path | None = None  # of the segment that grows; None after a failure
         self._old: list[Path] = []
         for file in (*folder.glob("wal/*-*.wal"), *folder.glob("snap/v2-*")):
@@ -87,7 +104,7 @@ class EtcdFiles:
         requested = files.Request(v2=request)
         requested.v2.path = _KEYS + clean(request.path)
         entry = files.Entry(term=_TERM, index=self._index, data=requested.SerializeToString())
-        self._write(self._path, self._record(_ENTRY, entry) + self._state())
+        self._write(self._path, self._record(RecordType.ENTRY, entry) + self._state())
 
     def _begin(self) -> None:
         """Write a snapshot, and begin a new segment of the log.
@@ -98,8 +115,10 @@ class EtcdFiles:
         content = _snapshot(self._tree, self._index)
         name = f"{self._index:016x}"
         segment = self._folder / f"wal/{self._segment:016x}-{name}.wal"
-        header = self._record(_CRC, None) + self._record(_METADATA, files.Metadata(node_id=1, cluster_id=1))
-        header += self._record(_MARKER, files.Marker(index=self._index, term=_TERM)) + self._state()
+        header = self._record(RecordType.CRC, None) + self._record(
+            RecordType.METADATA, files.Metadata(node_id=1, cluster_id=1)
+        )
+        header += self._record(RecordType.MARKER, files.Marker(index=self._index, term=_TERM)) + self._state()
         part, file = self._folder / "snap/v2-part", self._folder / f"snap/v2-{name}.snap"
         self._path, self._size, self._limit = segment, 0, _SEGMENT_BYTES + len(content)
         self._segment += 1
@@ -122,9 +141,16 @@ class EtcdFiles:
         self._size += len(data)
 
     def _state(self) -> bytes:
-        return self._record(_STATE, files.HardState(term=_TERM, commit=self._index))
+        return self._record(RecordType.STATE, files.HardState(term=_TERM, commit=self._index))
 
-    def _record(self, kind: int, message: Message | None) -> bytes:
+
+class RecordEncoder:
+    """Encodes the records of one log. The checksum of each covers all before it."""
+
+    def __init__(self) -> None:
+        self._crc = 0
+
+    def encode(self, kind: RecordType, message: Message | None) -> bytes:
         """A record of the log: its length, with the padding in the highest byte, and the message."""
         data = b"" if message is None else message.SerializeToString()
         self._crc = extend(self._crc, data)
@@ -176,28 +202,32 @@ def _entries(folder: Path) -> Iterator[files.Entry]:
     entries: dict[int, files.Entry] = {}
     commit = 0
     for path in sorted(folder.glob("member/wal/*-*.wal")):
-        for record in _records(path):
-            if record.type == _ENTRY:
+        for record in read_records(path):
+            if record.type == RecordType.ENTRY:
                 entry = files.Entry.FromString(record.data)
                 entries[entry.index] = entry
-            elif record.type == _STATE:
+            elif record.type == RecordType.STATE:
                 commit = files.HardState.FromString(record.data).commit
     return (entries[index] for index in sorted(entries) if index <= commit)
 
 
-def _records(path: Path) -> Iterator[files.Record]:
-    """The records of a segment, which may end with zeros."""
-    data, at, crc = path.read_bytes(), 0, 0
-    while length := int.from_bytes(data[at : at + 8], "little"):
-        size, padding = length & (1 << 56) - 1, length >> 56 & 7
-        if at + 8 + size > len(data):
-            return  # the last record was not written completely
-        record = files.Record.FromString(data[at + 8 : at + 8 + size])
-        crc = record.crc if record.type == _CRC else extend(crc, record.data)
-        if crc != record.crc:
-            raise DatabaseDamaged(f"{path}: checksum mismatch at offset {at}")
-        yield record
-        at += 8 + size + padding
+def read_records(path: Path) -> Iterator[files.Record]:
+    """The records of a segment, which may end with 64 MB of zeros. Raises DatabaseDamaged, DecodeError."""
+    end = path.stat().st_size
+    crc = 0
+    with path.open("rb") as file:
+        while length := int.from_bytes(file.read(8), "little"):
+            offset = file.tell() - 8
+            size = length & (1 << 56) - 1
+            padding = length >> 56 & 7
+            if file.tell() + size > end:
+                return  # the last record was not written completely
+            record = files.Record.FromString(file.read(size))
+            crc = record.crc if record.type == RecordType.CRC else extend(crc, record.data)
+            if crc != record.crc:
+                raise DatabaseDamaged(f"{path}: checksum mismatch at offset {offset}")
+            yield record
+            file.seek(padding, os.SEEK_CUR)
 
 
 def _repeat(tree: Tree, data: bytes) -> None:

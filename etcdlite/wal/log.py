@@ -18,8 +18,9 @@ from __future__ import annotations
 
 import contextlib
 import errno
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from etcdlite.raft.types import Entry, HardState, Index, SnapshotMeta
 from etcdlite.wal import codec
@@ -337,6 +338,24 @@ class _Reader:
         except ValueError as reason:
             raise WalCorrupt(path, self.size, str(reason)) from reason
         return self.recovered
+
+
+@dataclass(frozen=True, slots=True)
+class SegmentContent:
+    """A segment as `read_only` gives it."""
+
+    name: str
+    data: bytes
+    records: Iterator[Record]
+
+
+def read_only(folder: Path) -> Iterator[SegmentContent]:
+    """The segments of a log, oldest first. Unlike `Wal.open`, this repairs nothing. Raises WalCorrupt."""
+    paths = sorted(path for path in folder.glob("*") if is_segment(path.name))
+    for path in paths:
+        data = path.read_bytes()
+        records = read_records(str(path), data, _chain_of(str(path), data), last=path == paths[-1])
+        yield SegmentContent(path.name, data, records)
 
 
 def is_segment(name: str) -> bool:

@@ -34,4 +34,4 @@ def take(cluster: Cluster, namespace: str, during: str) -> Backup:
             stored = etcd.objects(snapshot, [f"/registry/configmaps/{namespace}/"])
         except (archive.BackupError, OSError) as error:
             return Backup(during, began, damaged=str(error))
-    return Backup(during, began, numbers=None if stored is None else numbers(stored.values()))
+    return Backup(during, began, numbers=numbers(stored.values()))

@@ -50,6 +50,6 @@ def test_pods_still_find_pushed_images_under_the_old_port() -> None:
     pod = {"metadata": {}, "spec": {"containers": [{"image": each} for each in images]}}
     about, objects = About(2, "lab", {}, pushed=["localhost:5000/a:1"]), {f"{plan.STORED_PODS}default/p": pod}
     assert plan.former_registries(about, objects, "localhost:5001") == ["localhost:4000", "localhost:5000"]
-    assert plan.former_registries(about, None, "localhost:5000") == []
+    assert plan.former_registries(about, {}, "localhost:5000") == []
     assert plan.former_registries(about, objects, "") == []
     assert list(plan.losses(about, objects, "")) == ["pushed images: localhost:5000/a:1"]

@@ -202,6 +202,13 @@ def test_passwords() -> None:
     assert not matches("secret", "") and "secret" not in stored
 
 
+def test_passwords_of_released_versions_and_long_ones() -> None:
+    released = "scrypt$16384$8$1$72VQr8NT6P+cVfOBsBBnSw==$dkOJu7kY9g5+30FoJZLQ1L/uU9e7RH8bv5FW1dYNyN8="
+    assert matches("secret", released) and not matches("Secret", released)
+    stored = hash_password("x" * 73)
+    assert matches("x" * 73, stored) and not matches("x" * 72 + "y", stored)
+
+
 def test_tokens_expire_when_idle_or_when_their_user_changes() -> None:
     tokens = Tokens()
     tokens.assign("t", "ann", 0.0)

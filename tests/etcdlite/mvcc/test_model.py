@@ -124,7 +124,6 @@ class StoreMachine(RuleBasedStateMachine):
         self.flush()
         _, chunks = self.backend.snapshot()
         content = list(chunks)
-        assert sum(map(len, content)) == self.backend.snapshot_bytes()
         self.backend.install(iter(content))
         self.store.load()
 

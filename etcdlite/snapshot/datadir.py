@@ -1,0 +1,186 @@
+"""Decides what a data directory holds, before a member writes anything there.
+
+A member without a log founds an empty cluster, and that looks healthy. So "there is no log" must not be
+taken for "there is no data". A directory is new only if nothing in it may be someone's keys.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import logging
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from etcdlite.consensus.engine import SNAPSHOT_FOLDER, WAL_FOLDER
+from etcdlite.consensus.errors import ConfigurationError
+from etcdlite.mvcc import backend
+from etcdlite.mvcc.errors import DatabaseDamaged
+from etcdlite.snapshot import adoption, buckets, file, founding
+from etcdlite.snapshot.adoption import ETCD_DATABASE
+from etcdlite.snapshot.founding import ADOPTED, MEMBER, RESTORED, UNFINISHED
+from etcdlite.wal import codec
+from etcdlite.wal.log import is_segment, read_only
+from etcdlite.wal.records import RecordKind
+
+log = logging.getLogger(__name__)
+
+DATABASE: Final = "member/db"
+# A first start that ends before it has a log leaves these. The last two are those of --enable-v2.
+_OF_A_FIRST_START: Final = (
+    DATABASE,
+    f"{DATABASE}-lock",
+    f"{WAL_FOLDER}/*.wal.tmp",
+    f"{SNAPSHOT_FOLDER}/v2-*",
+    f"{WAL_FOLDER}/0000000000000000-*.wal",
+)
+_REPAIR: Final = "restore a snapshot, or remove the member and add it anew with an empty directory"
+
+
+class Origin(enum.Enum):
+    """Where the ids of a member come from."""
+
+    NEW = enum.auto()  # it has none yet
+    STARTED = enum.auto()  # from its first start
+    RESTORED = enum.auto()  # from the flags of a restore, which need not be the member's
+
+
+def prepare(data_dir: Path) -> Origin:
+    """Check a data directory, and convert it if one of etcd's tools has restored it.
+
+    Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directory is unchanged then.
+    """
+    for path in (data_dir, data_dir / MEMBER, data_dir / WAL_FOLDER, data_dir / DATABASE):
+        if path.is_symlink() and not path.exists():
+            raise ConfigurationError(f"{path} is a link to {path.readlink()}, which does not exist")
+    if not data_dir.exists():
+        return Origin.NEW
+    if not data_dir.is_dir():
+        raise ConfigurationError(f"{data_dir} is not a directory; a snapshot must be restored first")
+    with founding.locked(data_dir):
+        if (data_dir / UNFINISHED / ADOPTED).exists() and not (data_dir / MEMBER).exists():
+            founding.finish(data_dir)
+        if any(is_segment(path.name) for path in _entries(data_dir / WAL_FOLDER)):
+            _refuse_second_database(data_dir)
+            _refuse_lost_database(data_dir)
+            return Origin.RESTORED if (data_dir / MEMBER / RESTORED).exists() else Origin.STARTED
+        if backend.has_rows(data_dir / DATABASE):
+            raise ConfigurationError(f"{data_dir} has a database, but its log is lost: {_REPAIR}")
+        if (data_dir / ETCD_DATABASE).exists():
+            _refuse_old_format(data_dir)
+            adoption.adopt(data_dir)
+            return Origin.RESTORED
+        _refuse_remains(data_dir)
+        _refuse_misplaced(data_dir)
+        return Origin.NEW
+
+
+@contextlib.contextmanager
+def kept_if_damaged(data_dir: Path) -> Iterator[None]:
+    """Give a database its old length back if the block refuses it. Opening extends one that was cut off."""
+    database = data_dir / DATABASE
+    length = _length(database)
+    try:
+        yield
+    except DatabaseDamaged:
+        if _length(database) > length:
+            os.truncate(database, length)
+        raise
+
+
+def _entries(folder: Path) -> list[Path]:
+    """The content of a folder. Unlike `glob`, this does not take an unreadable one for empty."""
+    try:
+        return sorted(folder.iterdir())
+    except FileNotFoundError:
+        return []
+
+
+def _files_below(folder: Path) -> Iterator[Path]:
+    for path in _entries(folder):
+        if path.is_dir() and not path.is_symlink():
+            if path.name != "lost+found":
+                yield from _files_below(path)
+        elif not path.is_dir() or _entries(path):
+            yield path
+
+
+def _length(path: Path) -> int:
+    return path.stat().st_size if path.exists() else 0
+
+
+def _refuse_second_database(data_dir: Path) -> None:
+    """Refuse restored files that were copied over a member's own: it would go on with its old data."""
+    other = data_dir / ETCD_DATABASE
+    if not _length(other):
+        return
+    if file.is_old_format(other):  # version 0.2 has started beside it, and what it wrote must still open
+        log.warning("a snapshot in the data directory was never restored", extra={"path": str(other)})
+        return
+    with file.opened(other, check_hash=False) as database:
+        # The real etcd leaves a database without keys when it refuses our log.
+        if any(database.rows(buckets.KEYS)):
+            raise ConfigurationError(
+                f"{data_dir} has two databases, ours and etcd's {ETCD_DATABASE}: move that file away,"
+                " or restore into an empty directory"
+            )
+
+
+def _refuse_lost_database(data_dir: Path) -> None:
+    """Without a database, the log must begin with its first entry, or a leader's snapshot must be here."""
+    if _length(data_dir / DATABASE) or any(data_dir.glob(f"{SNAPSHOT_FOLDER}/*.snap")):
+        return
+    for segment in read_only(data_dir / WAL_FOLDER):
+        for record in segment.records:
+            if record.kind is RecordKind.SNAPSHOT and codec.decode_snapshot(record.payload).index:
+                raise ConfigurationError(f"{data_dir} has a log, but its database is lost: {_REPAIR}")
+
+
+def _refuse_old_format(data_dir: Path) -> None:
+    if file.is_old_format(data_dir / ETCD_DATABASE):
+        raise ConfigurationError(
+            f"{data_dir} is half restored: etcd's tools cannot read a snapshot of Hardway 0.2 or older,"
+            " but `hardway etcd snapshot restore` can"
+        )
+
+
+def _refuse_remains(data_dir: Path) -> None:
+    """Refuse every sign that a member or a restore has been here."""
+    if (data_dir / UNFINISHED).exists():
+        raise adoption.half_restored(data_dir)
+    began_here = (data_dir / DATABASE).exists()
+    if not began_here and any(data_dir.glob(f"{WAL_FOLDER}/*-*.wal")):
+        raise ConfigurationError(
+            f"{data_dir} belongs to the real etcd, and has no {ETCD_DATABASE};"
+            " `hardway etcd snapshot restore` can read its v2 keys"
+        )
+    for path in _files_below(data_dir / MEMBER):
+        expected = _OF_A_FIRST_START if began_here else (f"{DATABASE}-lock",)
+        if not any(map(path.match, expected)):
+            name = str(path.relative_to(data_dir))
+            raise ConfigurationError(f"{data_dir} has {name!r}, but no log: {_REPAIR}")
+    if not began_here and (data_dir / SNAPSHOT_FOLDER).exists():  # the first step of etcd's restore
+        raise adoption.half_restored(data_dir)
+
+
+def _refuse_misplaced(data_dir: Path) -> None:
+    """Refuse data that is one step from its place. As in etcd, unrelated files may share the directory."""
+    if _looks_like_member(data_dir):
+        raise ConfigurationError(f"{data_dir} has the files that belong into {MEMBER!r} of a data directory")
+    for path in _entries(data_dir):
+        if path.name == MEMBER or not os.access(path, os.R_OK):
+            continue
+        if path.is_dir() and _looks_like_member(path / MEMBER):
+            raise ConfigurationError(
+                f"{data_dir} has no data, but {path.name!r} in it has: use that directory, or move it away"
+            )
+        if path.is_file() and file.is_snapshot(path):
+            raise ConfigurationError(
+                f"{data_dir} has no data but the snapshot {path.name!r}: restore it, or move it away"
+            )
+
+
+def _looks_like_member(folder: Path) -> bool:
+    return any(folder.glob("wal/*.wal")) or any(folder.glob("snap/db"))

@@ -1,0 +1,77 @@
+"""`snapshot restore` and `snapshot status`: from the flags of `options` to the printed result."""
+
+from __future__ import annotations
+
+import argparse
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+from etcdlite.consensus.errors import ConfigurationError
+from etcdlite.consensus.membership import check_own_urls, parse_cluster
+from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull
+from etcdlite.tools.restore import Layout, Restore, restore
+from etcdlite.tools.status import status
+from etcdlite.wal.records import WalCorrupt
+
+FAILURES = (ConfigurationError, DatabaseDamaged, DatabaseFull, WalCorrupt, OSError)
+"""The errors of the tools. Each has a message for the user."""
+
+
+def restore_snapshot(snapshot: Path, given: argparse.Namespace, layout: Layout) -> None:
+    if given.wal_dir:
+        raise ConfigurationError("--wal-dir is not supported")
+    cluster = parse_cluster(given.initial_cluster)
+    if given.initial_advertise_peer_urls:
+        check_own_urls(cluster, given.member, given.initial_advertise_peer_urls.split(","))
+    wanted = Restore(
+        snapshot=snapshot,
+        data_dir=given.data_dir or Path(f"{given.member}.etcd"),
+        name=given.member,
+        initial_cluster=cluster,
+        initial_cluster_token=given.initial_cluster_token,
+        bump_revision=given.bump_revision,
+        mark_compacted=given.mark_compacted,
+        skip_hash_check=given.skip_hash_check,
+        layout=layout,
+    )
+    made = restore(wanted)
+    print(f"restored {wanted.data_dir}: member {made.member_id:x} of cluster {made.cluster_id:x}")
+    print(f"revision {made.revision}, compacted {made.compacted}")
+
+
+def print_status(snapshot: Path, write_out: str) -> None:
+    figures = status(snapshot)
+    numbers = (figures.hash, figures.revision, figures.total_keys, figures.total_size)
+    cells = (f"{figures.hash:x}", str(figures.revision), str(figures.total_keys), _size(figures.total_size))
+    match write_out:
+        case "json":
+            named = dict(zip(("hash", "revision", "totalKey", "totalSize"), numbers, strict=True))
+            print(json.dumps(named, separators=(",", ":")))
+        case "fields":
+            for name, number in zip(("Hash", "Revision", "Keys", "Size"), numbers, strict=True):
+                print(f'"{name}" : {number}')
+        case "table":
+            _print_table(("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"), cells)
+        case _:
+            print(", ".join(cells))
+
+
+def _print_table(headings: Sequence[str], cells: Sequence[str]) -> None:
+    rule = "+"
+    head = "|"
+    row = "|"
+    for heading, cell in zip(headings, cells, strict=True):
+        width = max(len(heading), len(cell))
+        rule += "-" * (width + 2) + "+"
+        head += f" {heading:^{width}} |"
+        row += f" {cell:>{width}} |"
+    print(rule, head, rule, row, rule, sep="\n")
+
+
+def _size(count: int) -> str:
+    """A number of bytes as etcd's tools print it: 2.1 MB, 25 kB."""
+    exponent = (len(str(count)) - 1) // 3
+    unit = ("B", "kB", "MB", "GB", "TB")[exponent]
+    amount = round(count / 1000**exponent, 1)
+    return f"{amount:.1f} {unit}" if amount < 10 else f"{amount:.0f} {unit}"
