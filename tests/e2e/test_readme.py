@@ -13,6 +13,7 @@ import pytest
 from tests import pages
 from tests.e2e.cluster import OUTSIDE, Cluster
 from tests.ports import free_port
+from tests.programs.identity import assert_real_etcd
 
 ROOT = Path(__file__).parents[2]
 PAGES = "".join((ROOT / name).read_text() for name in ("README.md", "docs/clients.md"))
@@ -59,4 +60,5 @@ def test_a_cluster_of_its_own_on_the_real_etcd(tmp_path: Path) -> None:
         check=False,
     )
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
-    assert "etcd --name=controller-0" in done.stdout and "0 failed" in done.stdout, done.stdout
+    assert_real_etcd(done.stdout)
+    assert " 0 failed" in done.stdout, done.stdout
