@@ -9,7 +9,7 @@ import logging
 import ssl
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -37,7 +37,7 @@ from apiserver.registry.registry import Registry, Settings
 from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.reloading import Reloader
 from apiserver.request.message import App
-from apiserver.rest import auditpolicy, discovery, kubelet, leaseholder, reviews, routes
+from apiserver.rest import auditpolicy, discovery, kubelet, leaseholder, readonly, reviews, routes
 from apiserver.rest.auditsetup import Auditing
 from apiserver.rest.bindings import Bindings
 from apiserver.rest.chain import build_chain
@@ -51,7 +51,7 @@ from apiserver.rest.resources import Resources, VerbHandlers
 from apiserver.rest.subresources import Subresources
 from apiserver.rest.tokenrequest import TokenRequests
 from apiserver.rest.verbs import Verbs
-from apiserver.storage import transform
+from apiserver.storage import renamed, transform
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
@@ -89,7 +89,7 @@ class Server:
         self.scheme = Scheme(served)  # a copy, because custom resources are added and removed
         self.cacher = Cacher(store, self.scheme)
         self.watches = Watches()
-        self.hooks = WebhookConnections()
+        self.hooks = readonly.NoWebhooks() if values.read_only else WebhookConnections()
         self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
         self.registry = self._registry()
         self.access = Access(values, self.registry, self.scheme, self.hooks, signer)
@@ -168,7 +168,7 @@ class Server:
     def _health(self) -> Health:
         emulated = features.emulated_minor(self.values.emulated_version)
         health = ServerHealth(self.store, self.cacher, self.watches, emulated)
-        for name in self.bootstrap.names:
+        for name in () if self.values.read_only else self.bootstrap.names:
             health.add(f"poststarthook/{name}", self.bootstrap.check(name), live=False)
         health.add("shutdown", health.check_not_stopping, live=False)
         return health
@@ -203,12 +203,11 @@ class Server:
         identity = ProxyIdentity(values.proxy_client_cert_file, values.proxy_client_key_file)
         self.aggregator = Aggregator(self.registry, self.scheme, found.group_versions(), identity)
         found.elsewhere = openapi.elsewhere = self.aggregator
-        self.custom_resources = CustomResources(self.registry, self.scheme, self.hooks)
+        definitions = readonly.DefinitionsAsStored if values.read_only else CustomResources
+        self.custom_resources = definitions(self.registry, self.scheme, self.hooks)
         self.policy_statuses = PolicyStatuses(self.registry, self.scheme, self.custom_resources.settle)
         self.flow = FlowControl(values.max_requests_inflight, values.max_mutating_requests_inflight)
         self.flow_configuration = FlowConfiguration(self.registry, self.scheme, self.flow)
-        leases = self.scheme.resource("coordination.k8s.io", "v1", "leases")
-        assert leases is not None
         resources = self._resources(Verbs(self.registry, self.watches))
         steps = build_chain(
             authenticator=authenticator,
@@ -221,13 +220,20 @@ class Server:
         )
         return routes.build(
             steps,
-            leaseholder.only_for_holders(resources, leases, self.registry.reader),
+            self._guarded(resources),
             health=self.health,
             pages=Pages("kube-apiserver", values.texts()),
             found=found,
             openapi=openapi,
             keys=self._key_documents if self.access.verifier else None,
         )
+
+    def _guarded(self, resources: Resources) -> leaseholder.Handler:
+        if self.values.read_only:
+            return readonly.only_reads(resources)
+        leases = self.scheme.resource("coordination.k8s.io", "v1", "leases")
+        assert leases is not None
+        return leaseholder.only_for_holders(resources, leases, self.registry.reader)
 
     def _token_requests(self, verbs: Verbs) -> TokenRequests:
         values = self.values
@@ -275,29 +281,36 @@ class Server:
         self.cacher.forget_events_up_to(revision)
         linux.release_free_memory()
 
+    def _jobs(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
+        yield "cacher", self._run_cacher()
+        yield "custom-resources", self.custom_resources.run()
+        yield "reloader", self.reloader.run()
+        yield "audit", self.auditing.run()
+        if self.signer is not None:
+            yield "external-signer", self.signer.run()
+        if self.values.read_only:  # the others write objects, or call servers that objects name
+            return
+        yield "bootstrap", self.bootstrap.run()
+        yield "aggregator", self.aggregator.run()
+        yield "flow-configuration", self.flow_configuration.run()
+        yield "webhook-connections", self.hooks.run()
+        yield "policy-statuses", self.policy_statuses.run()
+        if self.access.verifier is not None:
+            yield "token-last-uses", self.access.last_uses.run()
+        if isinstance(self.store, EtcdStore) and self.values.etcd_compaction_interval:
+            yield "compactor", compact_forever(self.store, self.values.etcd_compaction_interval, self._forget)
+
+    async def _run_cacher(self) -> None:
+        """Objects move before the first list, so that no client finds them missing."""
+        if isinstance(self.store, EtcdStore) and not self.values.read_only:
+            await renamed.move_all(self.store)
+        await self.cacher.run()
+
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         """The background tasks: the cache, the post-start hooks, compaction and others."""
         async with asyncio.TaskGroup() as group:
-            jobs = [
-                group.create_task(self.cacher.run(), name="cacher"),
-                group.create_task(self.bootstrap.run(), name="bootstrap"),
-                group.create_task(self.custom_resources.run(), name="custom-resources"),
-                group.create_task(self.aggregator.run(), name="aggregator"),
-                group.create_task(self.flow_configuration.run(), name="flow-configuration"),
-                group.create_task(self.auditing.run(), name="audit"),
-                group.create_task(self.reloader.run(), name="reloader"),
-                group.create_task(self.hooks.run(), name="webhook-connections"),
-                group.create_task(self.policy_statuses.run(), name="policy-statuses"),
-            ]
-            if self.access.verifier is not None:
-                jobs.append(group.create_task(self.access.last_uses.run(), name="token-last-uses"))
-            if self.signer is not None:
-                jobs.append(group.create_task(self.signer.run(), name="external-signer"))
-            if isinstance(self.store, EtcdStore) and self.values.etcd_compaction_interval:
-                interval = self.values.etcd_compaction_interval
-                compaction = compact_forever(self.store, interval, self._forget)
-                jobs.append(group.create_task(compaction, name="compactor"))
+            jobs = [group.create_task(job, name=name) for name, job in self._jobs()]
             try:
                 yield
             finally:
@@ -308,6 +321,7 @@ class Server:
 def key_transformer(transformers: transform.Transformers) -> Any:
     """Returns a function that finds the encryption for a storage key, by the kind of its object."""
     by_prefix = {kind.storage_prefix: transformers.of(kind.group_resource) for kind in reversed(list(SCHEME))}
+    by_prefix |= {old: by_prefix[new] for old, new in renamed.PREFIXES.items()}
     custom: dict[str, transform.Transformer] = {}
 
     def of(key: str) -> transform.Transformer:
@@ -384,7 +398,8 @@ async def _serve(server: Server, values: Any, context: ssl.SSLContext) -> None:
             server.watches.stopping = True
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CLOSE_TIMEOUT):
-                    await server.bootstrap.leave()
+                    if not values.read_only:
+                        await server.bootstrap.leave()
             await asyncio.sleep(values.shutdown_delay_duration)
             server.watches.stop()
             listener.cancel()

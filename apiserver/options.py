@@ -246,6 +246,7 @@ def _store(out: Flags) -> None:
     )
     out.string("encryption-provider-config", "", "EncryptionConfiguration file.")
     out.boolean("encryption-provider-config-automatic-reload", False, "Apply changes of that file.")
+    out.boolean("read-only", False, "Hardway only: write nothing, and call no webhook, node or other server.")
     out.duration("etcd-compaction-interval", "5m", "Time between compactions of etcd's history; 0: never.")
 
 

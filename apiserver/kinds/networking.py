@@ -260,7 +260,6 @@ INGRESS_CLASS = Kind(
     kind="IngressClass",
     resource="ingressclasses",
     namespaced=False,
-    storage_prefix="ingressclass",
     columns=(
         common.NAME,
         column("Controller", common.text("spec", "controller")),

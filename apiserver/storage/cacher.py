@@ -29,6 +29,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from apimachinery import errors
+from apimachinery.protobuf.envelope import UnknownKind
 from apimachinery.scheme import Kind
 from apiserver.storage.converter import CacheConverter, Item
 from apiserver.storage.entries import MALFORMED, decode_stored, make_entry, make_entry_or_log
@@ -368,11 +369,11 @@ def _decode_item(kind: Kind, cache: ResourceCache, item: Item) -> Entry | None:
     try:
         obj = decode_stored(kind, item.value, item.revision)
         return make_entry(kind, item.key, obj, item.revision)
+    except UnknownKind as error:
+        why = str(error)
     except MALFORMED:
-        storage_key = f"{PREFIX}{kind.storage_prefix}/{item.key}"
-        raise _report_unreadable(
-            kind, f"{storage_key}: the stored value is not a {kind.kind} in JSON"
-        ) from None
+        why = f"the stored value is not a {kind.kind}"
+    raise _report_unreadable(kind, f"{PREFIX}{kind.storage_prefix}/{item.key}: {why}")
 
 
 def _report_unreadable(kind: Kind, why: str) -> Undecodable:

@@ -1,4 +1,4 @@
-"""Encodes and decodes objects. Only this module sets `metadata.resourceVersion` from a revision."""
+"""Encodes and decodes objects. In etcd they have no `metadata.resourceVersion`: that is their revision."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from typing import Any
 import orjson
 
 from apimachinery.objects import Object
+from apimachinery.protobuf.envelope import MAGIC
+from apiserver.storage import upstream
 
 
 def to_storage(obj: Object) -> bytes:
@@ -34,6 +36,8 @@ def encode(obj: Any) -> bytes:
 
 
 def decode(data: bytes) -> Object:
-    """Decode bytes that this server has encoded."""
+    """Decode bytes that this server has encoded, or that the real one has stored."""
+    if data.startswith(MAGIC):
+        return upstream.from_protobuf(data)
     obj: Object = orjson.loads(data)
     return obj

@@ -15,7 +15,7 @@ from functools import lru_cache
 
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
-from apiserver.storage import codec
+from apiserver.storage import codec, upstream
 from apiserver.storage.interface import PREFIX
 from apiserver.storage.watchcache import NO_LABELS, Entry
 
@@ -27,7 +27,10 @@ MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
 
 def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:
     """A stored value as an object of this kind, which must not need a webhook."""
-    obj = codec.from_storage(value, revision)
+    if upstream.has_written(value):
+        obj = upstream.read(kind, value, revision)
+    else:
+        obj = codec.from_storage(value, revision)
     return kind.from_storage(obj) if kind.from_storage else obj
 
 

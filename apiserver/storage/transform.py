@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import contextlib
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -134,13 +135,20 @@ class Transformer:
             if self.plain_readable:
                 return value
             raise Undecodable(f"{key}: stored in plain, but no identity provider is configured")
-        for reader in self.readers:
-            if value.startswith(reader.prefix):
-                try:
-                    return reader.open(value[len(reader.prefix) :], key.encode())
-                except (ValueError, InvalidTag) as error:
-                    raise Undecodable(f"{key}: decryption failed") from error
+        readers = [reader for reader in self.readers if value.startswith(reader.prefix)]
+        for reader in readers:  # after a rotation, two keys may have the same name
+            with contextlib.suppress(ValueError, InvalidTag):
+                return reader.open(value[len(reader.prefix) :], key.encode())
+        if readers:
+            raise Undecodable(f"{key}: decryption failed")
+        if value.startswith(MARK + b"kms:"):
+            raise Undecodable(f"{key}: encrypted by the provider kms, which is not supported")
         raise Undecodable(f"{key}: no configured key matches the stored value")
+
+    def followed_by(self, later: Transformer) -> Transformer:
+        """The encryption of a resource that two entries name: the first writes, and both read."""
+        readers = [*self.readers, *later.readers]
+        return Transformer(self.writer, readers, self.plain_readable or later.plain_readable)
 
 
 PLAIN = Transformer(None, (), True)
@@ -183,7 +191,8 @@ def from_configuration(document: Mapping[str, Any]) -> Transformers:
         where = f"resources[{index}]"
         transformer = _transformer(entry.get("providers") or [], f"{where}.providers")
         for resource in entry.get("resources") or []:
-            table.setdefault(str(resource), transformer)
+            earlier = table.get(str(resource))
+            table[str(resource)] = earlier.followed_by(transformer) if earlier else transformer
     return Transformers(table)
 
 
