@@ -13,7 +13,16 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pki import encryption, kubeconfig
-from pki.ca import Authority, Ensured, ensure_authority, ensure_key, ensure_leaf, ensure_public_key, utc_now
+from pki.ca import (
+    Authority,
+    Ensured,
+    PKIError,
+    ensure_authority,
+    ensure_key,
+    ensure_leaf,
+    ensure_public_key,
+    utc_now,
+)
 from pki.certs import Profile, Usage
 from pki.files import PRIVATE, write_if_changed
 
@@ -227,6 +236,11 @@ def _certificates(directory: Path, names: ClusterNames, now: datetime.datetime) 
         done: Ensured = ensure_leaf(directory, leaf.stem, leaf.profile, authorities[leaf.authority], now=now)
         if done.reason is not None:
             yield f"{leaf.stem}.pem: {done.reason}"
+    if (directory / "service-account.pem").exists() and not (directory / "service-account-key.pem").exists():
+        raise PKIError(
+            f"{directory / 'service-account.pem'} has no service-account-key.pem beside it: put the key back,"
+            " or remove this file too, which makes all tokens invalid"
+        )
     service_account = ensure_key(directory / "service-account-key.pem")
     ensure_public_key(directory / "service-account.pem", service_account)
 

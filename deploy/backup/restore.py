@@ -16,13 +16,11 @@ from deploy.backup.save import addresses
 from deploy.bringup.registries import CERTS_D
 from deploy.gateway.plan import REGISTRY_PORT
 from deploy.hosts.start import write_files
-from deploy.plan import folder
+from deploy.plan import folder, losses
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.topology import Topology
 from ociimage.errors import BadImage
-
-SCRATCH = "restoring"  # in the state folder
 
 
 @dataclass(frozen=True)
@@ -72,17 +70,21 @@ def prepared(file: Path, topology: Topology, state: State) -> Iterator[Restorati
             f"restore: cluster {topology.name!r} exists already; `hardway clean` removes it with its data"
         )
     state.make()
-    scratch = state.root / SCRATCH
+    scratch = state.root / losses.RESTORING
     folder.remove(scratch)  # of a restore that was killed
     scratch.mkdir(mode=0o700)
+    finished = False
     try:
         content = archive.read(file, scratch)
         check(content.about, topology)
         yield _fitted(content, topology)
+        finished = True
     except BadImage as error:
         raise BackupError(f"{file}: {error}") from None
     finally:
         folder.remove(scratch)
+        if not finished and has_cluster(state.root):
+            scratch.mkdir()  # a part is in place, so `up` must see that the rest is not
 
 
 def _fitted(content: Content, topology: Topology) -> Restoration:

@@ -27,7 +27,7 @@ from deploy.bringup import doctor, updates
 from deploy.gateway import plan as beside
 from deploy.hosts import staticpods
 from deploy.images import standard
-from deploy.plan import configs, steps
+from deploy.plan import configs, losses, steps
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, Step
 from deploy.plan.units import METRICS_PORT, Unit, unit_names, units_for
@@ -68,6 +68,7 @@ class Plan:
     def make_certificates(self, report: Reporter) -> Inventory:
         """Make or renew the PKI. The result says which files have changed."""
         parts = [step.makes for step in self.steps if step.makes is not None]
+        losses.check_keys(self.state.root, parts)
         inventory = layout.generate(self.state.root, self.topology.cluster_names(), parts=parts)
         count = len(layout.leaves(inventory.names)) + len(layout.AUTHORITIES)
         report.step(f"certificates: {count}, {len(inventory.changed)} files made or renewed")

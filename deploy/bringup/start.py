@@ -24,7 +24,7 @@ from deploy.hosts import network, staticpods
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.images import stock
-from deploy.plan import configs
+from deploy.plan import configs, losses
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit, packages_of
 from deploy.system import cgroups
 from deploy.topology import Host
@@ -50,6 +50,7 @@ class Start:
             raise UpError(
                 "network.podNetwork: none needs containerd: the embedded runtime calls no CNI plugins"
             )
+        self._check_data()
         cluster_up = not any(host.role == "balancer" for host in down)
         results = doctor.before_start(self.plan.topology, self.plan.state.root, cluster_up=cluster_up)
         fatal = [result for result in results if not result.ok and result.fatal]
@@ -58,6 +59,12 @@ class Start:
         for result in results:
             if not result.ok:
                 self.report.step(f"warning: {result.name}: {result.detail} -> {result.remedy}")
+
+    def _check_data(self) -> None:
+        root = self.plan.state.root
+        losses.check_members(root, [host.name for host in self.plan.topology.by_role("controller")])
+        if losses.etcd_is_gone(root):
+            self.report.step("warning: no controller has etcd's data any more: the cluster begins empty")
 
     def run(self, down: Sequence[Host]) -> None:
         """Start controllers and balancer, then workers. The router starts with the first of them.

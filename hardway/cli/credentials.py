@@ -7,6 +7,7 @@ from dataclasses import asdict
 
 from deploy.access.kubeconfig import advice as merge_advice
 from deploy.access.kubeconfig import merge
+from deploy.plan import losses
 from hardway.cli import output
 from hardway.cli.context import Context
 from pki import layout
@@ -40,6 +41,7 @@ def pki(context: Context) -> int:
     root, names = context.state.root, context.topology.cluster_names()
     if context.arguments.action == "generate":
         context.state.make()
+        losses.check_keys(root)
         print("\n".join(layout.generate(root, names).changed) or "nothing to do")
         if advice := merge_advice(context.admin_kubeconfig, context.topology.name):
             print(advice)

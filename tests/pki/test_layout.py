@@ -214,9 +214,10 @@ def test_a_damaged_key_is_named_and_never_replaced(tmp_path: Path, inventory: In
     assert inventory.path(name).read_text() == "damaged"
 
 
-def test_a_lost_authority_key_is_not_invented(tmp_path: Path, inventory: Inventory) -> None:
-    inventory.path("etcd-ca-key.pem").unlink()
-    with pytest.raises(PKIError, match=r"etcd-ca\.pem has no etcd-ca-key\.pem"):
+@pytest.mark.parametrize("name", ["etcd-ca", "service-account"])
+def test_a_lost_signing_key_is_not_invented(tmp_path: Path, inventory: Inventory, name: str) -> None:
+    inventory.path(f"{name}-key.pem").unlink()
+    with pytest.raises(PKIError, match=rf"{name}\.pem has no {name}-key\.pem"):
         generate(tmp_path, NAMES, now=NOW)
 
 

@@ -1,0 +1,51 @@
+"""Tells a state folder that has lost something from a new one.
+
+`up` makes whatever is absent. For some things, that would turn a loss that can be repaired into a cluster
+that looks healthy without its data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from pathlib import Path
+
+from deploy.plan import folder
+from pki.layout import Part
+
+RESTORING = "restoring"  # the scratch folder of `hardway restore`
+_MEMBER = "var-lib/*/member"  # after a restore, the data directory often has another name than `etcd`
+_ENCRYPTION = "encryption-config.yaml"
+
+
+class Lost(ValueError):
+    """The cluster must not start as it is. The message says what to do."""
+
+
+def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
+    """Call this before `parts` of the PKI are completed. Raises Lost."""
+    had_up = (root / "pki/admin.kubeconfig").exists()
+    if (root / RESTORING).exists() and not had_up:
+        raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
+    if Part.ENCRYPTION not in parts or (root / "pki" / _ENCRYPTION).exists():
+        return
+    # A new key would replace the controllers' copies, which may be the last ones.
+    if any(root.glob(f"hosts/*/{_MEMBER}")) or (had_up and folder.examine(root).machines):
+        copies = sorted(root.glob(f"hosts/*/etc/kubernetes/{_ENCRYPTION}"))
+        source = copies[0] if copies else "a backup, or a controller's /etc/kubernetes"
+        raise Lost(f"{root / 'pki' / _ENCRYPTION} is gone, and no new key can read the Secrets: copy it from {source}")
+
+
+def check_members(root: Path, controllers: Sequence[str]) -> None:
+    """Refuse a majority of new controllers beside old data: they would found an empty etcd. Raises Lost."""
+    holders = sorted({member.parents[2].name for member in root.glob("hosts/*/var-lib/etcd/member")})
+    new = [name for name in controllers if not (root / "hosts" / name).exists()]
+    if holders and 2 * len(new) > len(controllers):
+        raise Lost(
+            f"etcd's data is on {', '.join(holders)}, and {', '.join(new)} would begin without it:"
+            " use the cluster's own topology; `hardway backup` and `restore` move it to other controllers"
+        )
+
+
+def etcd_is_gone(root: Path) -> bool:
+    """True if etcd has run here, and no host has its data. Hosts must start all the same, for a restore."""
+    return any(root.glob("hosts/*/var-log/etcdlite.log")) and not any(root.glob(f"hosts/*/{_MEMBER}"))
