@@ -14,7 +14,7 @@ from deploy.bare import access, layout
 from deploy.system import packages, proctitle
 
 FOLDERS = {
-    "client": ("etcdctl", "kubectl", "kubeadm"),
+    "client": ("etcdctl", "etcdutl", "kubectl", "kubeadm"),
     "controller": ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"),
     "worker": (
         *("kubelet", "kube-proxy", "crictl", "runc", "ctr"),
@@ -23,7 +23,7 @@ FOLDERS = {
 }
 PLACES = {name: f"{folder}/{name}" for folder, names in FOLDERS.items() for name in names}
 OURS = {real: package for package, real in systemd.REAL_NAMES.items() if real in PLACES}
-OURS |= {"kubelet": "kubelet", "crictl": "kubelet.crictl"}
+OURS |= {"kubelet": "kubelet", "crictl": "kubelet.crictl", "etcdutl": "etcdlite.etcdutl"}
 PLUGINS = "cni-plugins"
 FOR_KUBEADM = Path(__file__).parent / "files/kubeadm"
 CHOSEN = ".chosen.json"  # the programs that came from the user's folders

@@ -6,6 +6,7 @@ import argparse
 import os
 import sys
 
+from deploy.etcdtools.serve import serve
 from etcdlite.tools import commands
 from etcdlite.tools.dump import dump_database, dump_wal
 from etcdlite.tools.restore import Layout
@@ -19,6 +20,10 @@ def _status(given: argparse.Namespace) -> None:
     commands.print_status(given.snapshot, given.write_out)
 
 
+def _serve(given: argparse.Namespace) -> None:
+    serve(given.snapshot, given.encryption_provider_config, skip_hash_check=given.skip_hash_check)
+
+
 def _dump_wal(given: argparse.Namespace) -> None:
     for line in dump_wal(given.data_dir):
         print(line)
@@ -29,7 +34,13 @@ def _dump_database(given: argparse.Namespace) -> None:
         print(line)
 
 
-TOOLS = {"restore": _restore, "status": _status, "dump-wal": _dump_wal, "dump-db": _dump_database}
+TOOLS = {
+    "restore": _restore,
+    "status": _status,
+    "serve": _serve,
+    "dump-wal": _dump_wal,
+    "dump-db": _dump_database,
+}
 
 
 def run(given: argparse.Namespace) -> int:

@@ -67,6 +67,8 @@ def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> N
         FOR_UNITS.mkdir()
         (FOR_UNITS / "iscsiadm").symlink_to(f"{PROGRAMS}/iscsiadm")
         os.environ["PATH"] = os.pathsep.join([str(FOR_UNITS), *os.get_exec_path()])
+    if is_controller and not shutil.which("etcdutl"):
+        _module("etcdutl", "etcdlite.etcdutl")
     if units and is_controller and (etcdctl := shutil.which("etcdctl")):
         _script("etcdctl", ETCDCTL % shlex.quote(etcdctl))
 

@@ -16,9 +16,16 @@ from deploy.system import searchpath
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 REPOSITORIES = (*CONTROL_PLANE, "kube-proxy", "coredns/coredns", "hardway/overlay")
 PACKAGES = (*standard.DAEMONS_PACKAGES, "kubeproxy")
-MODULES = (*standard.DAEMONS_MODULES, "clusterdns.coredns", "kubeproxy.app", "kubeproxy.overlay.app")
+MODULES = (
+    *standard.DAEMONS_MODULES,
+    "clusterdns.coredns",
+    "etcdlite.etcdutl.app",
+    "kubeproxy.app",
+    "kubeproxy.overlay.app",
+)
 PROGRAMS = {
     **{name: standard.DAEMONS_PROGRAMS[name] for name in CONTROL_PLANE},
+    "etcdutl": "etcdlite.etcdutl",
     "kube-proxy": "kubeproxy",
     "coredns": "clusterdns.coredns",
     "overlay": "kubeproxy.overlay",

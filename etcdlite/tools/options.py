@@ -21,9 +21,13 @@ def declare_restore(parser: argparse.ArgumentParser) -> None:
     add("--initial-advertise-peer-urls", default="", help="the member's URLs in --initial-cluster")
     add("--bump-revision", type=int, default=0, help="how much to add to the revision")
     _switch(parser, "mark-compacted", "close the watches of the old cluster")
-    _switch(parser, "skip-hash-check", "accept a copy of etcd's member/snap/db, which has no digest")
+    declare_hash_check(parser)
     add("--initial-memory-map-size", type=int, help=argparse.SUPPRESS)  # it tunes bbolt
     add("--wal-dir", default="", help=argparse.SUPPRESS)  # refused by name
+
+
+def declare_hash_check(parser: argparse.ArgumentParser) -> None:
+    _switch(parser, "skip-hash-check", "accept a copy of etcd's member/snap/db, which has no digest")
 
 
 def declare_status(parser: argparse.ArgumentParser) -> None:

@@ -95,7 +95,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 develop.restart_options, develop.restart, develop.restart_on_machines),
         Command("kill", "send a signal to a unit",
                 hosts.kill_options, hosts.kill, hosts.kill_on_machines),
-        Command("etcd", "restore a snapshot, or print the log or database of a stopped member",
+        Command("etcd", "check, restore or serve a snapshot; print a member's log or database",
                 etcdtools.options, alone=etcdtools.run),
     ),
     "Learn, and study failure": (

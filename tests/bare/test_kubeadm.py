@@ -13,6 +13,7 @@ from deploy import ROOT
 from deploy.bare import layout
 from deploy.bare.access import BareHost
 from hardway.smoke import checks, clients, manifests
+from tests import pages
 from tests.bare.hosts import Hosts, raised
 
 pytestmark = [
@@ -99,6 +100,18 @@ def test_renewed_certificates_are_served_and_survive_a_poweroff(hosts: Hosts) ->
     hosts.sh("server", ADMIN + f"kubectl create job lookup --image busybox -- sh -c '{lookup}'")
     hosts.sh("server", ADMIN + "kubectl wait --for condition=Complete --timeout 4m job/lookup")
     assert "10.96.0.1\n" in hosts.sh("server", ADMIN + "kubectl logs job/lookup")
+
+
+def test_a_snapshot_brings_a_deleted_object_back(hosts: Hosts) -> None:
+    blocks = dict(pages.RUN.findall((ROOT / "docs/kubeadm.md").read_text()))
+    hosts.sh("server", ADMIN + "kubectl create configmap saved")
+    status = hosts.sh("server", blocks["save"]).splitlines()[-2]
+    in_pod = "kubectl -n kube-system exec etcd-server -- etcdutl snapshot status -w table /var/lib/etcd/copy"
+    assert status in hosts.sh("server", f"{ADMIN}cp ~/snapshot.db /var/lib/etcd/copy; {in_pod}")
+    hosts.sh("server", ADMIN + "kubectl delete configmap saved")
+    hosts.sh("server", blocks["restore"])
+    hosts.sh("server", ADMIN + "eventually kubectl get configmap saved\n" + SETTLED)
+    hosts.sh("server", "find /var/lib/etcd -mindepth 1 -delete")  # `kubeadm reset` knows only the new folder
 
 
 def test_reset_leaves_hosts_that_can_begin_again(hosts: Hosts) -> None:

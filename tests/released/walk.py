@@ -26,6 +26,7 @@ class Terminal:
     def __init__(self, page: str, front: Sequence[str], folder: Path) -> None:
         # The pages of releases give both the variable and the flag, which etcdctl itself refuses.
         page = re.sub(r"etcdctl --endpoints=(\S+)", r"ETCDCTL_ENDPOINTS=\1 etcdctl", page)
+        page = pages.RUN.sub("", page)  # these blocks need Kubernetes, and have tests of their own
         self.lines, self.front, self.folder = pages.code_lines(page), front, folder
         self.left = {line for line in self.lines if TYPED.match(line)}
         self.version = TODAY

@@ -1,0 +1,182 @@
+"""`hardway etcd snapshot serve`: shows the objects of a snapshot to kubectl.
+
+It runs one member on a private copy, and a read-only API server. Both listen on loopback and demand
+certificates, because a snapshot has Secrets and the machine may have other users. It needs no root.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import os
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from componentbase import linux, tlsutil
+from deploy import ROOT
+from etcdlite import defaults
+from etcdlite.tools.restore import Restore, restore
+from pki import layout
+
+LOOPBACK = "127.0.0.1"
+NAME = "snapshot"
+START_SECONDS = 1800.0  # the API server decodes every object first, and etcd may hold 8 GB
+LOOK_AGAIN = 0.2
+
+
+class Daemon(NamedTuple):
+    process: subprocess.Popen[bytes]
+    log: Path
+
+
+def serve(snapshot: Path, encryption: Path | None, *, skip_hash_check: bool) -> None:
+    """Serve until a signal comes, and then remove the copy. Raises the errors of `restore`."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt), contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hardway-snapshot-")))
+        revision = _restore_copy(snapshot, folder / "etcd", skip_hash_check)
+        etcd_url = f"https://{LOOPBACK}:{stack.enter_context(_reserved_port())}"
+        port = stack.enter_context(_reserved_port())
+        pki = _make_pki(folder, port)
+        daemons = [
+            stack.enter_context(_running("etcdlite", _etcd_flags(etcd_url), folder)),
+            stack.enter_context(_running("apiserver", _apiserver_flags(etcd_url, port, encryption), folder)),
+        ]
+        _wait_until_ready(daemons, port, pki)
+        print(f"Serving revision {revision}, read-only, until Ctrl-C. In another terminal:")
+        print(f"export KUBECONFIG={shlex.quote(str(pki.admin_kubeconfig))}", flush=True)
+        while True:
+            _check_alive(daemons)
+            time.sleep(LOOK_AGAIN)
+
+
+def _restore_copy(snapshot: Path, data_dir: Path, skip_hash_check: bool) -> int:
+    wanted = Restore(
+        snapshot=snapshot,
+        data_dir=data_dir,
+        name=defaults.NAME,
+        initial_cluster={defaults.NAME: [defaults.PEER_URL]},
+        initial_cluster_token=NAME,
+        skip_hash_check=skip_hash_check,
+    )
+    return restore(wanted).revision
+
+
+@contextlib.contextmanager
+def _reserved_port() -> Iterator[int]:
+    """A free port. While it is bound here, only a server that asks for it by number gets it."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind((LOOPBACK, 0))
+        yield holder.getsockname()[1]
+
+
+def _make_pki(folder: Path, port: int) -> layout.Inventory:
+    url = f"https://{LOOPBACK}:{port}"
+    names = layout.ClusterNames(
+        name=NAME,
+        controllers={NAME: LOOPBACK},
+        workers={},
+        service_ip=LOOPBACK,
+        server=url,
+        outside_server=url,
+    )
+    return layout.generate(folder, names)
+
+
+def _etcd_flags(url: str) -> dict[str, str]:
+    flags = {
+        "data-dir": "etcd",
+        "listen-client-urls": url,
+        "advertise-client-urls": url,
+        "listen-peer-urls": f"https://{LOOPBACK}:0",
+        "quota-backend-bytes": "-1",
+        "client-cert-auth": "true",
+    }
+    for prefix in ("", "peer-"):
+        flags[f"{prefix}cert-file"] = f"pki/{NAME}/etcd-server.pem"
+        flags[f"{prefix}key-file"] = f"pki/{NAME}/etcd-server-key.pem"
+        flags[f"{prefix}trusted-ca-file"] = "pki/etcd-ca.pem"
+    return flags
+
+
+def _apiserver_flags(etcd_url: str, port: int, encryption: Path | None) -> dict[str, str]:
+    return {
+        "read-only": "true",
+        "bind-address": LOOPBACK,
+        "advertise-address": LOOPBACK,
+        "secure-port": str(port),
+        "anonymous-auth": "false",  # the snapshot's own roles may grant them anything
+        "authorization-mode": "Node,RBAC",
+        "client-ca-file": "pki/ca.pem",
+        "tls-cert-file": "pki/apiserver.pem",
+        "tls-private-key-file": "pki/apiserver-key.pem",
+        "service-account-issuer": "https://kubernetes.default.svc",
+        "service-account-key-file": "pki/service-account.pem",
+        "service-account-signing-key-file": "pki/service-account-key.pem",
+        "etcd-servers": etcd_url,
+        "etcd-cafile": "pki/etcd-ca.pem",
+        "etcd-certfile": "pki/etcd-client.pem",  # it names the user root, in case that etcd had users
+        "etcd-keyfile": "pki/etcd-client-key.pem",
+        "encryption-provider-config": str(encryption.absolute()) if encryption else "",
+    }
+
+
+@contextlib.contextmanager
+def _running(package: str, flags: Mapping[str, str], folder: Path) -> Iterator[Daemon]:
+    log = folder / f"{package}.log"
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
+    with log.open("wb") as output:
+        process = subprocess.Popen(
+            # -P: the folder `pki` there must not hide the package of that name.
+            [sys.executable, "-P", "-m", package, *(f"--{name}={value}" for name, value in flags.items())],
+            cwd=folder,
+            env={**environment, "PYTHONPATH": str(ROOT)},
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            preexec_fn=lambda: linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL),
+        )
+    try:
+        yield Daemon(process, log)
+    finally:
+        process.kill()
+        process.wait()
+
+
+def _check_alive(daemons: Sequence[Daemon]) -> None:
+    for daemon in daemons:
+        if daemon.process.poll() is not None:
+            last_line = daemon.log.read_text(errors="replace").strip().rpartition("\n")[2]
+            raise ChildProcessError(f"{daemon.log.stem} has exited: {last_line}")
+
+
+def _wait_until_ready(daemons: Sequence[Daemon], port: int, pki: layout.Inventory) -> None:
+    context = tlsutil.client_context(pki.path("ca.pem"), pki.path("admin.pem"), pki.path("admin-key.pem"))
+    deadline = time.monotonic() + START_SECONDS
+    while time.monotonic() < deadline:
+        _check_alive(daemons)
+        connection = http.client.HTTPSConnection(LOOPBACK, port, timeout=10, context=context)
+        with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
+            connection.request("GET", "/readyz?verbose")
+            response = connection.getresponse()
+            if response.status == 200:
+                _report_unreadable(response.read().decode())
+                return
+        time.sleep(LOOK_AGAIN)
+    raise TimeoutError(f"the API server is not ready after {START_SECONDS:g} s")
+
+
+def _report_unreadable(checks: str) -> None:
+    for line in checks.splitlines():
+        if "storage-readable" in line and not line.endswith(" ok"):
+            print(f"Warning: {line.partition(': ')[2]}. Encrypted ones need --encryption-provider-config.")

@@ -1,0 +1,65 @@
+"""The blocks of docs/etcd.md: etcdctl restores all members, and the cluster moves to the real etcd."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests import pages
+from tests.e2e.cluster import Cluster, run
+from tests.needs import ROOT
+from tests.programs.identity import assert_real_etcd
+
+pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("etcdctl"), pytest.mark.timeout(900)]
+BLOCKS = dict(pages.RUN.findall((ROOT / "docs/etcd.md").read_text()))
+KEPT = ("deployment/web", "secret/password")
+
+
+def type_block(name: str, cluster: Cluster, folder: Path) -> str:
+    """Run a block with a `hardway` that is bound to the test's cluster."""
+    bound = [sys.executable, "-m", "hardway", f"--topology={cluster.topology}", f"--state={cluster.state}"]
+    setup = f'cd {shlex.quote(str(folder))}; hardway() {{ {shlex.join(bound)} "$@"; }}\n'
+    return run(["env", f"PYTHONPATH={ROOT}", "bash", "-euo", "pipefail", "-c", setup + BLOCKS[name]], timeout=800)
+
+
+def kept(cluster: Cluster) -> list[object]:
+    cluster.kubectl("rollout", "status", "deployment/web")
+    return [(obj["metadata"]["uid"], obj.get("data")) for obj in cluster.get(*KEPT)["items"]]
+
+
+@pytest.fixture(scope="module")
+def before(cluster: Cluster) -> list[object]:
+    cluster.kubectl("create", "deployment", "web", "--image=busybox", "--replicas=2", "--", "httpd", "-f")
+    cluster.kubectl("create", "secret", "generic", "password", "--from-literal=a=b")
+    return kept(cluster)
+
+
+def test_all_members_are_lost_and_restored(cluster: Cluster, before: list[object], tmp_path: Path) -> None:
+    type_block("save", cluster, tmp_path)
+    cluster.kubectl("delete", "secret/password")
+    cluster.kubectl("create", "configmap", "later")
+    assert " 0 failed" in type_block("restore", cluster, tmp_path)
+    assert kept(cluster) == before
+    assert "NotFound" in cluster.kubectl("get", "configmap/later", code=1)
+    assert len(cluster.etcdctl("controller-2", "member", "list").splitlines()) == 3
+    assert "TOTAL KEYS" in cluster.on_host("controller-0", "etcdutl", "-w", "table", "snapshot", "status", "/var/lib/backup.db")
+
+
+@pytest.mark.needs("etcd")
+def test_it_moves_to_the_real_etcd(cluster: Cluster, before: list[object], tmp_path: Path) -> None:
+    # The page's second topology is this cluster's own, with the page's line for the units.
+    (units,) = (line for line in pages.code_lines((ROOT / "docs/etcd.md").read_text()) if line.startswith("units:"))
+    document = {**yaml.safe_load(cluster.topology.read_text()), **yaml.safe_load(units)}
+    (tmp_path / "real.yaml").write_text(yaml.safe_dump(document))
+    moved = Cluster(tmp_path / "real.yaml", tmp_path / "real")
+    try:
+        type_block("move", cluster, tmp_path)
+        assert_real_etcd(moved.on_host("controller-0", "curl", "-s", "http://127.0.0.1:2381/metrics"))
+        assert kept(moved) == before
+        moved.hardway("smoke")
+    finally:
+        moved.hardway("clean")
