@@ -54,14 +54,17 @@ def _ignored(flags: Flags) -> None:
             {prefix}warning-apply-duration=100ms {prefix}warning-unary-request-duration=300ms""",
         )
     flags.ignore("there is one logger", "logger=zap log-package-levels=")
-    flags.ignore("the same metrics are always served", "metrics=basic|basic")
+    flags.ignore("the same metrics are always served", "metrics=basic|basic|extensive")
     flags.ignore("writes are always synced", "unsafe-no-fsync=false|false")
     flags.ignore(
         "the feature that it tunes is not supported",
         """discovery-fallback=proxy discovery-proxy= discovery-srv-name= log-rotation-config-json=
         experimental-compact-hash-check-time=1m proxy-dial-timeout=1000 proxy-failure-wait=5000
         proxy-read-timeout=0 proxy-refresh-interval=30000 proxy-write-timeout=5000
-        self-signed-cert-validity=1""",
+        self-signed-cert-validity=1 compact-hash-check-time=1m discovery-cacert= discovery-cert=
+        discovery-dial-timeout=2s discovery-insecure-skip-tls-verify=false discovery-insecure-transport=true
+        discovery-keepalive-time=2s discovery-keepalive-timeout=6s discovery-key= discovery-password=
+        discovery-request-timeout=5s discovery-user=""",
     )
 
 
@@ -77,5 +80,5 @@ def _refused(flags: Flags) -> None:
         log-outputs=default|stderr peer-auto-tls=false peer-cert-allowed-cn= peer-cert-allowed-hostname=
         peer-client-cert-file= peer-client-key-file= peer-crl-file= proxy=off socket-reuse-address=false
         socket-reuse-port=false tls-max-version=|TLS1.3 tls-min-version=TLS1.2 v2-deprecation=not-yet
-        wal-dir="""
+        wal-dir= discovery-endpoints= discovery-token= peer-skip-client-san-verification=false"""
     )

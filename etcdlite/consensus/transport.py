@@ -4,6 +4,8 @@ A connection carries Raft messages one way: from the member that opened it. Its 
 response, a `Welcome`, refuses members of another cluster and messages for another member. Raft repeats every
 message that matters, so messages may be lost: without a connection they are dropped, and a slow connection
 drops its oldest. A snapshot has a connection of its own, so that it delays no heartbeat.
+
+An empty frame between messages is a probe. The peer sends it back, which shows the time of a round trip.
 """
 
 from __future__ import annotations
@@ -12,18 +14,19 @@ import asyncio
 import contextlib
 import logging
 import ssl
-from abc import ABC, abstractmethod
-from collections import deque
+import time
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol, cast
+from typing import Protocol
 from urllib.parse import urlsplit
 
 from componentbase.backoff import Backoff
 from componentbase.tasks import spawn
+from etcdlite import measures
 from etcdlite.consensus import wire
+from etcdlite.consensus.connections import FramedConnection, Outbound
 from etcdlite.consensus.errors import ConfigurationError
-from etcdlite.consensus.frames import FrameReader, FrameTooLarge, frame
+from etcdlite.consensus.frames import frame
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
 from etcdlite.raft.types import NodeId
@@ -32,7 +35,7 @@ VERSION = 1
 REMOVED = "the member has been permanently removed from the cluster"
 HANDSHAKE_SECONDS = 5.0
 SNAPSHOT_IDLE_SECONDS = 30.0
-_QUEUE_FRAMES = 4096
+PROBE_SECONDS = 15.0
 _SNAPSHOT_FRAME = 1 << 20
 _MAX_BACKOFF = 1.0
 
@@ -72,101 +75,7 @@ class Identity:
     member_id: NodeId
 
 
-class _Frames(asyncio.Protocol, ABC):
-    """Frames in both directions on one connection."""
-
-    def __init__(self) -> None:
-        self._reader = FrameReader()
-        self.transport: asyncio.Transport | None = None
-        self.closed = asyncio.get_running_loop().create_future()
-        self.writable = True
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = cast(asyncio.Transport, transport)
-
-    def connection_lost(self, error: Exception | None) -> None:
-        self.transport = None
-        if not self.closed.done():
-            self.closed.set_result(error)
-
-    def pause_writing(self) -> None:
-        self.writable = False
-
-    def resume_writing(self) -> None:
-        self.writable = True
-
-    def data_received(self, data: bytes) -> None:
-        try:
-            for payload in self._reader.feed(data):
-                self.on_frame(payload)
-        except (FrameTooLarge, wire.DecodeError, ValueError) as reason:
-            log.warning("closing a connection that sent nonsense: %s", reason)
-            self.close()
-
-    @abstractmethod
-    def on_frame(self, payload: bytes) -> None:
-        """Take one whole frame."""
-
-    def write(self, data: bytes) -> None:
-        """Send bytes, if still connected."""
-        if self.transport is not None:
-            self.transport.write(data)
-
-    def close(self) -> None:
-        """Drop the connection."""
-        if self.transport is not None:
-            self.transport.abort()
-
-
-class _Outbound(_Frames):
-    """A connection that this member opened. The Hello gets one response, then each snapshot one."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.responses: asyncio.Queue[bytes] = asyncio.Queue(4)
-        self._drained = asyncio.Event()
-        self._drained.set()
-        self.on_writable: deque[bytes] = deque(maxlen=_QUEUE_FRAMES)
-
-    def on_frame(self, payload: bytes) -> None:
-        if self.responses.full():
-            raise ValueError("unexpected frames")
-        self.responses.put_nowait(payload)
-
-    def connection_lost(self, error: Exception | None) -> None:
-        super().connection_lost(error)
-        self._drained.set()
-
-    def pause_writing(self) -> None:
-        super().pause_writing()
-        self._drained.clear()
-
-    def resume_writing(self) -> None:
-        super().resume_writing()
-        self._drained.set()
-        if self.on_writable:
-            self.write(b"".join(self.on_writable))
-            self.on_writable.clear()
-
-    async def drain(self) -> None:
-        """Wait until the connection takes more. Raises ConnectionError if it closed without a response."""
-        await self._drained.wait()
-        if self.transport is None and self.responses.empty():
-            raise ConnectionResetError("the connection is closed")
-
-    async def read_frame(self) -> bytes:
-        """The next frame from the other side. Raises ConnectionError when it hangs up."""
-        getter = asyncio.ensure_future(self.responses.get())  # noqa: TID251 -- awaited or cancelled right here
-        try:
-            await asyncio.wait({getter, self.closed}, return_when=asyncio.FIRST_COMPLETED)
-            if not getter.done():
-                raise ConnectionResetError("the peer hung up")
-            return getter.result()
-        finally:
-            getter.cancel()
-
-
-class _Inbound(_Frames):
+class _Inbound(FramedConnection):
     """This member's end of a connection that a peer opened."""
 
     def __init__(self, owner: TcpTransport) -> None:
@@ -199,8 +108,13 @@ class _Inbound(_Frames):
     def on_frame(self, payload: bytes) -> None:
         if self._hello is None:
             self._handshake(pb.Hello.FromString(payload))
-        elif self._snapshot is not None:
+            return
+        measures.PEERS[self._hello.sender].received_bytes += len(payload)
+        if self._snapshot is not None:
             self._take_snapshot_frame(payload)
+        elif not payload:
+            if self.writable:  # else a peer that never reads could fill our memory
+                self.write(frame(b""))
         else:
             message = wire.decode_message(payload)
             if message.sender != self._hello.sender or message.to != self._owner.identity.member_id:
@@ -218,7 +132,7 @@ class _Inbound(_Frames):
                 self.transport.close()
             return
         refused = self._owner.refusal(hello)
-        self.write(frame(pb.Welcome(refused=refused).SerializeToString()))
+        self.write(frame(pb.Welcome(refused=refused, echoes=True).SerializeToString()))
         if refused:
             log.warning("refused a peer: %s", refused)
             if self.transport is not None:
@@ -259,8 +173,9 @@ class _Link:
 
     def __init__(self, owner: TcpTransport, node: NodeId, urls: Sequence[str]) -> None:
         self.node, self.urls, self._owner = node, tuple(urls), owner
-        self.connection: _Outbound | None = None
+        self.connection: Outbound | None = None
         self.task: asyncio.Task[None] | None = None
+        self._traffic = measures.PEERS[node]
         self._is_up = asyncio.Event()  # the peer has connected to this member since the last attempt
 
     def hurry(self) -> None:
@@ -272,15 +187,20 @@ class _Link:
             async with asyncio.timeout(seconds):
                 await self._is_up.wait()
 
-    def send(self, data: bytes) -> bool:
+    def send(self, frames: Sequence[bytes]) -> bool:
         """Send, or queue behind a slow connection. Returns False if there is none."""
         connection = self.connection
         if connection is None:
+            self._traffic.unsent_messages += len(frames)
             return False
+        data = b"".join(frames)
+        self._traffic.sent_bytes += len(data)
         if connection.writable:
             connection.write(data)
         else:
-            connection.on_writable.append(data)  # a full queue drops its oldest
+            if len(connection.on_writable) == connection.on_writable.maxlen:
+                self._traffic.unsent_messages += 1  # a full queue drops its oldest
+            connection.on_writable.append(data)
         return True
 
     async def run(self) -> None:
@@ -310,11 +230,21 @@ class _Link:
             log.info("connected to member %x at %s", self.node, url)
             self._owner.linked(self.node)
             try:
-                await asyncio.shield(connection.closed)
+                await self._probe_until_closed(connection)
             finally:
                 self.connection = None
                 connection.close()
             await self._pause(backoff.next())
+
+    async def _probe_until_closed(self, connection: Outbound) -> None:
+        with contextlib.suppress(ConnectionError):
+            while connection.echoes and not connection.closed.done():
+                began = time.perf_counter()
+                connection.write(frame(b""))
+                await connection.read_frame()
+                self._traffic.round_trips.add(time.perf_counter() - began)
+                await asyncio.wait({connection.closed}, timeout=PROBE_SECONDS)
+        await asyncio.shield(connection.closed)
 
 
 class TcpTransport:
@@ -383,7 +313,7 @@ class TcpTransport:
         dropped: list[NodeId] = []
         for node, frames in by_node.items():
             link = self._links.get(node)
-            if link is None or not link.send(b"".join(frames) if len(frames) > 1 else frames[0]):
+            if link is None or not link.send(frames):
                 dropped.append(node)
         return dropped
 
@@ -405,6 +335,7 @@ class TcpTransport:
             while chunk := await asyncio.to_thread(next, chunks, b""):
                 if not connection.responses.empty():
                     break  # the peer has refused it already
+                measures.PEERS[header.to].sent_bytes += len(chunk)
                 for start in range(0, len(chunk), _SNAPSHOT_FRAME):
                     connection.write(frame(chunk[start : start + _SNAPSHOT_FRAME]))
                     async with asyncio.timeout(SNAPSHOT_IDLE_SECONDS):
@@ -419,7 +350,7 @@ class TcpTransport:
 
     # -- for the connections ---------------------------------------------------------------------------------
 
-    async def dial(self, url: str, to: NodeId, *, snapshot: bool) -> _Outbound:
+    async def dial(self, url: str, to: NodeId, *, snapshot: bool) -> Outbound:
         """Connect and shake hands. Raises OSError, TimeoutError; ConnectionRefusedError if refused."""
         hello = pb.Hello(
             version=VERSION,
@@ -428,7 +359,8 @@ class TcpTransport:
             to=to,
             snapshot=snapshot,
         )
-        connection, _ = await _handshake(url, hello, self._client_tls)
+        connection, welcome = await _handshake(url, hello, self._client_tls)
+        connection.echoes = welcome.echoes
         return connection
 
     def respond(self, hello: pb.Hello) -> pb.Welcome:
@@ -527,7 +459,7 @@ class TcpTransport:
 
 async def _handshake(
     url: str, hello: pb.Hello, tls: ssl.SSLContext | None, *, timeout: float = HANDSHAKE_SECONDS
-) -> tuple[_Outbound, pb.Welcome]:
+) -> tuple[Outbound, pb.Welcome]:
     """Connect and exchange Hello and Welcome. Raises OSError, ConfigurationError."""
     host, port, secure = address(url)
     if secure and tls is None:
@@ -540,10 +472,10 @@ async def _handshake(
 
 async def _exchange(
     host: str, port: int, hello: pb.Hello, tls: ssl.SSLContext | None, timeout: float
-) -> tuple[_Outbound, pb.Welcome]:
+) -> tuple[Outbound, pb.Welcome]:
     async with asyncio.timeout(timeout):
         _, connection = await asyncio.get_running_loop().create_connection(
-            _Outbound, host, port, ssl=tls, server_hostname=host if tls is not None else None
+            Outbound, host, port, ssl=tls, server_hostname=host if tls is not None else None
         )
         try:
             connection.write(frame(hello.SerializeToString()))

@@ -14,6 +14,7 @@ import contextlib
 import hashlib
 import os
 import threading
+import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -23,6 +24,7 @@ from weakref import WeakSet
 import google_crc32c
 import lmdb
 
+from etcdlite import measures
 from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull, DatabaseReplaced, SnapshotAborted
 from etcdlite.mvcc.revision import KEY_BYTES, Revision, from_key, to_key
 
@@ -274,7 +276,9 @@ class Backend:
         Runs in a thread. Raises DatabaseFull.
         """
         try:
+            began = time.perf_counter()
             self._commit(batch, meta)
+            measures.BACKEND_COMMITS.add(time.perf_counter() - began)
         except _NO_SPACE as error:
             self._abort_snapshots()  # they keep the pages that were freed since they began
             raise DatabaseFull from error

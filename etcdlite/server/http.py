@@ -13,6 +13,7 @@ from componentbase import debugflags
 from componentbase.http import server
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.server import metrics
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Member
 from etcdlite.server.gateway import Gateway, Receive, Scope, Send
 from etcdlite.server.v2 import V2
@@ -77,7 +78,7 @@ async def _respond(
             versions = {"etcdserver": SERVER_VERSION, "etcdcluster": CLUSTER_VERSION}
             return 200, "application/json", json.dumps(versions, separators=(",", ":"))
         case "/metrics":
-            return 200, "text/plain; version=0.0.4", metrics(member, watch)
+            return 200, "text/plain; version=0.0.4", metrics.render(member, watch)
     return 404, "text/plain", "404 page not found\n"
 
 
@@ -144,42 +145,3 @@ async def health(member: Member, *, serializable: bool, excluded: Sequence[str])
                 reason = f"RANGE ERROR:{error.text}"
     body = json.dumps({"health": str(not reason).lower(), "reason": reason}, separators=(",", ":"))
     return 503 if reason else 200, "application/json", body
-
-
-def metrics(member: Member, watch: WatchService) -> str:
-    """The state of this member in the Prometheus text format, under etcd's names."""
-    status, state_machine = member.requests.consensus.status(), member.state_machine
-    synced, unsynced = state_machine.hub.count
-    counters: dict[str, float] = {
-        "etcd_server_leader_changes_seen_total": state_machine.leader_changes,
-        "etcd_server_proposals_committed_total": status.commit_index,
-        "etcd_server_proposals_applied_total": state_machine.applied_index,
-        **{f"etcd_mvcc_{kind}_total": count for kind, count in state_machine.counts.items()},
-    }
-    gauges: dict[str, float] = {
-        "etcd_server_has_leader": status.leader_id != 0,
-        "etcd_server_is_leader": status.is_leader,
-        "etcd_server_is_learner": status.is_learner,
-        "etcd_server_proposals_pending": member.requests.waiting,
-        "etcd_server_quota_backend_bytes": member.settings.quota_backend_bytes,
-        "etcd_mvcc_db_total_size_in_bytes": state_machine.backend.size(),
-        "etcd_mvcc_db_total_size_in_use_in_bytes": state_machine.backend.size_in_use(),
-        "etcd_debugging_mvcc_keys_total": len(state_machine.store.index),
-        "etcd_debugging_mvcc_current_revision": state_machine.store.revision,
-        "etcd_debugging_mvcc_compact_revision": state_machine.store.compacted,
-        "etcd_debugging_mvcc_watcher_total": synced + unsynced,
-        "etcd_debugging_mvcc_slow_watcher_total": unsynced,
-        "etcd_debugging_mvcc_watch_stream_total": watch.streams,
-    }
-    lines: list[str] = []
-    for kind, values in (("counter", counters), ("gauge", gauges)):
-        for name, value in values.items():
-            lines += (
-                f"# TYPE {name} {kind}",
-                f"{name} {float(value):g}" if value < 1e6 else f"{name} {value}",
-            )
-    lines += (
-        "# TYPE etcd_server_version gauge",
-        f'etcd_server_version{{server_version="{SERVER_VERSION}"}} 1',
-    )
-    return "\n".join(lines) + "\n"

@@ -72,6 +72,7 @@ class Requests:
         self.caller: Callable[[], Caller] = lambda: NOBODY  # user of the current call
         self._ids: RequestIds | None = None
         self._started_ms = 0
+        self.failed = 0  # proposals whose outcome did not arrive
         self._readers: list[asyncio.Future[None]] = []
         self._wanted = asyncio.Event()
 
@@ -119,8 +120,11 @@ class Requests:
             with tracing.span("raft commit and apply"):
                 await self._propose(data, future)
                 outcome = await future
-        except ConsensusError as error:
-            raise errors.from_consensus(error) from error
+        except BaseException as error:  # also a timeout, and a client that gives up
+            self.failed += 1
+            if isinstance(error, ConsensusError):
+                raise errors.from_consensus(error) from error
+            raise
         finally:
             self._deadlines.remove(future)
             self._waiting.pop(id, None)

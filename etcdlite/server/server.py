@@ -26,7 +26,7 @@ from etcdlite.consensus.status import ConsensusStatus
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import internal_pb2, raft_pb2
 from etcdlite.pb import rpc_pb2 as rpc
-from etcdlite.server import compactor, http, requests, traces, v2
+from etcdlite.server import callcounts, compactor, http, requests, traces, v2
 from etcdlite.server.context import Member, Settings
 from etcdlite.server.corrupt import CorruptionCheck
 from etcdlite.server.gateway import Gateway
@@ -151,7 +151,7 @@ class EtcdServer:
         if self.member.settings.initial_corrupt_check:
             await self._corruption.initial()
         where, limit = self._listen, max_message(self.member)
-        table = traces.with_spans(methods(self.member, self.watch, where.tls))
+        table = callcounts.counted(traces.with_spans(methods(self.member, self.watch, where.tls)))
         old = v2.V2(self.member) if self.member.settings.enable_v2 else None
         web = Connections(http.Probes(self.member, self.watch, Gateway(table, limit), old))
         limits = Limits(max_message=limit, max_streams=where.max_streams)

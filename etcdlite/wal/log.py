@@ -18,10 +18,12 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from etcdlite import measures
 from etcdlite.raft.types import Entry, HardState, Index, SnapshotMeta
 from etcdlite.wal import codec
 from etcdlite.wal.codec import Metadata
@@ -211,7 +213,9 @@ class Wal:
                 reserved = reserve
             else:
                 file.write(batch)
+            began = time.perf_counter()
             file.sync()
+            measures.WAL_SYNCS.add(time.perf_counter() - began)
         except OSError as reason:
             if reason.errno not in FULL:
                 raise

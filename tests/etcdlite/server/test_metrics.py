@@ -1,0 +1,101 @@
+"""The metrics have etcd's names, labels and buckets, and count what etcd counts."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import signal
+from collections import Counter
+from pathlib import Path
+
+import grpc
+import httpx
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from etcdlite.pb import rpc_pb2 as rpc
+from tests.e2e.cluster import eventually
+from tests.etcdlite.server.members import MemberProcess, running, running_cluster
+from tests.etcdlite.snapshot.history import Session
+
+EQUAL = (
+    "grpc_server_started_total",
+    "grpc_server_handled_total",
+    "grpc_server_handling_seconds_count",
+    "etcd_network_client_grpc_received_bytes_total",
+    "etcd_server_proposals_failed_total",
+    "etcd_debugging_mvcc_keys_total",
+    "etcd_debugging_mvcc_current_revision",
+)
+Series = dict[tuple[str, str], float]  # by name and labels
+
+
+def scrape(member: MemberProcess) -> Series:
+    text = httpx.get(f"{member.metrics_url}/metrics", trust_env=False, timeout=60).text
+    samples = (sample for family in text_string_to_metric_families(text) for sample in family.samples)
+    return {(sample.name, str(sorted(sample.labels.items()))): sample.value for sample in samples}
+
+
+def total(series: Series, name: str, label: str = "") -> float:
+    return sum(value for key, value in series.items() if key[0] == name and label in key[1])
+
+
+def after_a_load(kind: str, folder: Path) -> Series:
+    folder.mkdir()
+    with (
+        running(kind, folder, extra=["--metrics=extensive"]) as member,
+        contextlib.closing(Session(member.client_url)) as session,
+    ):
+        session.write(random.Random(1), 50)
+        session.compact(5)
+        session.read()
+        eventually("the watch ends", lambda: total(scrape(member), "grpc_server_handled_total", "Watch"))
+        return scrape(member)
+
+
+@pytest.mark.real
+@pytest.mark.needs("etcd>=3.5")
+def test_the_same_load_gives_the_same_numbers(tmp_path: Path) -> None:
+    ours = after_a_load("etcdlite", tmp_path / "ours")
+    real = after_a_load("etcd", tmp_path / "real")
+    assert Counter({key: ours[key] for key in ours if key[0] in EQUAL}) == Counter(
+        {key: real[key] for key in real if key[0] in EQUAL}
+    )
+    sent = "etcd_network_client_grpc_sent_bytes_total"
+    assert total(ours, sent) == pytest.approx(total(real, sent), rel=0.001)  # ids have other lengths
+    unknown = {
+        name for name, labels in ours.keys() - real.keys() if name.startswith("etcd_") or "KV" in labels
+    }
+    assert unknown <= {"etcd_server_id", "etcd_server_version"}
+
+
+def test_each_write_is_counted(tmp_path: Path) -> None:
+    series = after_a_load("etcdlite", tmp_path / "ours")
+    assert total(series, "etcd_disk_wal_fsync_duration_seconds_bucket", "+Inf") >= 50
+    assert total(series, "etcd_disk_backend_commit_duration_seconds_sum") > 0
+    assert total(series, "grpc_server_handled_total", "OutOfRange") == 4
+    assert total(series, "grpc_server_handled_total") == total(series, "grpc_server_started_total")
+    assert total(series, "process_resident_memory_bytes") > 0
+
+
+@pytest.mark.slow
+def test_peers_and_the_loss_of_the_quorum(tmp_path: Path) -> None:
+    with (
+        running_cluster(tmp_path) as (last, *others),
+        contextlib.closing(Session(last.client_url)) as session,
+    ):
+        session.call("KV.Put", rpc.PutRequest(key=b"k", value=bytes(100_000)))
+        trips = "etcd_network_peer_round_trip_time_seconds_count"
+        eventually("both peers echo", lambda: total(scrape(last), trips) >= 2)
+        before = scrape(last)
+        assert total(before, "etcd_network_peer_sent_bytes_total") > 100_000
+        assert sum(total(scrape(peer), "etcd_network_peer_received_bytes_total") for peer in others) > 100_000
+        for peer in others:
+            peer.stop(signal.SIGKILL)
+        with pytest.raises(grpc.RpcError):
+            session.call("KV.Put", rpc.PutRequest(key=b"k"))
+        after = scrape(last)
+    assert total(after, "etcd_server_proposals_failed_total") == 1
+    assert total(after, "grpc_server_handled_total", "Unavailable") == 1
+    failures = "etcd_network_peer_sent_failures_total"
+    assert total(after, failures) > total(before, failures)
