@@ -77,7 +77,7 @@ parts:
 programs: $(TESTS) ## Fetch Go, client-go, Helm and the real daemons for tests and benchmarks
 	@$(AS_OWNER) $(BIN)/python -m tests.programs
 
-test-real test-e2e test-bare test-random bench: programs
+test-real test-e2e test-bare test-random bench robustness: programs
 
 test-slow: $(TESTS)
 	@$(PYTEST) $(TWO) --part slow

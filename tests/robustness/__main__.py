@@ -10,12 +10,13 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from deploy.system import packages
 from hardway.chaos.checker import history as histories
 from hardway.chaos.checker.checks import check_history, explain
+from tests.needs import is_met
 from tests.robustness import netns
 from tests.robustness.broken import STORES
 from tests.robustness.campaign import Plan, Result, Round
@@ -103,7 +104,7 @@ def _report_failure(options: argparse.Namespace, result: Result, place: Path) ->
 
 
 def table(results: Sequence[Result]) -> str:
-    """One line for each round, and a total."""
+    """One line for each round, and a total for each store."""
     head = (
         "round",
         "store",
@@ -139,8 +140,13 @@ def table(results: Sequence[Result]) -> str:
     lines = ["  ".join(cell.rjust(width) for cell, width in zip(row, widths, strict=True)) for row in rows]
     faults = sum((result.faults for result in results), start=type(results[0].faults)()) if results else {}
     output = ", ".join(f"{count} {name}" for name, count in sorted(faults.items())) or "none"
-    wrong = sum(len(result.violations) for result in results)
-    return "\n".join([*lines, f"faults: {output}", f"{wrong} violations in {len(results)} rounds"])
+    return "\n".join([*lines, f"faults: {output}", *_totals(results)])
+
+
+def _totals(results: Sequence[Result]) -> Iterator[str]:
+    for kind in dict.fromkeys(result.plan.kind for result in results):
+        violations = [len(result.violations) for result in results if result.plan.kind == kind]
+        yield f"{kind}: {sum(violations)} violations in {len(violations)} rounds"
 
 
 def main() -> int:
@@ -152,6 +158,8 @@ def main() -> int:
     lacking = netns.check_tools()
     if options.store not in (ETCD, ETCDLITE, "both", *STORES):
         lacking = f"--store is etcdlite, etcd, both, or one of {', '.join(STORES)}"
+    if options.store in (ETCD, "both") and not is_met("etcd>=3.5"):
+        lacking = "needs etcd 3.5 or newer: `make programs` fetches it"
     if lacking is not None:
         print(f"python -m tests.robustness: {lacking}", file=sys.stderr)
         return 2

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from hardway.chaos.faults import fsync
+from tests.programs import pins
 from tests.robustness.netns import CLIENT_PORT, DIES_WITH_US, METRICS_PORT, PEER_PORT, Certificates, Host
 
 ROOT = Path(__file__).parents[2]
@@ -31,7 +32,8 @@ OURS = {
 def program(kind: str) -> list[str]:
     """The command that runs a member of this kind: `etcd`, `etcdlite`, or a name of broken.STORES."""
     if kind == ETCD:
-        return [shutil.which("etcd") or "etcd"]
+        # Debian 12's 3.4 is no control: it ends a renewed lease too early.
+        return [shutil.which("etcd", path=pins.path_entry("etcd>=3.5")) or "etcd"]
     module = ["etcdlite"] if kind == ETCDLITE else ["tests.robustness.broken", kind]
     return [sys.executable, "-m", *module]
 

@@ -7,6 +7,7 @@ import random
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,7 +15,7 @@ from hardway.chaos.checker.history import Batch, Event, Watch
 from hardway.chaos.checker.model import Delete, Get, KeyValue, Put
 from tests.robustness import __main__ as command
 from tests.robustness import schedule
-from tests.robustness.campaign import _cut, _gap
+from tests.robustness.campaign import Result, _cut, _gap
 from tests.robustness.members import ETCD, ETCDLITE, Member, program
 from tests.robustness.netns import Certificates, Host
 from tests.robustness.recorder import Journal, Recorder
@@ -33,6 +34,14 @@ def test_what_came_after_the_end_is_cut_off_a_watch() -> None:
     whole = Watch(name="w", key="k", end="", start=1, batches=batches)
     assert _cut(whole, 2).batches == (batches[0], Batch(1.0, 3, (events[1],)))
     assert _cut(whole, 4) == whole
+
+
+def test_each_store_has_its_own_total() -> None:
+    def result(kind: str, violations: int) -> Result:
+        return Result(Mock(kind=kind, seed=1), [Mock()] * violations, Mock(calls=[], watches=[]))
+
+    lines = command.table([result(ETCDLITE, 0), result(ETCD, 1), result(ETCDLITE, 0)]).splitlines()
+    assert lines[-2:] == ["etcdlite: 0 violations in 2 rounds", "etcd: 1 violations in 1 rounds"]
 
 
 def test_every_sixth_round_is_the_real_etcds() -> None:
