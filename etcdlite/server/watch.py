@@ -138,10 +138,13 @@ class _Stream:
         self._next_id = 0
         self._progress_wanted = False
         self._failure: mvcc.StoreError | None = None
+        self._failed = asyncio.Event()
         call.on_capacity = self._on_capacity
 
     async def run(self) -> None:
         await self._read()
+        if self._watchers:  # a client that has sent its last request still gets events, until it cancels
+            await self._failed.wait()
         if self._failure is not None:
             raise self._failure
 
@@ -159,6 +162,7 @@ class _Stream:
     def fail(self, reason: mvcc.StoreError) -> None:
         """Close the stream with an error."""
         self._failure = reason
+        self._failed.set()
         self._call.stop_reading()
 
     # -- requests

@@ -204,8 +204,9 @@ class Trial:
                     client.messages.put_nowait(self.messages.fill(rpc.WatchRequest()).SerializeToString())
                 if number % 500 == 499:
                     self.follower.follow(self.log, self.rng)
-            client.messages.put_nowait(None)
-            await watcher
+            while not (client.messages.empty() or watcher.done()):  # noqa: ASYNC110
+                await asyncio.sleep(0)
+            watcher.cancel()
             self.responses["watch responses"] = len(client.heard)
 
     def _message(self, kind: Any) -> bytes:

@@ -24,8 +24,11 @@ def test_no_progress_goes_to_a_client_that_knows_a_later_revision(tmp_path: Path
         for request in (progress, create, progress):
             client.messages.put_nowait(request.SerializeToString())
         client.messages.put_nowait(None)
-        await service.watch(client, require_leader=False)
-        await asyncio.sleep(0)
+        async with asyncio.TaskGroup() as tasks:
+            stream = tasks.create_task(service.watch(client, require_leader=False))
+            for _ in ("requests", "responses"):
+                await asyncio.sleep(0)
+            assert stream.cancel(), "a watch goes on after the client's last request"
         responses = [rpc.WatchResponse.FromString(each) for each in client.heard]
         assert [(each.watch_id, each.created) for each in responses] == [(-1, False), (0, True)]
         trial.close()
@@ -48,8 +51,7 @@ def test_a_stream_that_fails_does_not_hold_up_the_others(tmp_path: Path) -> None
             first = tasks.create_task(_outcome(service.watch(broken, require_leader=False)))
             second = tasks.create_task(_outcome(service.watch(client, require_leader=False)))
             assert isinstance(await first, InternalError)
-            client.messages.put_nowait(None)
-            assert await second is None
+            assert second.cancel()
         assert len(client.heard) == 1
         trial.close()
 
