@@ -25,6 +25,7 @@ import google_crc32c
 import lmdb
 
 from etcdlite import measures
+from etcdlite.mvcc import mapped
 from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull, DatabaseReplaced, SnapshotAborted
 from etcdlite.mvcc.revision import KEY_BYTES, Revision, from_key, to_key
 
@@ -102,10 +103,11 @@ class Content:
     meta: Meta
     tables: Mapping[str, Any]
     txn: Any
+    path: Path
 
     def rows(self, table: str) -> Iterator[tuple[bytes, bytes]]:
         """The keys and values of a table, in order. Raises DatabaseDamaged."""
-        for key, sealed in self.txn.cursor(db=self.tables[table]):
+        for key, sealed in mapped.releasing(self.txn.cursor(db=self.tables[table]), self.path):
             yield key, _unseal(key, sealed)
 
 
@@ -233,7 +235,7 @@ class Backend:
         with self._transaction(self._revisions) as txn, txn.cursor() as cursor:
             if not cursor.set_range(to_key(start)):
                 return
-            for key, sealed in cursor:
+            for key, sealed in mapped.releasing(cursor, self.path):
                 yield from_key(key), _unseal(key, sealed), len(key) > KEY_BYTES
 
     @contextlib.contextmanager
@@ -331,7 +333,7 @@ class Backend:
         """The current state, in the format that `encode` writes."""
         txn = self._env.begin()
         tables = {"key": self._revisions, "meta": self._meta, **self._tables}
-        content = Content(self._read_meta(txn), tables, txn)
+        content = Content(self._read_meta(txn), tables, txn, self.path)
         snapshot = Snapshot(txn, encode(content))
         self._snapshots.add(snapshot)
         return content.meta, snapshot
@@ -368,7 +370,7 @@ def _write_database(path: Path, rows: Iterator[TableRow], map_bytes: int) -> Non
     ) as env:
         tables = {name: env.open_db(name.encode()) for name in ("key", "meta", *TABLES)}
         while _write_some(env, tables, rows):
-            pass
+            mapped.release(path)
         env.sync(True)
 
 
