@@ -35,6 +35,12 @@ def test_the_cluster_passes_the_smoke_test_and_survives_a_poweroff(
         mistakes.is_complete(hosts, 12)
         assert ("+hardway" in hosts.sh("jumpbox", "kubectl version")) == ("kube-apiserver" not in real)
         assert ("+hardway" in hosts.sh("jumpbox", "kubectl get nodes")) == ("kubelet" not in real)
+        for name in (*CONTROL_PLANE, *NODE):
+            program = hosts.sh(
+                "node-0" if name in NODE else "server",
+                f"readlink /proc/$(systemctl show -P MainPID {name})/exe",
+            )
+            assert ("python" not in program) == (name in real), program
         port = hosts.sh("jumpbox", "kubectl get service nginx -o 'jsonpath={..nodePort}'")
 
         hosts.must("down")

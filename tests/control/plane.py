@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from apimachinery.objects import Object
 from tests.apiserver import devserver
 from tests.control.paths import merged
+from tests.programs.identity import assert_go_process
 
 SIDES = ("ours", "real")
 MANAGER_FLAGS = (
@@ -56,6 +57,8 @@ class Daemons:
         with (self._server.directory / f"{name}.log").open("ab") as log:
             process = subprocess.Popen(command, cwd=devserver.ROOT, env=environment, stdout=log, stderr=log)
         self._running[name] = settings, process
+        if self.side == "real":
+            assert_go_process(process.pid)
 
     def stop(self, *names: str) -> None:
         for name in names:

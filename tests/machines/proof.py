@@ -189,6 +189,9 @@ def main() -> int:
         proof = Proof(world, Path(folder))
         (proof.folder / "far.yaml").write_text(yaml.safe_dump(topology))
         proof.hardway("up", root=proof.revision(options.revision) if options.revision else ROOT)
+        if options.etcd:
+            is_go = 'grep -qa "Go buildinf:" /proc/$(systemctl show -P MainPID etcdlite)/exe'
+            proof.hardway("exec", "controller-0", "--", "sh", "-c", is_go)
         proof.hardway("smoke")
         proof.run("kubectl", "apply", "-f", "-", give=APPLICATION)
         proof.run("kubectl", "rollout", "status", "deployment/app", "--timeout=300s")

@@ -91,9 +91,15 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Saved:
         run([*kubectl, "create", "--validate=false", "-f-"], stdin=manifests)
         pear = {"apiVersion": "a.test/v1", "kind": "Pear", "metadata": {"name": "a"}}
         eventually("a pear", lambda: client.post(PEARS, json=pear).is_success)
-        tls = [f"--cacert={pki}/etcd-ca.pem", f"--cert={pki}/etcd-client.pem", f"--key={pki}/etcd-client-key.pem"]
+        tls = [
+            f"--cacert={pki}/etcd-ca.pem",
+            f"--cert={pki}/etcd-client.pem",
+            f"--key={pki}/etcd-client-key.pem",
+        ]
         snapshot = str(folder / "snapshot.db")
-        run(["etcdctl", f"--endpoints=https://127.0.0.1:{real.etcd_port}", *tls, "snapshot", "save", snapshot])
+        run(
+            ["etcdctl", f"--endpoints=https://127.0.0.1:{real.etcd_port}", *tls, "snapshot", "save", snapshot]
+        )
         revision = run(["etcdctl", "snapshot", "status", snapshot], warnings=False).split(", ")[1]
         objects = everything(client, f"?resourceVersionMatch=Exact&resourceVersion={revision}")
     stored = offline.values(Path(snapshot), (b"/registry/",))
@@ -126,7 +132,10 @@ def serving(words: list[str], folder: Path) -> Iterator[tuple[httpx.Client, str]
 
 def test_the_manual_opens_a_backup_and_calls_nobody(saved: Saved) -> None:
     (words,) = (call for call in pages.hardway_calls((ROOT / "docs/etcd.md").read_text()) if "serve" in call)
-    with socket.create_server(("127.0.0.1", saved.trap)) as trap, serving(words, saved.folder) as (client, output):
+    with (
+        socket.create_server(("127.0.0.1", saved.trap)) as trap,
+        serving(words, saved.folder) as (client, output),
+    ):
         assert "Warning" not in output
         refused = [
             client.post(f"{DEFAULT}/configmaps", json={"metadata": {"name": "b"}}),
@@ -138,7 +147,7 @@ def test_the_manual_opens_a_backup_and_calls_nobody(saved: Saved) -> None:
         assert [response.text for response in refused if "read-only" not in response.text] == []
         assert client.get("/apis/b.test/v1").status_code == 404
         assert {"apps", "a.test"} <= {group["name"] for group in client.get("/apis").json()["groups"]}
-        assert list(differences(saved.objects, everything(client))) == []
+        assert list(differences(everything(client), saved.objects)) == []
         assert select.select([trap], [], [], 0)[0] == []
 
 
@@ -165,7 +174,7 @@ def test_the_two_servers_take_turns(saved: Saved) -> None:
             group += "/namespaces/default" * (key.endswith("default/a") and resource != "pears")
             response = client.patch(
                 f"{group}/{resource}/{before['metadata']['name']}",
-                json={"metadata": {"labels": {"by": "ours"}}},
+                json={"metadata": {"finalizers": ["a.test/ours"]}},
                 headers={"Content-Type": "application/merge-patch+json"},
             )
             assert response.is_success, response.text
@@ -173,4 +182,4 @@ def test_the_two_servers_take_turns(saved: Saved) -> None:
         written = named_a(client)
     with servers.real(saved.folder, "--watch-cache=false") as real, client_of(real.admin) as client:
         assert "already allocated" in take_port(client, 30081).text
-        assert list(differences(named_a(client), written)) == []
+        assert list(differences(written, named_a(client))) == []
