@@ -301,9 +301,9 @@ class Server:
             yield "compactor", compact_forever(self.store, self.values.etcd_compaction_interval, self._forget)
 
     async def _run_cacher(self) -> None:
-        """Objects move before the first list, so that no client finds them missing."""
+        """Objects get their new keys before the first list, so that no client finds them missing."""
         if isinstance(self.store, EtcdStore) and not self.values.read_only:
-            await renamed.move_all(self.store)
+            await renamed.copy_all(self.store)
         await self.cacher.run()
 
     @contextlib.asynccontextmanager

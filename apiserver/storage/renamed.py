@@ -1,7 +1,8 @@
-"""Moves objects that versions up to 0.2 stored under other keys than Kubernetes does.
+"""Copies objects that versions up to 0.2 stored under other keys than Kubernetes does.
 
-With two places, each server would miss the objects of the other. A move creates the new key before it deletes
-the old one. So a crash loses nothing, and several servers may move at once.
+The old keys stay, because older servers still read them during an upgrade, or after its rollback. A marker
+is written after each copy. Only what is newer than the marker is copied again, so a deleted object does not
+come back. A crash loses nothing, and several servers may copy at once.
 """
 
 from __future__ import annotations
@@ -19,25 +20,38 @@ logger = logging.getLogger("apiserver.storage")
 PREFIXES: Final = {"ingressclass": "ingressclasses"}  # the old one and the new one
 
 
-async def move_all(store: Store) -> None:
-    """Returns once etcd has responded, and all that can be read is moved."""
+async def copy_all(store: Store) -> None:
+    """Returns once etcd has responded, and all that can be read is copied."""
     backoff = Backoff(0.05, 2.0)
     while True:
         try:
             for old, new in PREFIXES.items():
-                await _move(store, f"{PREFIX}{old}/", f"{PREFIX}{new}/")
+                await _copy(store, PREFIX + old, PREFIX + new)
             return
         except StorageError as error:
             logger.warning("cannot use etcd, trying again", extra={"err": str(error)})
             await asyncio.sleep(backoff.next())
 
 
-async def _move(store: Store, old: str, new: str) -> None:
-    for item in (await store.list(old)).items:
-        if item.fault:
-            logger.error("cannot move an object to its new key", extra={"err": item.fault})
-            continue
-        with contextlib.suppress(KeyExists):
-            await store.create(new + item.key.removeprefix(old), item.value)
-        with contextlib.suppress(RevisionMismatch):
-            await store.delete(item.key, item.revision)
+async def _copy(store: Store, old: str, new: str) -> None:
+    marker_key = f"{old}_copied"
+    marker, _ = await store.get(marker_key)
+    copied_up_to = marker.revision if marker else 0
+    page = await store.list(f"{old}/")
+    due = [item for item in page.items if item.revision > copied_up_to]
+    for item in due:
+        if item.fault:  # a start with the right keys tries again
+            logger.error("cannot copy an object to its new key", extra={"err": item.fault})
+            return
+        await _put_unless_newer(store, new + item.key.removeprefix(old), item.value, item.revision)
+    if due:
+        await _put_unless_newer(store, marker_key, b"{}", page.revision)
+
+
+async def _put_unless_newer(store: Store, key: str, value: bytes, revision: int) -> None:
+    with contextlib.suppress(KeyExists, RevisionMismatch):  # another server was faster
+        current, _ = await store.get(key)
+        if current is None:
+            await store.create(key, value)
+        elif current.revision < revision:
+            await store.update(key, value, current.revision)

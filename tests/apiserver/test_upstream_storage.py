@@ -80,18 +80,22 @@ def test_every_entry_and_every_key_of_a_name_may_read() -> None:
     assert both.of("secrets").from_storage("/k", sealed) == b"plain"
 
 
-def test_ingress_classes_move_to_the_key_of_kubernetes() -> None:
-    async def moved() -> dict[str, bytes]:
-        store = MemoryStore()
-        await store.create("/registry/ingressclass/a", b"old")
-        await store.create("/registry/ingressclass/b", b"old")
-        await store.create("/registry/ingressclasses/b", b"new")
-        await asyncio.gather(renamed.move_all(store), renamed.move_all(store))
-        return {item.key: item.value for item in (await store.list("/registry/")).items}
+def test_ingress_classes_get_the_key_of_kubernetes() -> None:
+    old = "/registry/ingressclass/"
+    new = "/registry/ingressclasses/"
 
-    assert asyncio.run(moved()) == {
-        "/registry/ingressclasses/a": b"old",
-        "/registry/ingressclasses/b": b"new",
-    }
+    async def upgrade() -> dict[str, bytes]:
+        store = MemoryStore()
+        first = {name: await store.create(old + name, b"1") for name in ("deleted", "changed", "kept")}
+        await asyncio.gather(renamed.copy_all(store), renamed.copy_all(store))
+        copy, _ = await store.get(new + "deleted")
+        assert copy is not None
+        await store.delete(copy.key, copy.revision)
+        await store.update(old + "changed", b"2", first["changed"].revision)  # by the last old server
+        await renamed.copy_all(store)
+        assert len((await store.list(old)).items) == 3
+        return {item.key.removeprefix(new): item.value for item in (await store.list(new)).items}
+
+    assert asyncio.run(upgrade()) == {"changed": b"2", "kept": b"1"}
     of_key = key_transformer(transform.from_configuration({"resources": [encrypted("*.*", b"k")]}))
     assert of_key("/registry/ingressclass/a") is of_key("/registry/ingressclasses/a")
