@@ -32,7 +32,7 @@ def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
     if any(root.glob(f"hosts/*/{_MEMBER}")) or (had_up and folder.examine(root).machines):
         copies = sorted(root.glob(f"hosts/*/etc/kubernetes/{_ENCRYPTION}"))
         source = copies[0] if copies else "a backup, or a controller's /etc/kubernetes"
-        raise Lost(f"{root / 'pki' / _ENCRYPTION} is gone, and no new key can read the Secrets: copy it from {source}")
+        raise Lost(f"{root / 'pki' / _ENCRYPTION} is gone, and Secrets need its key: copy it from {source}")
 
 
 def check_members(root: Path, controllers: Sequence[str]) -> None:

@@ -23,7 +23,9 @@ def type_block(name: str, cluster: Cluster, folder: Path) -> str:
     """Run a block with a `hardway` that is bound to the test's cluster."""
     bound = [sys.executable, "-m", "hardway", f"--topology={cluster.topology}", f"--state={cluster.state}"]
     setup = f'cd {shlex.quote(str(folder))}; hardway() {{ {shlex.join(bound)} "$@"; }}\n'
-    return run(["env", f"PYTHONPATH={ROOT}", "bash", "-euo", "pipefail", "-c", setup + BLOCKS[name]], timeout=800)
+    return run(
+        ["env", f"PYTHONPATH={ROOT}", "bash", "-euo", "pipefail", "-c", setup + BLOCKS[name]], timeout=800
+    )
 
 
 def kept(cluster: Cluster) -> list[object]:
@@ -46,13 +48,17 @@ def test_all_members_are_lost_and_restored(cluster: Cluster, before: list[object
     assert kept(cluster) == before
     assert "NotFound" in cluster.kubectl("get", "configmap/later", code=1)
     assert len(cluster.etcdctl("controller-2", "member", "list").splitlines()) == 3
-    assert "TOTAL KEYS" in cluster.on_host("controller-0", "etcdutl", "-w", "table", "snapshot", "status", "/var/lib/backup.db")
+    assert "TOTAL KEYS" in cluster.on_host(
+        "controller-0", "etcdutl", "-w", "table", "snapshot", "status", "/var/lib/backup.db"
+    )
 
 
 @pytest.mark.needs("etcd")
 def test_it_moves_to_the_real_etcd(cluster: Cluster, before: list[object], tmp_path: Path) -> None:
     # The page's second topology is this cluster's own, with the page's line for the units.
-    (units,) = (line for line in pages.code_lines((ROOT / "docs/etcd.md").read_text()) if line.startswith("units:"))
+    (units,) = (
+        line for line in pages.code_lines((ROOT / "docs/etcd.md").read_text()) if line.startswith("units:")
+    )
     document = {**yaml.safe_load(cluster.topology.read_text()), **yaml.safe_load(units)}
     (tmp_path / "real.yaml").write_text(yaml.safe_dump(document))
     moved = Cluster(tmp_path / "real.yaml", tmp_path / "real")
