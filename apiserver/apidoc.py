@@ -146,7 +146,7 @@ def _gates() -> Iterator[str]:
     yield from ("", "## Emulating 1.34 or 1.35", "")
     yield "With `--emulated-version=1.34`, the API server serves that version's resources."
     yield "The gates that it can turn off get that version's defaults, and `/version` has `emulationMinor`."
-    yield "Schemas, built-in roles, messages and all other daemons stay those of 1.36."
+    yield "Schemas, storage versions, built-in roles, messages and all other daemons stay those of 1.36."
     yield "`MutatingAdmissionPolicy=true` then serves `v1` too."
     yield from (f"These gates stay on, although 1.34 has them off: {listed(fixed)}", "")
 

@@ -183,9 +183,10 @@ def _verbosity(document: Mapping[str, Any]) -> int:
 def _notes(document: Mapping[str, Any]) -> tuple[str, ...]:
     """A line for each field that is set and has no effect. Raises ConfigError for a changed feature gate."""
     for name, state in (document.get("featureGates") or {}).items():
-        if state is not gates.VALUES.get(name, ()):
+        if not gates.accepts(name, state):
             raise ConfigError(f"featureGates: {gates.refusal(name, state)}")
     notes = logconfig.notes(document.get("logging") or {})
+    notes += gates.notes(document.get("featureGates") or {})
     for path, reason in _NO_EFFECT.items():
         section, _, name = path.rpartition(".")
         value = (document.get(section) or {} if section else document).get(name)

@@ -25,7 +25,6 @@ from kubeclient.transport import Target, from_kubeconfig
 logger = logging.getLogger("apiserver.admission")
 
 AUDIT_PREFIX = "imagepolicywebhook.image-policy.k8s.io/"
-FAILED_OPEN = "alpha.image-policy.k8s.io/failed-open"
 CALL_SECONDS = 30
 ATTEMPTS = 5
 MAX_RESPONSE = 1 << 20  # bytes
@@ -92,9 +91,6 @@ class ImagePolicyWebhook(AnyPodWrite):
         if not self._settings.allow_on_failure:
             raise forbid(call, why)
         call.annotations[f"{AUDIT_PREFIX}failed-open"] = "true"
-        # As upstream, this one validating plugin changes its object, so that unchecked pods can be found.
-        metadata = pod_of(call)["metadata"]
-        metadata["annotations"] = {**(metadata.get("annotations") or {}), FAILED_OPEN: "true"}
 
     async def _find_verdict(self, review: bytes) -> Object:
         """The status of a review. The pods of a Deployment have equal reviews, so it is kept for a while."""

@@ -149,7 +149,7 @@ STEPS = [
         initContainers=[{"name": "i", "image": "i"}],
     ),
     _pod("new", 403, "rejected by webhook backend", "flaky"),
-    _pod("new", 201, '"alpha.image-policy.k8s.io/failed-open":"true"', "broken"),
+    _pod("new", 201, '"annotations":{"a.image-policy.k8s.io/ticket":"1","other":"2"}', "broken"),
     _pod("new", 201, '"nodeSelector":{"pool":"shared"}', "once"),
     _pod("new", 201, '"tolerations":[{"key":"all"}]', "once"),
     _pod("new", 403, "conflicts with its namespace node label selector", nodeSelector={"pool": "own"}),

@@ -10,7 +10,7 @@ Series = tuple[str, frozenset[tuple[str, str]]]
 
 
 def parse(text: str) -> Counter[Series]:
-    """The values of the API server's own series. The difference of two results has those that rose."""
+    """The values of the API server's own series."""
     own = "\n".join(line for line in text.splitlines() if line.startswith(("apiserver_", "aggregator_")))
     samples = [sample for family in text_string_to_metric_families(own) for sample in family.samples]
     return Counter({(sample.name, frozenset(sample.labels.items())): sample.value for sample in samples})

@@ -25,8 +25,13 @@ ON_IN_1_34 = (
     "WatchList",
 )
 FLAG = "--feature-gates=" + ",".join(f"{name}=false" for name in ON_IN_1_34)
-# 1.34 has these, and 1.36 has removed or renamed them.
-GONE: set[str] = set()
+# 1.34 has these, and 1.36 has removed them.
+GONE = {"InTreePluginPortworxUnregister", "UserNamespacesPodSecurityStandards"}
+# The real one stores these in a beta version, and ours in v1. So the hash of that version differs.
+STORED_AS_BETA = {
+    *("customresourcedefinitions", "volumeattributesclasses", "deviceclasses"),
+    *("resourceclaims", "resourceclaimtemplates", "resourceslices"),
+}
 
 
 async def describe(server: Running) -> dict[str, Any]:
@@ -39,6 +44,8 @@ async def describe(server: Running) -> dict[str, Any]:
         paths = [f"/apis/{version['groupVersion']}" for group in groups for version in group["versions"]]
         for path in ("/api/v1", *paths):
             for resource in (await http.get(path)).json()["resources"]:
+                if resource["name"] in STORED_AS_BETA:
+                    del resource["storageVersionHash"]
                 facts[f"{path}/{resource['name']}"] = resource
         version = (await http.get("/version")).json()
         facts["version"] = (version["emulationMinor"], version["minCompatibilityMinor"])

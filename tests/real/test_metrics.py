@@ -83,11 +83,18 @@ def scrape_after_requests(server: Running) -> Counter[Series]:
         base_url=f"https://127.0.0.1:{server.port}", verify=tls, trust_env=False, timeout=60
     ) as http:
         wait_for(lambda: http.get("/api/v1/namespaces/default").is_success)
+        # At its start, the real one may write to a namespace that it has not made yet.
+        at_start = scraping.parse(http.get("/metrics").text)
+        own_refusals = {
+            series: count for series, count in at_start.items() if ("rejected", "true") in series[1]
+        }
         register_a_dead_api(http)
         send_requests(http)
         call_a_dead_webhook(http)
         with http.stream("GET", f"{BUDGETS}?watch=1"):
-            return scraping.parse(http.get("/metrics").text)
+            values = scraping.parse(http.get("/metrics").text)
+        values.subtract(own_refusals)
+        return values
 
 
 @pytest.fixture(scope="module")
