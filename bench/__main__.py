@@ -6,6 +6,7 @@
 `python -m bench control [REVISION]` compares those two with the real ones.
 `python -m bench scale` grows a cluster to 5,000 nodes, and checks Kubernetes' objectives for latency.
 `python -m bench costs [REVISION]` measures what a cluster costs at rest, and `starved` how it recovers.
+`python -m bench edits [REVISION]` measures the time from an edit to its effect, and compares `up`.
 `python -m bench soak MINUTES` watches the memory of all daemons for a long time.
 
 When it is interrupted or terminated, a measurement stops the processes that it has started.
@@ -20,7 +21,7 @@ from collections.abc import Callable
 
 from bench import real
 from bench.api import apiturns, rates, testing
-from bench.cluster import costs, soak, startup, starved
+from bench.cluster import costs, edits, soak, startup, starved
 from bench.etcd import compare, turns
 from bench.nodes import dns, kubelets, parts, proxy
 from bench.scale import growth, hollow
@@ -52,6 +53,7 @@ WITH_ARGUMENTS = {
     "control": control.main,
     "soak": soak.main,
     "costs": costs.main,
+    "edits": edits.main,
     "starved": starved.main,
 }
 

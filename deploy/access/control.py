@@ -10,7 +10,7 @@ import socket
 import struct
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ from typing import Any
 from deploy.system import namespaces
 
 ASKS_FOR_A_SOCKET = b'{"command": "socket"}\n'
+RESERVED = "is in use by `hardway debug`"
 TIMEOUT = 5.0
 REFRESH_TIMEOUT = 1.0
 LIMIT = 1 << 20
@@ -128,7 +129,18 @@ class Control:
 
     def call(self, command: str, **arguments: Any) -> dict[str, Any]:
         """Send one command and return the response. Raises HostDown, Refused."""
-        with self._connect() as connection, connection.makefile("rwb") as stream:
+        with self._connect() as connection:
+            return self._exchange(connection, command, arguments)
+
+    @contextlib.contextmanager
+    def reserve(self, name: str, undo: Sequence[str] = ()) -> Iterator[None]:
+        """Reserve a name during the block (`deploy.hosts.reservations`). Raises HostDown, Refused."""
+        with self._connect() as connection:
+            self._exchange(connection, "reserve", {"unit": name, "undo": undo})
+            yield
+
+    def _exchange(self, connection: socket.socket, command: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        with connection.makefile("rwb") as stream:
             try:
                 stream.write(json.dumps({"command": command, **arguments}).encode() + b"\n")
                 stream.flush()

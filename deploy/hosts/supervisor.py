@@ -12,7 +12,6 @@ line is lost, the log is not rotated, the start is tried again later.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import math
 import os
@@ -29,8 +28,9 @@ from typing import Any
 
 from componentbase import forks
 from deploy import systemd
-from deploy.access.control import ASKS_FOR_A_SOCKET
-from deploy.hosts import launch, programs
+from deploy.access.control import ASKS_FOR_A_SOCKET, RESERVED
+from deploy.hosts import inhibitors, launch, programs
+from deploy.hosts.reservations import Reservation, Reservations
 from deploy.hosts.restarts import Life, Phase
 from deploy.hosts.tree import Tree
 from deploy.plan.units import Unit
@@ -41,9 +41,6 @@ LOG_LIMIT = 16 << 20
 LOG_CHECK = 30.0
 REFRESH = 2.0  # seconds after which the host sees files that the machine has replaced
 SHUTDOWN_GRACE = 5.0
-# The files of systemd that the kubelet reads on real machines as well (kubelet.shutdown).
-SCHEDULED = Path("/run/systemd/shutdown/scheduled")
-INHIBITORS = Path("/run/systemd/inhibit")
 INHIBIT_LIMIT = 3600.0  # seconds; the process that stops the host usually waits less
 HANDLED = (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT)
 
@@ -53,22 +50,6 @@ def say(text: str) -> None:
     stamp = datetime.now(UTC).isoformat(timespec="milliseconds").removesuffix("+00:00")
     with contextlib.suppress(OSError):
         os.write(1, f"{stamp}Z INFO supervisor {text}\n".encode())
-
-
-def _inhibitors() -> list[Path]:
-    return list(INHIBITORS.iterdir()) if INHIBITORS.is_dir() else []
-
-
-def _is_held(path: Path) -> bool:
-    """True if a process holds the lock of this inhibitor. The lock of a dead process is free."""
-    try:
-        with path.open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    except FileNotFoundError:
-        return False
-    return False
 
 
 def rotate(path: Path, limit: int = LOG_LIMIT) -> bool:
@@ -98,9 +79,10 @@ def rotate(path: Path, limit: int = LOG_LIMIT) -> bool:
 
 
 def changed_unit(unit: Unit, request: Mapping[str, Any]) -> Unit:
-    """The unit with the `flags`, `environment` and `wrap` of one start request."""
+    """The unit with the `arguments`, `flags`, `environment` and `wrap` of one start request."""
     return replace(
         unit,
+        arguments=tuple(request.get("arguments") or unit.arguments),
         flags={**unit.flags, **(request.get("flags") or {})},
         environment={**unit.environment, **(request.get("environment") or {})},
         wrap=tuple(request.get("wrap") or ()),
@@ -137,6 +119,8 @@ class Supervisor:
         # Units as the last explicit start changed them. A restart after a death uses them too.
         self.changed: dict[str, Unit] = {}
         self.listener = listener
+        self.poll = select.poll()
+        self.reservations = Reservations(self.poll)
         self.clock = clock
         self.shutting_down = False
         self.next_log_check = clock() + LOG_CHECK
@@ -255,6 +239,7 @@ class Supervisor:
         for descriptor in unit.inherits:
             os.set_inheritable(descriptor, True)
         self.listener.close()
+        self.reservations.hang_up()
         signal.set_wakeup_fd(-1)
         for number in HANDLED:
             signal.signal(number, signal.SIG_DFL)
@@ -298,10 +283,45 @@ class Supervisor:
                     f"{name}: died ({life.last_exit}), starts again in {wait:.1f} s (restart {life.restarts})"
                 )
 
+    # -- reservations ---------------------------------------------------------------------------------------
+
+    def _reserve(self, request: Mapping[str, Any], connection: socket.socket) -> dict[str, Any]:
+        name = str(request.get("unit"))
+        if name in self.reservations:
+            return {"error": f"{name} {RESERVED}"}
+        unit = None
+        if name in self.units and self.lives[name].phase in (Phase.RUNNING, Phase.WAITING):
+            unit = self.changed.get(name, self.units[name])
+        self.reservations.add(name, Reservation(unit, tuple(map(str, request.get("undo", ())))), connection)
+        return {}
+
+    def _end_reservation(self, name: str) -> None:
+        """Bring a unit back as it was. If its client has left it running, it must exit first."""
+        if name in self.lives:
+            if self.lives[name].phase in (Phase.RUNNING, Phase.WAITING):
+                self.stop(name)
+            if self.lives[name].phase is Phase.STOPPING:
+                return
+        reservation = self.reservations.remove(name)
+        self.changed.pop(name, None)
+        try:
+            reservation.start_undo()
+        except (OSError, ValueError) as error:
+            say(f"{name}: the changes of its reservation were not undone: {error}")
+        if reservation.unit is None or name not in self.units or self.shutting_down:
+            return
+        self.changed[name] = reservation.unit
+        if self._is_fork(reservation.unit):
+            self._start_process(name)  # with the code that it had, whatever is on disk now
+        else:
+            self.start(name)
+
     # -- time -----------------------------------------------------------------------------------------------
 
     def tick(self) -> None:
         """Do everything that is due: restart dead units, kill those that exceed their grace, rotate logs."""
+        for name in self.reservations.abandoned():
+            self._end_reservation(name)
         now = self.clock()
         for name, life in self.lives.items():
             due = life.next_event()
@@ -360,6 +380,7 @@ class Supervisor:
         units = {
             name: {
                 **life.to_json(now),
+                "reserved": name in self.reservations,
                 "files": self.stamps.get(name, ""),
                 "type": self.units[name].rules.type,
                 "requires": self.units[name].rules.requires,
@@ -426,6 +447,8 @@ class Supervisor:
     def _command_start(self, name: str, request: Mapping[str, Any]) -> dict[str, Any]:
         """Start a unit, optionally with extra flags or variables, or behind another program (`wrap`)."""
         life = self.lives[name]
+        if name in self.reservations and not request.get("has_reserved"):
+            return {"error": f"{name} {RESERVED}"}
         if life.phase is Phase.STOPPING:
             return {"error": f"unit {name} is still stopping"}
         if life.phase is not Phase.RUNNING:
@@ -462,7 +485,11 @@ class Supervisor:
                             socket.send_fds(connection, [b"{}\n"], [made.fileno()])
                         return
                     try:
-                        response = self.command(json.loads(line))
+                        request = json.loads(line)
+                        if request.get("command") == "reserve":
+                            response = self._reserve(request, connection)
+                        else:
+                            response = self.command(request)
                     except (ValueError, TypeError, AttributeError) as error:
                         response = {"error": f"bad request: {error}"}
                     stream.write(json.dumps(response).encode() + b"\n")
@@ -478,21 +505,22 @@ class Supervisor:
         signal.signal(signal.SIGCHLD, lambda number, frame: None)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._on_stop)
-        poll = select.poll()
-        poll.register(self.listener, select.POLLIN)
-        poll.register(wake_read, select.POLLIN)
+        self.poll.register(self.listener, select.POLLIN)
+        self.poll.register(wake_read, select.POLLIN)
         if self.tree:
-            poll.register(self.tree.table, select.POLLPRI)  # a mount of the machine has come or gone
+            self.poll.register(self.tree.table, select.POLLPRI)  # a mount of the machine has come or gone
         self.boot()
         while not self.shutting_down:
-            for descriptor, _ in poll.poll(self.timeout() * 1000):
+            for descriptor, _ in self.poll.poll(self.timeout() * 1000):
                 if descriptor == self.listener.fileno():
                     self.serve_one()
                 elif descriptor == wake_read:
                     with contextlib.suppress(BlockingIOError):
                         os.read(wake_read, 4096)
-                elif self.tree:
+                elif self.tree and descriptor == self.tree.table:
                     self.tree.follow()
+                else:
+                    self.reservations.hang_up(descriptor)
             self.reap()
             self.tick()
         self._shut_down()
@@ -502,16 +530,15 @@ class Supervisor:
 
         The kubelet holds one until its pods have terminated. Units are supervised meanwhile.
         """
-        if not any(map(_is_held, _inhibitors())):
+        if not inhibitors.any_is_held():
             return
         try:
-            SCHEDULED.parent.mkdir(parents=True, exist_ok=True)
-            SCHEDULED.write_text(f"USEC={int(time.time() * 1e6)}\nWARN_WALL=1\nMODE=poweroff\n")
+            inhibitors.announce_shutdown()
         except OSError as error:
             say(f"the shutdown cannot be announced: {error}")
             return
         deadline = self.clock() + INHIBIT_LIMIT
-        while any(map(_is_held, _inhibitors())) and self.clock() < deadline:
+        while inhibitors.any_is_held() and self.clock() < deadline:
             self.reap()
             self.tick()
             time.sleep(0.05)
@@ -522,6 +549,8 @@ class Supervisor:
     def _shut_down(self) -> None:
         """Ask all units to exit. Processes that exceed the grace die with this process."""
         say("shutting down")
+        self.reservations.hang_up()
+        self.tick()
         self._wait_for_inhibitors()
         for name in reversed(list(self.units)):
             self.stop(name)

@@ -44,9 +44,9 @@ defaults
 """
 
 
-def haproxy_config(topology: Topology, host: Host) -> str:
-    """haproxy.cfg of the balancer `host`."""
-    controllers = topology.by_role("controller")
+def haproxy_config(topology: Topology, host: Host, *, only: Host | None = None) -> str:
+    """haproxy.cfg of the balancer `host`, for all apiservers or `only` one."""
+    controllers = (only,) if only else topology.by_role("controller")
     check = " check" if len(controllers) > 1 else ""
     servers = "\n".join(
         f"    server {controller.name} {controller.address}:{API_PORT}{check}" for controller in controllers

@@ -9,7 +9,10 @@ from deploy.bringup.plan import Plan
 from deploy.system import rootless
 from hardway.cli import hosts
 from hardway.cli.context import Context
+from hardway.develop import debug as debugging
 from hardway.develop.restart import Restart
+
+DEBUGPY_PORT = 5678  # the default of editors
 
 
 def restart_options(parser: argparse.ArgumentParser) -> None:
@@ -45,3 +48,22 @@ def restart_on_machines(context: Context) -> int:
             "name a host and a unit, without --watch"
         )
     return hosts.systemctl(context)
+
+
+def debug_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("host", nargs="?", help="the host on which it runs (default: the first that has it)")
+    parser.add_argument("unit", help="the daemon, such as scheduler, apiserver or kubelet")
+    parser.add_argument("--debugpy", action="store_true", help="wait for an editor, instead of using pdb")
+    parser.add_argument("--port", type=int, help=f"for --debugpy: the port on 127.0.0.1 ({DEBUGPY_PORT})")
+
+
+def debug(context: Context) -> int:
+    arguments = context.arguments
+    port = DEBUGPY_PORT if arguments.debugpy else 0
+    if arguments.port is not None:
+        if not arguments.debugpy or not 0 < arguments.port < 65536:
+            raise ValueError("--port: needs --debugpy, and a number from 1 to 65535")
+        port = arguments.port
+    rootless.exit_with_caller()
+    host = context.host() if arguments.host else None
+    return debugging.run(Plan(context.topology, context.state), arguments.unit, host, port)

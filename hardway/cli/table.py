@@ -93,6 +93,8 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 hosts.start_options, hosts.start, hosts.systemctl),
         Command("restart", "restart a daemon with the code on disk, on one host or on all",
                 develop.restart_options, develop.restart, develop.restart_on_machines),
+        Command("debug", "run a daemon in this terminal, to step through it with pdb or an editor",
+                develop.debug_options, develop.debug, None),
         Command("kill", "send a signal to a unit",
                 hosts.kill_options, hosts.kill, hosts.kill_on_machines),
         Command("etcd", "check, restore or serve a snapshot; print a member's log or database",

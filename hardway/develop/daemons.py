@@ -7,6 +7,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+import yaml
+
 from apimachinery.objects import Object
 from deploy import systemd
 from deploy.access.control import HostDown
@@ -113,5 +115,21 @@ def find(plan: Plan, name: str, only: Host | None = None) -> list[Instance]:
 
 
 def describe(plan: Plan, instance: Instance) -> Unit:
-    """The command line with which a unit runs. Raises HostDown, Refused."""
+    """The command line with which an instance runs. Raises HostDown, Refused, ValueError."""
+    if instance.is_static_pod:
+        return _unit_of_manifest(plan, instance)
     return Unit.from_json(plan.control(instance.host).call("describe", unit=instance.name)["unit"])
+
+
+def _unit_of_manifest(plan: Plan, instance: Instance) -> Unit:
+    """The manifest counts, not the plan, since the user may have edited it."""
+    path = staticpods.manifest_path(instance.name)
+    try:
+        pod = yaml.safe_load((plan.root(instance.host) / path.lstrip("/")).read_bytes())
+        container = pod["spec"]["containers"][0]
+        arguments = (*container["command"][1:], *container.get("args", ()))
+        variables = {entry["name"]: entry.get("value", "") for entry in container.get("env", ())}
+    except (FileNotFoundError, yaml.YAMLError, LookupError, TypeError) as error:
+        raise ValueError(f"{instance}: {path} is absent, or is not a pod with a command") from error
+    package = package_in_pod(instance.name)
+    return Unit(name=instance.name, package=package, arguments=arguments, environment=variables)

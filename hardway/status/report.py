@@ -13,7 +13,7 @@ from apimachinery import objects as o
 from componentbase import tlsutil, wellknown
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable, tls_context
-from deploy.access.control import Control, HostDown, Refused
+from deploy.access.control import RESERVED, Control, HostDown, Refused
 from deploy.access.readiness import lacks_only_network
 from deploy.addons import leftout
 from deploy.bringup import diagnostics, pressure
@@ -129,7 +129,8 @@ class Inspector:
                 if name == leftout.METRICS_UNIT and not has_metrics and unit["state"] != "running":
                     continue
                 since = f"{unit['seconds']:.0f}s" if unit["state"] == "running" else ""
-                row = (unit["state"], since, str(unit["restarts"]), unit["last_exit"])
+                remark = RESERVED if unit.get("reserved") else unit["last_exit"]
+                row = (unit["state"], since, str(unit["restarts"]), remark)
                 rows.append((host.name, host.address, name, *row))
         return rows
 

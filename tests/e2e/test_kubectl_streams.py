@@ -9,13 +9,8 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import pty
 import re
-import select
-import signal
 import subprocess
-import termios
-import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, eventually, run
+from tests.e2e.terminal import Terminal
 from tests.needs import require
 
 NAMESPACE = "e2e-kubectl"
@@ -84,46 +80,6 @@ class Kubectl:
             process.communicate()
 
 
-class Terminal:
-    """Runs kubectl on a terminal of its own, as for a person."""
-
-    def __init__(self, kubectl: Kubectl, *arguments: str) -> None:
-        self.pid, self.master = pty.fork()
-        if self.pid == 0:
-            os.execvp(kubectl.argv[0], [*kubectl.argv, *arguments])
-        self.seen = ""
-
-    def __enter__(self) -> Terminal:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(self.pid, signal.SIGKILL)
-        with contextlib.suppress(ChildProcessError):
-            os.waitpid(self.pid, 0)
-        os.close(self.master)
-
-    def type(self, text: str) -> None:
-        os.write(self.master, text.encode())
-
-    def resize(self, rows: int, columns: int) -> None:
-        termios.tcsetwinsize(self.master, (rows, columns))
-
-    def until(self, pattern: str, timeout: float = 90) -> str:
-        """Read until the pattern appears. The text up to there is consumed."""
-        deadline = time.monotonic() + timeout
-        while (found := re.search(pattern, self.seen)) is None:
-            ready, _, _ = select.select([self.master], [], [], max(0.0, deadline - time.monotonic()))
-            chunk = ""
-            with contextlib.suppress(OSError):  # EIO: the other side has hung up
-                chunk = os.read(self.master, 4096).decode(errors="replace") if ready else ""
-            if not chunk:
-                raise AssertionError(f"{pattern!r} was not seen:\n{self.seen}")
-            self.seen += chunk
-        self.seen = self.seen[found.end() :]
-        return found[0]
-
-
 @pytest.fixture(scope="module")
 def namespace(cluster: Cluster) -> Iterator[Cluster]:
     cluster.kubectl("create", "namespace", NAMESPACE)
@@ -158,7 +114,7 @@ def test_exec_with_and_without_a_terminal(kubectl: Kubectl) -> None:
         kubectl("exec", "-i", "talker", "-c", "web", "--", "wc", "-c", stdin="x" * 70000).strip() == "70000"
     )
     kubectl("exec", "talker", "-c", "web", "--", "sh", "-c", "exit 7", code=7)
-    with Terminal(kubectl, "exec", "-it", "talker", "-c", "web", "--", "sh") as terminal:
+    with Terminal(*kubectl.argv, "exec", "-it", "talker", "-c", "web", "--", "sh") as terminal:
         terminal.until(r"/ # ")
         terminal.resize(33, 101)
         terminal.type("sleep 1; stty size; tty\n")
@@ -177,7 +133,7 @@ def test_a_command_may_leave_most_of_its_input(kubectl: Kubectl) -> None:
 def test_run_with_a_terminal_and_no_trace(kubectl: Kubectl) -> None:
     guest = f"guest-{kubectl.minor}"
     asked = ("run", "-it", "--rm", guest, "--image=busybox:1.35", "--restart=Never")
-    with Terminal(kubectl, *asked) as terminal:
+    with Terminal(*kubectl.argv, *asked) as terminal:
         terminal.until(r"/ # |see a command prompt")
         terminal.type("\n")
         terminal.until(r"/ # ")

@@ -1,0 +1,109 @@
+"""`hardway debug`: runs a daemon of the cluster in the user's terminal, in the place of its unit."""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import select
+import signal
+import sys
+from pathlib import Path
+
+from componentbase import linux
+from deploy import systemd
+from deploy.access import code
+from deploy.bringup.plan import Plan
+from deploy.gateway.plan import ACCOUNTS_VARIABLE
+from deploy.hosts import launch
+from deploy.plan.units import Unit
+from deploy.system import importcheck
+from deploy.topology import Host
+from hardway.develop import daemons, foreground
+from hardway.develop.daemons import Instance
+from hardway.develop.editorport import EditorPort
+from hardway.develop.takeover import Takeover, extra_flags
+
+MAINTENANCE_INTERVAL = 3.0
+OF_THE_TERMINAL = ("TERM", "LANG", "LC_ALL", "NO_COLOR", "PYTHONBREAKPOINT")
+
+
+def run(plan: Plan, name: str, host: Host | None, port: int) -> int:
+    """Debug a daemon with pdb, or with debugpy on a `port`. Returns its exit code.
+
+    All that can be refused is refused before the cluster changes. Raises ValueError, HostDown, Refused.
+    """
+    instance = _choose_instance(plan, name, host)
+    unit, root = _checked_unit(plan, instance)
+    environment = _environment(plan, instance, unit, root)
+    editor_port = _open_editor_port(plan, instance, port) if port else None
+    takeover = Takeover(plan, instance)
+    try:
+        takeover.begin()
+        print(f"{instance} runs in this terminal now. Ctrl-C ends that.")
+        pid = foreground.start(plan, instance.host, _command_line(unit, port), environment)
+        if editor_port:
+            editor_port.start()
+        exit_code = _maintain_until_exit(pid, takeover)
+    finally:
+        takeover.end()
+    takeover.wait_until_restored()
+    print("The cluster is as before.")
+    return exit_code
+
+
+def _choose_instance(plan: Plan, name: str, host: Host | None) -> Instance:
+    if name in daemons.IN_ADDONS:
+        raise ValueError(f"debug: {name} runs only in pods; `hardway restart {name}` gives them your edits")
+    instances = daemons.find(plan, name, host)
+    # With static pods, controllers have kubelets too. But users' pods run on workers.
+    on_workers = [instance for instance in instances if instance.host.role == "worker"]
+    return (on_workers or instances)[0]
+
+
+def _checked_unit(plan: Plan, instance: Instance) -> tuple[Unit, Path]:
+    """The daemon's unit, whose code imports, and the folder of that code."""
+    host_code = code.ask(plan.control(instance.host))
+    if host_code is None:
+        raise ValueError("debug: an earlier version has started this cluster: `hardway down` and `up` first")
+    unit = launch.as_package(daemons.describe(plan, instance))
+    if unit is None:
+        raise ValueError(f"debug: {instance} does not run Hardway's Python sources")
+    importcheck.check(str(unit.package), host_code.edited, host_code.root)
+    return unit, host_code.root
+
+
+def _open_editor_port(plan: Plan, instance: Instance, port: int) -> EditorPort:
+    if importlib.util.find_spec("debugpy") is None:
+        raise ValueError(f"debug: an editor needs debugpy: {sys.executable} -m pip install debugpy")
+    return EditorPort(port, plan.control(instance.host))
+
+
+def _command_line(unit: Unit, port: int) -> list[str]:
+    python = [sys.executable, "-P", "-u", "-X", "frozen_modules=off"]  # debugpy warns of frozen modules
+    name = systemd.REAL_NAMES.get(unit.name, unit.name)
+    daemon = [name, str(unit.package), *unit.argv, *extra_flags(unit.name)]
+    return [*python, "-m", "hardway.develop.debuggee", str(port), *daemon]
+
+
+def _environment(plan: Plan, instance: Instance, unit: Unit, root: Path) -> dict[str, str]:
+    """The unit's own variables, with those that describe the user's terminal."""
+    starter = "kubelet" if instance.is_static_pod else instance.name
+    inherited = plan.control(instance.host).call("describe", unit=starter)["environment"]
+    environment = {name: value for name, value in inherited.items() if name not in OF_THE_TERMINAL}
+    environment.update(unit.environment)
+    environment.update({name: os.environ[name] for name in OF_THE_TERMINAL if name in os.environ})
+    environment.pop(ACCOUNTS_VARIABLE, None)  # it names a descriptor that only the supervisor has
+    environment["PYTHONPATH"] = str(root)
+    return environment
+
+
+def _maintain_until_exit(pid: int, takeover: Takeover) -> int:
+    process = linux.open_process(pid)
+    usual_handler = signal.signal(signal.SIGINT, lambda number, frame: os.kill(pid, number))
+    try:
+        while not select.select([process], [], [], MAINTENANCE_INTERVAL)[0]:
+            takeover.maintain()
+    finally:
+        signal.signal(signal.SIGINT, usual_handler)
+        os.close(process)
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])

@@ -1,0 +1,82 @@
+"""The port on the machine's loopback that leads an editor to debugpy, on the loopback of a host.
+
+A debugger runs any code as root. So the port serves only the cluster's owner, and only a client that begins
+with the Debug Adapter Protocol, which a web page cannot do.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import socket
+import sys
+import threading
+import time
+
+from componentbase import accounts, portguard
+from deploy.access.control import Control, HostDown
+from deploy.gateway import router
+
+FIRST_BYTES = b"Content-Length:"
+TIMEOUT = 30.0
+RETRY = 0.1
+
+
+class EditorPort:
+    """It serves one editor at a time, as debugpy does."""
+
+    def __init__(self, port: int, host: Control) -> None:
+        """Raises ValueError if the port is taken."""
+        try:
+            self._listener = socket.create_server(("127.0.0.1", port))
+        except OSError as error:
+            raise ValueError(f"cannot listen on 127.0.0.1:{port}: {error.strerror}") from error
+        self._port = port
+        self._host = host
+        asking, owners = router.owners(os.environ)
+        self._guard = portguard.Guard(accounts.Accounts(asking), owners)
+
+    def start(self) -> None:
+        """Serve in a thread, until this process exits."""
+        threading.Thread(target=self._serve, name="editor-port", daemon=True).start()
+
+    def _serve(self) -> None:
+        while True:
+            editor, _ = self._listener.accept()
+            with editor, contextlib.suppress(OSError, HostDown):
+                self._serve_editor(editor)
+
+    def _serve_editor(self, editor: socket.socket) -> None:
+        if refusal := self._guard.of_connection(editor.getpeername(), editor.getsockname()):
+            print(f"hardway: refused a connection: {refusal}", file=sys.stderr)
+            return
+        editor.settimeout(TIMEOUT)
+        for expected in FIRST_BYTES:
+            if editor.recv(1) != bytes([expected]):
+                return
+        with self._dial_debugpy() as debugpy:
+            debugpy.sendall(FIRST_BYTES)
+            _relay(editor, debugpy)
+
+    def _dial_debugpy(self) -> socket.socket:
+        """An editor may come before debugpy listens."""
+        deadline = time.monotonic() + TIMEOUT
+        while True:
+            try:
+                return self._host.dial(self._port, TIMEOUT)
+            except ConnectionRefusedError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(RETRY)
+
+
+def _relay(one: socket.socket, other: socket.socket) -> None:
+    """Copy in both directions, until one side closes."""
+    peers = {one: other, other: one}
+    while True:
+        for source in select.select(list(peers), [], [])[0]:
+            data = source.recv(1 << 16)
+            if not data:
+                return
+            peers[source].sendall(data)

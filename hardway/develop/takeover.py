@@ -1,0 +1,201 @@
+"""Makes room for a debugged daemon, leads the work to it, and keeps the cluster from giving it up.
+
+    scheduler, controllers, ...  the other instances stop, so it needs no lease
+    apiserver                    the others stop, and the balancer no longer checks its health
+    kubelet                      new pods prefer its node, whose lease is renewed for it
+    etcdlite                     it is made the leader whenever it responds
+
+Each change is covered by a reservation first (`deploy.hosts.reservations`), so the hosts undo it even if this
+process is killed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import http.client
+import json
+import os
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from apimachinery import objects as o
+from componentbase import tlsutil, wellknown
+from deploy.access import probes
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.control import HostDown
+from deploy.access.readiness import refused
+from deploy.bringup.plan import Plan
+from deploy.hosts import staticpods
+from deploy.plan import balancer
+from deploy.plan.units import ETC, static_units
+from deploy.topology import Host
+from hardway.develop import daemons, health, taints
+from hardway.develop.daemons import Instance
+
+ELECTED = ("scheduler", "controllers", "cloudcontroller", "addonmanager")
+# A metrics server keeps its election, since only a leader announces its address. Alone, it cannot lose.
+RUNS_ALONE = (*ELECTED, "metricsserver", "apiserver")
+BALANCER_CONFIG = "/run/haproxy-debug.cfg"
+NODE_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+LATE_RENEWAL = 15.0  # seconds; a kubelet that runs renews its lease every 10
+NO_RESPONSE = (HostDown, Unreachable, APIError, OSError, ValueError, http.client.HTTPException)
+
+
+def extra_flags(name: str) -> list[str]:
+    """The flags that a debugged daemon gets after its own."""
+    if name in ELECTED:
+        return ["--leader-elect=false"]
+    if name == "apiserver":  # over HTTP/2, client-go sends pings, and drops its request after 45 s
+        return ["--disable-http2-serving=true"]
+    return []
+
+
+class Takeover:
+    """The changes of a cluster for one debugged instance."""
+
+    def __init__(self, plan: Plan, debugged: Instance) -> None:
+        self._plan = plan
+        self._debugged = debugged
+        self._reservations = contextlib.ExitStack()
+        self._replaced: list[Instance] = []
+        self._prefers_node = False
+
+    @functools.cached_property
+    def _api(self) -> Api:
+        return Api.from_kubeconfig(self._plan.inventory.admin_kubeconfig)
+
+    # -- before the daemon starts -------------------------------------------------------------------------
+
+    def begin(self) -> None:
+        """Raises HostDown, NotWorking, and Refused if another session has this daemon."""
+        name = self._debugged.name
+        if name == "kubelet":
+            self._prefer_node()
+        instances = daemons.find(self._plan, name) if name in RUNS_ALONE else [self._debugged]
+        for instance in instances:
+            if instance.is_static_pod:
+                self._stop_static_pod(instance)
+            else:
+                self._stop_unit(instance)
+        if name == "apiserver" and len(self._plan.topology.by_role("controller")) > 1:
+            self._pin_balancer()
+
+    def _reserve(self, host: Host, name: str, undo: Sequence[str] = ()) -> None:
+        self._reservations.enter_context(self._plan.control(host).reserve(name, undo))
+
+    def _stop_unit(self, instance: Instance) -> None:
+        self._reserve(instance.host, instance.name)
+        self._replaced.append(instance)
+        self._plan.control(instance.host).stop(instance.name)
+
+    def _stop_static_pod(self, instance: Instance) -> None:
+        """Move the manifest aside, as one does on a node of kubeadm."""
+        if instance.is_stopped:
+            return
+        manifest = staticpods.manifest_path(instance.name)
+        aside = f"{ETC}/{Path(manifest).name}.debugged"
+        self._reserve(instance.host, instance.name, undo=["mv", aside, manifest])
+        self._replaced.append(instance)
+        root = self._plan.root(instance.host)
+        (root / manifest.lstrip("/")).rename(root / aside.lstrip("/"))
+        health.wait_for(str(instance), lambda: "its pod still runs" if self._pod_runs(instance) else None)
+
+    def _pod_runs(self, instance: Instance) -> bool:
+        units = static_units(self._plan.topology, instance.host)
+        return instance.name in dict(staticpods.processes(self._plan.control(instance.host).pid(), units))
+
+    def _pin_balancer(self) -> None:
+        """With its checks, the balancer would close all connections after some seconds at a breakpoint."""
+        host = self._plan.topology.by_role("balancer")[0]
+        instance = daemons.on_host(self._plan, host, "haproxy")
+        if instance is None or instance.is_stopped:
+            return
+        config = balancer.haproxy_config(self._plan.topology, host, only=self._debugged.host)
+        (self._plan.root(host) / BALANCER_CONFIG.lstrip("/")).write_text(config)
+        usual = daemons.describe(self._plan, instance).arguments
+        arguments = [BALANCER_CONFIG if word.endswith(".cfg") else word for word in usual]
+        self._stop_unit(instance)
+        self._plan.control(host).call("start", unit=instance.name, arguments=arguments, has_reserved=True)
+
+    def _prefer_node(self) -> None:
+        """Only a controller has the credentials with which to remove the taints again."""
+        node = self._debugged.host.name
+        controllers = self._plan.topology.by_role("controller")
+        controller = next((host for host in controllers if self._plan.control(host).is_up()), None)
+        if controller is not None:
+            python = ["env", f"PYTHONPATH={os.pathsep.join(sys.path)}", sys.executable]
+            undo = [*python, "-P", "-m", taints.__name__, f"{ETC}/admin.kubeconfig", node]
+            self._reserve(controller, str(self._debugged), undo)
+            self._prefers_node = True
+            self._set_taints(wanted=True)
+
+    def _set_taints(self, *, wanted: bool) -> None:
+        """A failure is no obstacle: a kubelet can be debugged without an API. It is tried again."""
+        if self._prefers_node:
+            refused(lambda: taints.set_preference(self._api, self._debugged.host.name, wanted=wanted))
+
+    # -- while it runs ------------------------------------------------------------------------------------
+
+    def maintain(self) -> None:
+        """Call this every few seconds."""
+        with contextlib.suppress(*NO_RESPONSE):
+            if self._debugged.name == "kubelet":
+                self._renew_node_lease()
+                self._set_taints(wanted=True)
+            elif self._debugged.name == "etcdlite":
+                self._make_leader()
+
+    def _renew_node_lease(self) -> None:
+        """Otherwise the node would become NotReady at a breakpoint, and lose its pods."""
+        path = f"{NODE_LEASES}/{self._debugged.host.name}"
+        renewed = self._api.get(path)["spec"].get("renewTime", "")
+        if renewed < o.format_micro_time(time.time() - LATE_RENEWAL):
+            patch = {"spec": {"renewTime": o.format_micro_time(time.time())}}
+            self._api.request("PATCH", path, patch, taints.MERGE)
+
+    def _make_leader(self) -> None:
+        """The other members must stay for the quorum. At a breakpoint, they elect one of themselves."""
+        status = self._ask_member(self._debugged.host, "status", {})
+        member = status.get("header", {}).get("member_id")
+        if member is None or status.get("leader") == member:
+            return
+        for host in self._plan.topology.by_role("controller"):  # all but the leader refuse
+            if host != self._debugged.host:
+                with contextlib.suppress(*NO_RESPONSE):
+                    self._ask_member(host, "transfer-leadership", {"targetID": member})
+
+    def _ask_member(self, host: Host, method: str, request: object) -> Any:
+        files = [self._plan.inventory.path(f"etcd-{name}.pem") for name in ("ca", "client", "client-key")]
+        context = tlsutil.client_context(*files)
+        body = json.dumps(request).encode()
+        with self._plan.control(host).dial(wellknown.ETCD_PORT, probes.TIMEOUT, host.address) as connection:
+            _, response = probes.get(connection, host.address, f"/v3/maintenance/{method}", context, body)
+        return json.loads(response)
+
+    # -- after it has exited ------------------------------------------------------------------------------
+
+    def end(self) -> None:
+        self._set_taints(wanted=False)  # the controller would do it a moment later
+        self._reservations.close()
+
+    def wait_until_restored(self) -> None:
+        """Wait until all that was stopped works again. Raises NotWorking, HostDown."""
+        for instance in self._replaced:
+            if not instance.is_stopped:
+                health.wait_for(str(instance), functools.partial(self._restore_lacking, instance))
+
+    def _restore_lacking(self, instance: Instance) -> str | None:
+        if instance.is_static_pod:
+            if not self._pod_runs(instance):
+                return "its pod does not run yet"
+        else:
+            life = self._plan.control(instance.host).call("status")["units"][instance.name]
+            if life["reserved"] or life["state"] != "running":
+                return f"it is {life['state']} ({life['last_exit']})"
+        if instance.name not in health.CHECKS:
+            return None
+        return health.check_lacking(self._plan, instance, daemons.describe(self._plan, instance).argv)
