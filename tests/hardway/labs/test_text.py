@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from deploy import addons
 from deploy.topology import TOPOLOGIES, load
 from hardway.labs import text
 from hardway.labs.text import Command, LabError
@@ -79,6 +80,7 @@ def test_every_lab_has_the_parts_of_a_lab(lab: text.Lab) -> None:
         assert section in sections, f"{lab.path.name} has no section {section!r}"
     assert "<details><summary>Answer</summary>\n\n" in content and "\n\n</details>" in content
     assert any(command.expected is not None for command in lab.commands)
+    assert ".py)" in content, f"{lab.path.name} links to no code"
     following = next((other for other in LABS if other.number == lab.number + 1), None)
     last = content.rstrip().splitlines()[-1]
     if following is not None:
@@ -110,6 +112,13 @@ def test_info_strings_are_legal_markdown(lab: text.Lab) -> None:
 def test_a_lab_that_changes_the_code_types_nothing_in_the_checkout() -> None:
     places = {command.where for lab in LABS if lab.changes_code for command in lab.commands}
     assert places == {text.COPY}
+
+
+def test_the_lab_on_addons_fills_in_every_value() -> None:
+    lab = (text.DIRECTORY / "11-cluster-dns.md").read_text()
+    for manifest in addons.DIRECTORY.glob("*.yaml"):
+        for name in re.findall(r"\$\{\w+\}", manifest.read_text()):
+            assert name in lab, manifest.name
 
 
 def test_the_index_lists_every_lab() -> None:
