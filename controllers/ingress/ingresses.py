@@ -150,12 +150,15 @@ class Ingress:
 
     def _read_snippets(self, annotations: Annotations) -> None:
         self.server_snippet = snippets.read(annotations, snippets.OF_SERVER)
+        of_paths = snippets.read(annotations, snippets.OF_PATHS)
         filters = self.options.filters
-        for snippet in (self.server_snippet, snippets.read(annotations, snippets.OF_PATHS)):
+        for snippet in (self.server_snippet, of_paths):
             filters = filters._replace(
                 request=(*filters.request, *snippet.request), response=(*filters.response, *snippet.response)
             )
-        self.options = self.options._replace(filters=filters)
+        self.options = self.options._replace(
+            filters=filters, redirect=of_paths.redirect or self.options.redirect
+        )
 
     def _middlewares(self, annotations: Annotations) -> middlewares.Chain:
         """Raises Broken. Where the annotation stays unread, it closes the Ingress."""

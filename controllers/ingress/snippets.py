@@ -1,6 +1,6 @@
 """Reads the directives in nginx's snippets that have a counterpart here. A snippet is never run. Pure.
 
-These are headers with constant values, and a server's locations that only refuse or redirect. All other text
+These are headers, a redirect, and a server's locations that only refuse or redirect. All other text
 stays in the annotation, as unread. So it gives an event, or closes the Ingress if it may restrict access.
 """
 
@@ -42,6 +42,7 @@ class Snippet:
     request: list[HeaderChange] = field(default_factory=list)
     response: list[HeaderChange] = field(default_factory=list)
     locations: list[tuple[Match, Backend]] = field(default_factory=list)
+    redirect: Backend | None = None  # of all requests
 
 
 def read(annotations: Annotations, name: str) -> Snippet:
@@ -54,7 +55,9 @@ def read(annotations: Annotations, name: str) -> Snippet:
     unsupported = []
     for directive in directives:
         try:
-            if directive.block is None:
+            if directive.words[0] == "return":
+                snippet.redirect = snippet.redirect or _redirect(directive.words)
+            elif directive.block is None:
                 _add_header(snippet, directive.words)
             elif name == OF_SERVER and directive.words[:1] == ["location"]:
                 _add_location(snippet, directive.words[1:], directive.block)
@@ -65,6 +68,8 @@ def read(annotations: Annotations, name: str) -> Snippet:
     if len(unsupported) < len(directives):
         annotations.leave_unread(name, unsupported)
     snippet.locations.sort(key=lambda location: not location[0].exact)
+    if snippet.redirect and name == OF_SERVER:
+        snippet.locations = [(Match(), snippet.redirect)]
     return snippet
 
 
@@ -142,20 +147,41 @@ def _header(verb: str, name: str, value: str) -> HeaderChange:
 def _add_location(snippet: Snippet, arguments: list[str], block: str) -> None:
     """Raises Unsupported."""
     actions = [directive.words for directive in _parse(block) if directive.words[0] not in _WITHOUT_EFFECT]
+    match = _match(arguments)
+    try:
+        backend = _response(actions)
+    except Unsupported:
+        if any(words[0] == "return" for words in actions):  # nginx would let no request pass
+            why = f"a location in {OF_SERVER} responds in a way that is not supported"
+            snippet.locations.append((match, Backend(DirectResponse(503, why, closed=True))))
+        raise
+    snippet.locations.append((match, backend))
+    if match.pattern and isinstance(backend.destination, DirectResponse):
+        # This one also holds if the expression gives up.
+        snippet.locations.append((Match(spelling=match.pattern, spelling_of=match.path), backend))
+
+
+def _redirect(words: list[str]) -> Backend:
+    """Raises Unsupported."""
+    if len(words) != 3 or words[1] not in map(str, filters.REDIRECTS):
+        raise Unsupported("it is no redirect")
+    return nginx.redirect_to(words[2], int(words[1]))
+
+
+def _response(actions: list[list[str]]) -> Backend:
+    """Raises Unsupported."""
     match actions:
         case [["deny", "all"]]:
-            backend = _refusal(403)
+            return _refusal(403)
         case [] | [["allow", "all"]] | [["internal"]]:
-            backend = _refusal(404)  # such a location has no `proxy_pass`, and nginx has no such file
+            return _refusal(404)  # such a location has no `proxy_pass`, and nginx has no such file
         case [["return", code, *_]] | [["deny", "all"], ["return", code, *_]] if re.fullmatch(
             "[45][0-9]{2}", code
         ):
-            backend = _refusal(int(code))
-        case [["return", code, url]] if code in map(str, filters.REDIRECTS):
-            backend = nginx.redirect_to(url, int(code))
-        case _:
-            raise Unsupported("a location can only refuse or redirect")
-    snippet.locations.append((_match(arguments), backend))
+            return _refusal(int(code))
+        case [["return", *_] as words]:
+            return _redirect(words)
+    raise Unsupported("a location can only refuse or redirect")
 
 
 def _refusal(status: int) -> Backend:

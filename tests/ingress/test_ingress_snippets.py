@@ -101,3 +101,20 @@ def test_the_path_that_a_pod_gets(served: Served) -> None:
         served.serve(*objects)
         responses = {path: served.request(f"http://x{path}") for path in expected}
         assert {path: got.echoed.get("path", got.status) for path, got in responses.items()} == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("annotations", "path", "status"),
+    [
+        ({"configuration_snippet": "return 308 https://y$request_uri;"}, "/", 308),
+        ({"server_snippet": "return 301 https://y;"}, "/a", 301),
+        ({"server_snippet": 'location /metrics { return 200 ""; }'}, "/metrics", 503),
+        ({"server_snippet": "location ~ /(a+)+$ { deny all; }"}, "/" + "a" * 50 + "!/a", 403),
+    ],
+)
+def test_what_nginx_answers_itself_reaches_no_pod(
+    served: Served, annotations: Object, path: str, status: int
+) -> None:
+    served.serve(web(**annotations))
+    assert served.request(f"http://x{path}").status == status
