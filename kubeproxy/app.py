@@ -25,7 +25,7 @@ from componentbase.zpages import COMMON, Pages, WithPages
 from kubeclient.informer import InformerFactory
 from kubeclient.reload import replaced
 from kubeclient.rest import NotInCluster, RestClient
-from kubeproxy import backends, conntrack
+from kubeproxy import backends, conntrack, metrics
 from kubeproxy.backends import Mode
 from kubeproxy.compiler import Settings
 from kubeproxy.config import Config, ConfigError
@@ -36,6 +36,7 @@ from kubeproxy.proxy import UNSYNCED_IS_SICK, Proxy
 
 logger = logging.getLogger(__name__)
 
+_OOM_SCORE = Path("/proc/self/oom_score_adj")
 _FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 
 
@@ -54,6 +55,8 @@ def main(argv: Sequence[str]) -> int:
     log.setup("kubeproxy", max(values.v, config.verbosity), format=log_format)
     for note in config.notes:
         logger.info("configuration: %s", note)
+    if config.oom_score_adj is not None:
+        _adjust_oom_score(config.oom_score_adj)
     node = values.hostname_override or config.hostname_override or socket.gethostname()
     kubeconfig = config.kubeconfig or values.kubeconfig
     if values.policies_only:
@@ -103,6 +106,7 @@ async def _serve(
             factory,
             node,
             settings,
+            mode=config.mode,
             backend=backend.backend,
             rules=backend.rules,
             tracked=backend.tracked,
@@ -111,7 +115,7 @@ async def _serve(
         )
         checks = HealthChecks(lambda: proxy.healthy)
         proxy.on_synced.append(checks.update)
-        logger.info("starting", extra={"node": node, "mode": config.mode})
+        logger.info("Using %s Proxier", config.mode, extra={"node": node})
         async with asyncio.TaskGroup() as group:
             group.create_task(factory.run(), name="informers")
             group.create_task(proxy.run(), name="proxy")
@@ -148,6 +152,14 @@ def _connect(config: Config, kubeconfig: str) -> RestClient:
         raise ConfigError(f"clientConnection.kubeconfig is not set and {error}") from None
 
 
+def _adjust_oom_score(score: int) -> None:
+    """Let the kernel kill pods before their proxy. Without the privilege the score stays, as upstream."""
+    try:
+        _OOM_SCORE.write_text(str(score), encoding="ascii")
+    except OSError as error:
+        logger.log(log.V2, "Failed to apply OOMScore", extra={"err": error})
+
+
 def _enable_forwarding() -> None:
     """Turn on IP forwarding, because packets for pods are routed through this host."""
     try:
@@ -177,7 +189,9 @@ class Healthz:
             "currentTime": format_time(time.time()),
             "nodeEligible": eligible,
         }
-        await respond(send, 200 if healthy else 503, orjson.dumps(body), "application/json")
+        status = 200 if healthy else 503
+        metrics.probes[scope["path"]].labels(status).inc()
+        await respond(send, status, orjson.dumps(body), "application/json")
 
 
 class Metrics(Health):

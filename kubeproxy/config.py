@@ -62,6 +62,7 @@ class Config:
     sync_period: float = SYNC_PERIOD
     ipvs: IpvsOptions = IpvsOptions()  # noqa: RUF009 - a tuple
     conntrack: ConntrackOptions = ConntrackOptions()  # noqa: RUF009 - a tuple
+    oom_score_adj: int | None = None  # unset, it stays: a lab must not outrank the programs of its machine
     verbosity: int = 0
     log_format: str = "text"
     enable_profiling: bool = False  # there is no profiler, but it also opens /debug/flags/v
@@ -96,7 +97,6 @@ _NO_EFFECT = {
     "configSyncPeriod": commonflags.GO_TUNING,
     "detectLocal": "detectLocalMode is ClusterCIDR",
     "ipvs.excludeCIDRs": "the virtual servers of other programs are never deleted",
-    "oomScoreAdj": "the proxy keeps the score that it was started with",
     "portRange": "Kubernetes does not use it any more",
     "showHiddenMetricsForVersion": "no metric is hidden",
     "windowsRunAsService": "it is for Windows",
@@ -166,11 +166,18 @@ def parse(document: Any) -> Config:
         sync_period=_duration(periods, f"{paced}.syncPeriod", defaults.sync_period),
         ipvs=_ipvs(ipvs),
         conntrack=_conntrack(document),
+        oom_score_adj=_oom_score(document.get("oomScoreAdj")),
         verbosity=_verbosity(document),
         log_format=logconfig.log_format(document.get("logging") or {}),
         enable_profiling=bool(document.get("enableProfiling")),
         notes=_notes(document),
     )
+
+
+def _oom_score(value: object) -> int | None:
+    if value is None or (isinstance(value, int) and -1000 <= value <= 1000):
+        return value
+    raise ConfigError(f"oomScoreAdj: {value!r} is not between -1000 and 1000")
 
 
 def _verbosity(document: Mapping[str, Any]) -> int:

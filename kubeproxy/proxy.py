@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import logging
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
 from apimachinery.objects import Object, key
-from componentbase import metrics
 from componentbase.clock import RealClock
+from componentbase.log import V2
 from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, NODES, SERVICES
-from kubeproxy import compiler, conntrack, nftables
+from kubeclient.triggertime import trigger_time
+from kubeproxy import compiler, conntrack, metrics, nftables
 from kubeproxy.compiler import Settings
 from kubeproxy.config import MIN_SYNC_PERIOD, SYNC_PERIOD
 from kubeproxy.model import (
@@ -30,23 +31,12 @@ from kubeproxy.reconcile import Reconciler
 
 log = logging.getLogger(__name__)
 
-_sync_seconds = metrics.histogram("kubeproxy_sync_proxy_rules_duration_seconds", "SyncProxyRules latency.")
-_sync_failures = metrics.counter(
-    "kubeproxy_sync_proxy_rules_nftables_sync_failures_total", "Cumulative proxy nftables sync failures."
-)
-_last_sync = metrics.gauge(
-    "kubeproxy_sync_proxy_rules_last_timestamp_seconds", "The last time proxy rules were successfully synced."
-)
-_programming = metrics.histogram(
-    "kubeproxy_network_programming_duration_seconds", "Seconds from a change's arrival to its rules in place."
-)
-_services = metrics.gauge("kubeproxy_service_ports", "Service ports that are programmed.")
-
 Signature = tuple[str, ...]
 ZONE_LABEL = "topology.kubernetes.io/zone"
 UNSYNCED_IS_SICK = 60.0
 """Seconds a change may wait for its rules before the proxy reports unhealthy (twice the sync period)."""
 AUTOSCALER_TAINT = "ToBeDeletedByClusterAutoscaler"
+MAX_TRIGGER_TIMES = 100_000  # that wait for a sync
 
 
 Fragment = Any
@@ -85,6 +75,7 @@ class Proxy:
         node: str,
         settings: Settings,
         *,
+        mode: str = "nftables",
         backend: Backend | None = None,
         rules: Compiler = compiler,
         tracked: bool = True,
@@ -95,6 +86,7 @@ class Proxy:
         self._factory = factory
         self._services, self._slices, self._nodes = _informers(factory, node)
         self._node = node
+        self._mode = mode
         self._settings = settings
         self._backend: Backend = backend or nftables.Nft()
         self._rules = rules
@@ -102,22 +94,48 @@ class Proxy:
         self._clock = RealClock()
         self._dirty_since: float | None = None
         self._reconciler = Reconciler(
-            "rules",
+            mode,
             self.sync,
             self._backend.present,
             self._clock,
             min_sync_period=min_sync_period,
             sync_period=sync_period,
-            on_failure=_sync_failures.inc,
+            on_failure=metrics.sync_failures(mode).inc,
         )
         self._ports: list[ServicePort] = []
         self._cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
         self.last_synced = 0.0
         self.on_synced: list[Callable[[dict[int, HealthCheck]], None]] = []
-        for informer in (self._services, self._slices, self._nodes):
-            informer.add_handler(self._touch, lambda old, new: self._touch(new), self._touch)
+        self._follow_changes()
 
-    def _touch(self, _: Object) -> None:
+    def _follow_changes(self) -> None:
+        self._started = time.time()
+        self._trigger_times: deque[float] = deque(maxlen=MAX_TRIGGER_TIMES)
+        self._service_changes = metrics.Changes("service")
+        self._slice_changes = metrics.Changes("endpoint")
+        self._services.add_handler(self._on_service, lambda _, new: self._on_service(new), self._on_service)
+        self._slices.add_handler(
+            lambda new: self._on_slice(None, new), self._on_slice, lambda old: self._on_slice(old, old)
+        )
+        self._nodes.add_handler(lambda _: self._touch(), self._on_node_update, lambda _: self._touch())
+
+    def _on_service(self, service: Object) -> None:
+        self._service_changes.add(key(service))
+        self._touch()
+
+    def _on_slice(self, old: Object | None, new: Object) -> None:
+        self._slice_changes.add(key(new))
+        if (moment := trigger_time(old, new, self._started)) is not None:
+            self._trigger_times.append(moment)
+        self._touch()
+
+    def _on_node_update(self, old: Object, new: Object) -> None:
+        """Rules depend only on the node's zone, so the reports of its kubelet need no sync."""
+        if _zone(old) != _zone(new):
+            self._touch()
+
+    def _touch(self) -> None:
+        metrics.last_queued.set_to_current_time()
         if self._dirty_since is None:
             self._dirty_since = self._clock.monotonic()
         self._reconciler.touch()
@@ -157,10 +175,17 @@ class Proxy:
         started = self._clock.monotonic()
         since, self._dirty_since = self._dirty_since, None
         self._reconciler.taken_up()
+        self._service_changes.taken_up()
+        self._slice_changes.taken_up()
+        triggers = len(self._trigger_times)
+        is_full = self._reconciler.programmed is None
+        log.log(V2, f"Syncing {self._mode} rules", extra={"ipFamily": metrics.FAMILY, "fullSync": is_full})
         try:
             compiled = self._compile()
             ports = [port for port, _ in compiled]
             wanted = self._rules.assemble([fragment for _, fragment in compiled], self._settings)
+            sizes = {"numServices": len(ports), "numEndpoints": sum(len(port.cluster) for port in ports)}
+            log.log(V2, f"Reloading service {self._mode} data", extra=sizes)
             changed = await self._backend.program(self._reconciler.programmed, wanted)
         except BaseException:
             self._dirty_since = since if since is not None else started
@@ -172,18 +197,20 @@ class Proxy:
         checks = health_checks(ports)
         for notify in self.on_synced:
             notify(checks)
-        self._report(started, since, changed)
+        self._report(self._clock.monotonic() - started, triggers, is_full=is_full, changed=changed)
 
-    def _report(self, started: float, since: float | None, changed: bool) -> None:
-        now = self._clock.monotonic()
+    def _report(self, seconds: float, triggers: int, *, is_full: bool, changed: bool) -> None:
+        """`triggers` is the number of trigger times that this sync has covered."""
         self.last_synced = time.time()
-        _sync_seconds.observe(now - started)
-        _last_sync.set(self.last_synced)
-        _services.set(len(self._ports))
-        if since is not None:
-            _programming.observe(now - since)
-        if changed:
-            log.info("rules programmed", extra={"ports": len(self._ports), "seconds": f"{now - started:.3f}"})
+        metrics.sync_seconds.observe(seconds)
+        (metrics.full_sync_seconds if is_full else metrics.partial_sync_seconds).observe(seconds)
+        metrics.last_synced.set(self.last_synced)
+        metrics.count_ports(self._ports)
+        for _ in range(triggers):
+            metrics.programming_seconds.observe(max(0.0, self.last_synced - self._trigger_times.popleft()))
+        log.log(
+            V2, "SyncProxyRules complete", extra={"elapsed": f"{seconds * 1000:.3f}ms", "changed": changed}
+        )
 
     def _compile(self) -> list[tuple[ServicePort, Fragment]]:
         """The rules of every service port. Services without changed objects reuse their last rules."""
@@ -193,7 +220,7 @@ class Proxy:
             if name := (metadata.get("labels") or {}).get(SERVICE_NAME_LABEL):
                 slices[f"{metadata['namespace']}/{name}"].append(each)
         node = self._nodes.store.get(self._node) or {"metadata": {}}
-        here = Location(self._node, (node["metadata"].get("labels") or {}).get(ZONE_LABEL, ""))
+        here = Location(self._node, _zone(node))
         cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
         # If two services claim one address, the older one gets it.
         services = sorted(self._services.store.list(), key=_age)
@@ -206,6 +233,7 @@ class Proxy:
             known = self._cache.get(name)
             if known is None or known[0] != signature:
                 ports = service_ports(service, mine, here)
+                log.debug("Service updated ports", extra={"service": name, "portCount": len(ports)})
                 known = (
                     signature,
                     [(port, self._rules.compile_port(port, self._settings)) for port in ports],
@@ -222,6 +250,10 @@ def _informers(factory: InformerFactory, node: str) -> tuple[Informer, Informer,
         factory.informer(ENDPOINTSLICES, label_selector=f"!{PROXY_NAME_LABEL},!{HEADLESS_LABEL}"),
         factory.informer(NODES, field_selector=f"metadata.name={node}"),
     )
+
+
+def _zone(node: Object) -> str:
+    return str((node["metadata"].get("labels") or {}).get(ZONE_LABEL, ""))
 
 
 def _age(service: Object) -> tuple[str, str]:

@@ -68,6 +68,7 @@ class Reconciler:
                 await factory.wait_synced(30)
             except TimeoutError as error:
                 log.warning("still waiting: %s", error)
+        log.info("Caches are synced", extra={"controller": self._what})
         self.touch()
         backoff = Backoff(1.0, 30.0)
         while True:
@@ -82,7 +83,7 @@ class Reconciler:
                 self._on_failure()
                 self._anew()
                 delay = backoff.next()
-                log.error("%s not programmed: %s", self._what, error, extra={"retry": f"{delay:.1f}s"})
+                log.error("%s sync failed", self._what, extra={"err": error, "retryingTime": f"{delay:.1f}s"})
                 await self._clock.sleep(delay)
 
     def _delay(self, before: object, seconds: float) -> float:

@@ -141,7 +141,9 @@ def test_flags_set_fields_only_without_a_file(tmp_path: Path) -> None:
     flags = ["--cluster-cidr=10.1.0.0/16", "--masquerade-all", "--iptables-sync-period=5s"]
     made = options.configuration(options.declare_flags().parse(flags))
     assert made == config.Config(cluster_cidrs=("10.1.0.0/16",), masquerade_all=True, sync_period=5.0)
-    (tmp_path / "file").write_text(json.dumps({**HEAD, "oomScoreAdj": -999, "healthzBindAddress": ""}))
+    (tmp_path / "file").write_text(
+        json.dumps({**HEAD, "oomScoreAdj": -999, "portRange": "1-2", "healthzBindAddress": ""})
+    )
     made = options.configuration(options.declare_flags().parse([flags[0], f"--config={tmp_path}/file"]))
-    assert made == config.Config(notes=made.notes)
-    assert [note.split()[0] for note in made.notes] == ["oomScoreAdj", "--cluster-cidr"]
+    assert made == config.Config(notes=made.notes, oom_score_adj=-999)
+    assert [note.split()[0] for note in made.notes] == ["portRange", "--cluster-cidr"]

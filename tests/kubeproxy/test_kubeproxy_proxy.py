@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
+from prometheus_client import REGISTRY
 
+from apimachinery.objects import format_time
+from componentbase.log import V2
 from kubeclient.informer import InformerFactory
+from kubeclient.triggertime import ANNOTATION
 from kubeproxy import conntrack
 from kubeproxy.app import Healthz, Metrics
 from kubeproxy.compiler import Settings
@@ -249,3 +254,33 @@ def test_named_checks(path: str, last_synced: float, lag: float, status: int) ->
     assert sent[0]["status"] == status
     if path == "/proxyMode":
         assert sent[1]["body"] == b"iptables"
+
+
+def test_a_sync_is_logged_and_counted(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(V2, "kubeproxy.proxy")
+
+    def counts() -> list[float]:
+        names = "sync_full_proxy_rules", "sync_partial_proxy_rules", "network_programming"
+        return [
+            REGISTRY.get_sample_value(f"kubeproxy_{name}_duration_seconds_count", {"ip_family": "IPv4"})
+            for name in names
+        ]
+
+    async def test() -> None:
+        full, partial, programmed = counts()
+        async with proxying() as (api, _, _):
+            await eventually(lambda: counts() == [full + 1, partial, programmed])
+            now = format_time(time.time())
+            # Only the first is a new change that happened while the proxy ran.
+            for number, moment in enumerate((now, now, "2020-01-01T00:00:00Z", "soon"), 1):
+                changed = slice_of("web", endpoint(f"10.200.1.{number}"))
+                changed["metadata"]["annotations"] = {ANNOTATION: moment}
+                api.put(SLICES, changed)
+                expected = [full + 1, partial + number, programmed + 1]
+                await eventually(lambda expected=expected: counts() == expected)
+
+    on_loop(test)
+    records = [record for record in caplog.records if record.name == "kubeproxy.proxy"]
+    phrases = ["Syncing nftables rules", "Reloading service nftables data", "SyncProxyRules complete"]
+    assert [record.getMessage() for record in records] == phrases * 5
+    assert (records[0].fullSync, records[1].numEndpoints, records[3].fullSync) == (True, 1, False)

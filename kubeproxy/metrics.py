@@ -1,0 +1,79 @@
+"""The proxy's metrics, with upstream's names, labels and buckets (pkg/proxy/metrics)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from prometheus_client import Counter, Gauge, Histogram
+
+from componentbase import metrics
+from kubeproxy.model import ServicePort
+
+FAMILY = "IPv4"
+_RULES = "kubeproxy_sync_proxy_rules"
+_SYNC_BUCKETS = [0.001 * 2**step for step in range(15)]
+_PROGRAMMING_BUCKETS = [0.25, 0.5, *range(1, 60), *range(60, 120, 5), *range(120, 301, 30)]
+
+
+def _seconds(name: str, help: str, buckets: Sequence[float] = _SYNC_BUCKETS) -> Histogram:
+    return metrics.histogram(f"kubeproxy_{name}_duration_seconds", help, ["ip_family"], buckets).labels(
+        FAMILY
+    )
+
+
+def _timestamp(name: str, help: str) -> Gauge:
+    return metrics.gauge(f"{_RULES}_{name}_timestamp_seconds", help, ["ip_family"]).labels(FAMILY)
+
+
+sync_seconds = _seconds("sync_proxy_rules", "Seconds of each sync.")
+full_sync_seconds = _seconds("sync_full_proxy_rules", "Seconds of each sync that wrote all rules.")
+partial_sync_seconds = _seconds("sync_partial_proxy_rules", "Seconds of each sync that wrote the difference.")
+programming_seconds = _seconds(
+    "network_programming", "Seconds from the change of a pod or Service to its rules.", _PROGRAMMING_BUCKETS
+)
+last_synced = _timestamp("last", "The time of the last successful sync.")
+last_queued = _timestamp("last_queued", "The last time that a change asked for a sync.")
+service_ports = metrics.gauge("kubeproxy_service_ports", "Service ports that are programmed.")
+probes = {
+    f"/{name}": metrics.counter(f"kubeproxy_proxy_{name}_total", f"Responses of /{name}.", ["code"])
+    for name in ("healthz", "livez")
+}
+_no_local_endpoints = metrics.gauge(
+    f"{_RULES}_no_local_endpoints_total",
+    "Service ports with a Local policy whose endpoints are all elsewhere.",
+    ["traffic_policy", "ip_family"],
+)
+
+
+def sync_failures(mode: str) -> Counter:
+    name = "iptables_restore" if mode == "iptables" else f"{mode}_sync"
+    return metrics.counter(f"{_RULES}_{name}_failures_total", "Syncs that failed.", ["ip_family"]).labels(
+        FAMILY
+    )
+
+
+def count_ports(ports: Sequence[ServicePort]) -> None:
+    service_ports.set(len(ports))
+    only_remote = [port for port in ports if port.cluster and not port.node]
+    _no_local_endpoints.labels("internal", FAMILY).set(sum(port.internal_local for port in only_remote))
+    _no_local_endpoints.labels("external", FAMILY).set(sum(port.external_local for port in only_remote))
+
+
+class Changes:
+    """Counts the changes of one kind, `service` or `endpoint`, and the objects that wait for a sync."""
+
+    def __init__(self, kind: str) -> None:
+        self._total = metrics.counter(f"{_RULES}_{kind}_changes_total", f"Changes of {kind}s.")
+        self._pending = metrics.gauge(
+            f"{_RULES}_{kind}_changes_pending", "Changed objects that wait for a sync."
+        )
+        self._keys: set[str] = set()
+
+    def add(self, key: str) -> None:
+        self._keys.add(key)
+        self._total.inc()
+        self._pending.set(len(self._keys))
+
+    def taken_up(self) -> None:
+        self._keys.clear()
+        self._pending.set(0)
