@@ -5,6 +5,7 @@ A message is stored as received. Only its id and its TTLs change, and their posi
 
 from __future__ import annotations
 
+import contextlib
 import struct
 from collections import OrderedDict
 from typing import NamedTuple
@@ -62,6 +63,15 @@ def layout(message: bytes) -> _Layout:
     except (struct.error, IndexError) as error:
         raise Malformed(str(error)) from None
     return _Layout(tuple(ttls), counts[0], denial)
+
+
+def capped(message: bytes, max_ttl: int) -> bytes:
+    """The message with no TTL above this one. A malformed one stays as it is."""
+    changed = bytearray(message)
+    with contextlib.suppress(Malformed):
+        for position, ttl in layout(message).ttls:
+            struct.pack_into(">I", changed, position, min(ttl, max_ttl))
+    return bytes(changed)
 
 
 def _after_name(message: bytes, position: int) -> int:

@@ -9,8 +9,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from clusterdns import app, corefile
-from clusterdns.corefile import CorefileError, Settings
+from clusterdns import app, caddyfile, corefile, metrics
+from clusterdns.caddyfile import CorefileError
+from clusterdns.corefile import Settings
 from componentbase import flags, log, tasks, version
 from componentbase.clock import Clock, RealClock
 
@@ -32,12 +33,10 @@ def main(argv: Sequence[str]) -> int:
 
 def load(path: Path, port: int) -> Settings:
     """Read a Corefile. Raises OSError, also for its content."""
-    with path.open(encoding="utf-8", errors="replace") as file:
-        text = file.read(corefile.MAX_SIZE + 1)
     try:
-        return corefile.settings(text, port)
+        return corefile.settings(caddyfile.read(path), port, str(path))
     except CorefileError as error:
-        raise OSError(f"{path}:{error}") from None
+        raise OSError(str(error)) from None
 
 
 async def run(read: Callable[[], Settings], clock: Clock) -> None:
@@ -48,7 +47,7 @@ async def run(read: Callable[[], Settings], clock: Clock) -> None:
             logger.info("%s", note)
         values = app.declare_flags().parse([f"--{name}={value}" for name, value in settings.flags.items()])
         async with asyncio.TaskGroup() as group:
-            server = group.create_task(app.run(values), name="server")
+            server = group.create_task(app.run(values, settings.blocks), name="server")
             settings = await _changed(settings, read, clock)
             logger.info("Reloading")
             server.cancel()
@@ -64,6 +63,7 @@ async def _changed(present: Settings, read: Callable[[], Settings], clock: Clock
             if (found := await asyncio.to_thread(read)) != present:
                 return found
         except OSError as error:
+            metrics.failed_reloads.inc()
             logger.error("Corefile changed but reload failed: %s", error)
 
 

@@ -1,174 +1,353 @@
-"""Translates a Corefile of CoreDNS into the flags of this server. Pure.
-
-It takes one server block for the root zone, with the plugins that kubeadm writes. All else is refused by
-name.
-"""
+"""Reads the server blocks and plugins of a Corefile. What is not supported is refused by name and line."""
 
 from __future__ import annotations
 
+import contextlib
+import ipaddress
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
+import re2
+
+from clusterdns import caddyfile, querylog
+from clusterdns.caddyfile import CorefileError, Directive
+from clusterdns.config import Block, Caching, Forward, Hosts, Kubernetes, Zones, absolute
 from clusterdns.forward import parse_upstream
+from clusterdns.rewrite import NameRule, Replacement
 from componentbase.flags import parse_duration
 
-MAX_SIZE = 64 * 1024
-MAX_DEPTH = 2  # a server has plugins, and they have options
-REVERSE = ["in-addr.arpa", "ip6.arpa"]
-PAGES = {"health": "health-listen", "ready": "ready-listen", "prometheus": "metrics-listen"}
-# A plugin without arguments has these, as in CoreDNS.
-DEFAULTS = {
-    "health": ":8080",
-    "ready": ":8181",
-    "prometheus": "localhost:9153",
-    "cache": "3600",
-    "reload": "30s",
+# The flag of each page, and its address if the plugin has no argument.
+PAGES = {
+    "health": ("health-listen", ":8080"),
+    "ready": ("ready-listen", ":8181"),
+    "prometheus": ("metrics-listen", "localhost:9153"),
 }
-WITHOUT_PLUGINS = {
-    **dict.fromkeys(PAGES.values(), ""),
-    "resolv-conf": "/dev/null",
-    "cache-ttl": "0",
-    "lameduck": "0s",
-}
-
-
-class CorefileError(ValueError):
-    """The Corefile is wrong, or asks for what this server cannot do."""
-
-    def __init__(self, line: int, problem: str) -> None:
-        super().__init__(f"{line} - Error during parsing: {problem}")
-
-
-@dataclass
-class Directive:
-    """The words of one line, and the lines of its block."""
-
-    line: int
-    words: list[str]
-    block: list[Directive] = field(default_factory=list)
-
-    def refused(self) -> CorefileError:
-        return CorefileError(self.line, f"'{' '.join(self.words)}' is not supported by clusterdns")
+ONCE = ("cache", "hosts", "kubernetes", "loop")
+_OTHER_PLUGINS = """
+    acl any auto autopath azure bufsize cancel chaos clouddns debug dns64 dnssec dnstap erratic etcd file
+    geoip grpc header k8s_external local metadata minimal multisocket nsid on pprof root route53 secondary
+    sign template timeouts tls trace transfer tsig view whoami
+"""
 
 
 @dataclass
 class Settings:
-    """`reload` is the seconds between two reads of the file, or 0. `notes` are for the log."""
+    """`flags` are those of the whole process. `reload` is the seconds between two reads of the file, or 0.
 
+    `source` is the file after imports and variables. `notes` are for the log.
+    """
+
+    source: list[Directive]
     flags: dict[str, str]
+    blocks: list[Block] = field(default_factory=list, compare=False)
     reload: float = 0.0
     notes: list[str] = field(default_factory=list)
 
 
-def parse(text: str) -> list[Directive]:
-    """The server blocks of a Corefile. Raises CorefileError."""
-    if len(text) > MAX_SIZE:
-        raise CorefileError(1, f"the file has more than {MAX_SIZE} characters")
-    nested = [Directive(1, [])]
-    for number, line in enumerate(text.removeprefix("\ufeff").splitlines(), start=1):
-        current = None
-        for word in line.partition("#")[0].split():
-            if word == "{" and nested[-1].block and len(nested) <= MAX_DEPTH:
-                nested.append(nested[-1].block[-1])
-                current = None
-            elif word == "}" and len(nested) > 1:
-                nested.pop()
-                current = None
-            elif word in ("{", "}"):
-                raise CorefileError(number, f"Unexpected '{word}'")
-            elif current is None:
-                nested[-1].block.append(current := Directive(number, [word]))
-            else:
-                current.words.append(word)
-    if len(nested) > 1:
-        raise CorefileError(nested[-1].line, "Unexpected EOF: this block has no '}'")
-    return nested[0].block
-
-
-def settings(text: str, port: int = 53) -> Settings:
+def settings(text: str, port: int = 53, file: str = "") -> Settings:
     """Parse a Corefile. `port` is for a server block that names none. Raises CorefileError."""
-    servers = parse(text)
+    importer = caddyfile.Importer()
+    servers = importer.expand(caddyfile.parse(text, file))
     if not servers:
-        raise CorefileError(1, "there is no server block")
+        raise Directive(file, 1).error("there is no server block")
+    flags = {flag: "" for flag, _ in PAGES.values()} | {"lameduck": "0s", "domain": ""}
+    result = Settings(servers, flags, notes=importer.notes)
+    taken: set[tuple[str, int, str]] = set()
     for server in servers:
-        address = re.fullmatch(r"(?:dns://)?\.(?::([0-9]{1,5}))?", " ".join(server.words))
-        if address is None or server is not servers[0]:
-            raise server.refused()
-        port = int(address[1] or port)
-    found = Settings({**WITHOUT_PLUGINS, "listen": f":{port}"})
-    # The options of `cache` name the cluster's domain, so that is read first.
-    for plugin in sorted(servers[0].block, key=lambda each: each.words[0] != "kubernetes"):
-        for directive, words in _lines(plugin):
-            try:
-                known = _plugin(words, found) if directive is plugin else _option(words, found.flags)
-            except ValueError as error:
-                raise CorefileError(directive.line, f"plugin/{words[0]}: {error}") from None
-            if not known:
-                raise directive.refused()
-    if "domain" not in found.flags:
-        raise CorefileError(servers[0].line, "clusterdns needs the plugin 'kubernetes'")
-    return found
+        with _errors_of(server, "server block"):
+            block = Block([address for word in server.words for address in _addresses(server, word, port)])
+        for plugin in server.block:
+            _BlockReader(result, block, plugin).read()
+        for key in ((zone, number, host) for zone, number in block.addresses for host in block.bind):
+            if key in taken:
+                raise server.error(f"cannot serve dns://{key[0]}:{key[1]} - it is already defined")
+            taken.add(key)
+        result.blocks.append(block)
+    return result
 
 
-def _lines(plugin: Directive) -> Iterator[tuple[Directive, list[str]]]:
-    """A plugin's line with its default argument, and then each option behind the plugin's name."""
-    name, *arguments = plugin.words
-    if name == "kubernetes" and not any(each.words[0] == "pods" for each in plugin.block):
-        raise CorefileError(plugin.line, "clusterdns needs the option 'pods insecure'")
-    yield plugin, [name, *(arguments or DEFAULTS.get(name, "").split())]
-    for option in plugin.block:
-        yield option, [name, *option.words]
+@contextlib.contextmanager
+def _errors_of(directive: Directive, subject: str) -> Iterator[None]:
+    try:
+        yield
+    except CorefileError:
+        raise
+    except ValueError as error:
+        raise directive.error(f"{subject}: {error}") from None
 
 
-def _plugin(words: list[str], found: Settings) -> bool:
-    """Apply a plugin's line. False if it is not supported. Raises ValueError."""
-    match words:
-        case ["errors" | "loop"]:
-            pass  # they are always on
-        case ["loadbalance"] | ["loadbalance", "round_robin"]:
-            found.notes.append("plugin/loadbalance has no effect: addresses keep their order")
-        case [name, address] if name in PAGES and re.fullmatch(r".*:[0-9]{1,5}", address):
-            found.flags[PAGES[name]] = address
-        case ["kubernetes", domain, *zones] if set(zones) <= set(REVERSE):
-            found.flags["domain"] = domain.rstrip(".")
-        case ["forward", ".", file] if file.startswith("/"):
-            found.flags["resolv-conf"] = file
-        case ["forward", ".", *servers] if servers:
-            for server in servers:
+def _addresses(server: Directive, word: str, default_port: int) -> list[tuple[str, int]]:
+    address = re.fullmatch(r"(?:dns://)?(.*?)(?::([0-9]+))?,?", word, re.DOTALL)
+    if address is None or "://" in address[1]:
+        raise server.refused()
+    port = _number(address[2], 1, 65535) if address[2] else default_port
+    return [(zone, port) for zone in _zones([address[1] or "."])]
+
+
+class _BlockReader:
+    """Adds one plugin to a server block. Its methods raise ValueError."""
+
+    def __init__(self, result: Settings, block: Block, plugin: Directive) -> None:
+        self._result = result
+        self._block = block
+        self._plugin = plugin
+        self._name, *self._arguments = plugin.words
+        self._line = plugin  # the one that is being read
+
+    def read(self) -> None:
+        readers: dict[str, Callable[[], None]] = {
+            **dict.fromkeys(("bind", "errors", "loadbalance", "loop", "reload"), self._without_options),
+            **dict.fromkeys(PAGES, self._page),
+            "cache": self._cache,
+            "forward": self._forward,
+            "hosts": self._hosts,
+            "kubernetes": self._kubernetes,
+            "log": self._log,
+            "rewrite": self._rewrite,
+        }
+        if self._name in _OTHER_PLUGINS.split():
+            raise self._plugin.refused()
+        if self._name not in readers:
+            raise self._plugin.error(f"Unknown directive '{self._name[:200]}'")
+        try:
+            if self._name in ONCE and self._name in self._block.plugins:
+                raise ValueError("this plugin can only be used once per Server Block")
+            readers[self._name]()
+        except CorefileError:
+            raise
+        except ValueError as error:
+            raise self._line.error(f"plugin/{self._name}: {error}") from None
+        self._block.plugins.append(self._name)
+
+    def _options(self) -> Iterator[list[str]]:
+        for option in self._plugin.block:
+            self._line = option
+            yield option.words
+        self._line = self._plugin
+
+    def _note(self, reason: str) -> None:
+        option = "" if self._line is self._plugin else f": {self._line.words[0]}"
+        self._result.notes.append(f"plugin/{self._name}{option} has no effect: {reason}")
+
+    def _without_options(self) -> None:
+        if self._plugin.block:
+            raise self._plugin.block[0].refused()
+        match self._plugin.words:
+            case ["errors"] | ["errors", "stdout"]:
+                pass  # its name in the list of plugins switches it on
+            case ["loop"]:
+                self._block.on_loop = "exit"
+            case ["bind", *addresses] if addresses:
+                earlier = self._block.bind if "bind" in self._block.plugins else ()
+                self._block.bind = (*earlier, *(str(ipaddress.ip_address(text)) for text in addresses))
+            case ["loadbalance"] | ["loadbalance", "round_robin"]:
+                self._note("addresses keep their order")
+            case ["reload", *interval_and_jitter] if len(interval_and_jitter) <= 2:
+                interval, *_ = map(parse_duration, interval_and_jitter or ["30s"])
+                self._result.reload = max(2.0, interval)  # the minimum of CoreDNS
+            case _:
+                raise self._line.refused()
+
+    def _page(self) -> None:
+        flag, default = PAGES[self._name]
+        address = " ".join(self._arguments) or default
+        if not re.fullmatch(r"\S*:[0-9]{1,5}", address):
+            raise self._line.refused()
+        self._set_flag(flag, address)
+        for words in self._options():
+            if self._name != "health" or words[:-1] != ["lameduck"]:
+                raise self._line.refused()
+            parse_duration(words[1])
+            self._result.flags["lameduck"] = words[1]
+
+    def _set_flag(self, flag: str, value: str) -> None:
+        if self._result.flags.get(flag) not in (None, "", value):
+            raise ValueError(
+                f"clusterdns has one for all server blocks, and that is {self._result.flags[flag]}"
+            )
+        self._result.flags[flag] = value
+
+    def _kubernetes(self) -> None:
+        options = self._block.kubernetes = Kubernetes(_zones(self._arguments) or self._block.zones)
+        if not options.domains or "." in options.domains:
+            raise ValueError("non-reverse zone name must be used, and not the root")
+        self._result.flags["domain"] = self._result.flags["domain"] or options.domains[0].rstrip(".")
+        for words in self._options():
+            match words:
+                case ["pods", "disabled" | "insecure" | "verified" as mode]:
+                    options.pods = mode
+                case ["ttl", seconds]:
+                    options.ttl = _number(seconds, 0, 3600)
+                case ["fallthrough", *zones]:
+                    options.fallthrough = _zones(zones or ["."])
+                case ["kubeconfig", file]:
+                    self._set_flag("kubeconfig", file)
+                case _:
+                    raise self._line.refused()
+
+    def _hosts(self) -> None:
+        options = self._block.hosts = Hosts(_zones(self._arguments[1:]) or self._block.zones)
+        if self._arguments:
+            options.file = self._arguments[0]
+        for words in self._options():
+            match words:
+                case ["fallthrough", *zones]:
+                    options.fallthrough = _zones(zones or ["."])
+                case ["ttl", seconds]:
+                    options.ttl = _number(seconds, 1, 65535)
+                case ["reload", interval]:
+                    options.reload = parse_duration(interval)
+                case ["no_reverse"]:
+                    options.reverse = False
+                case _ if options.fallthrough:
+                    raise ValueError(f"unknown property '{words[0]}': entries must precede fallthrough")
+                case _:
+                    options.lines.append(" ".join(words))
+
+    def _forward(self) -> None:
+        if len(self._arguments) < 2:
+            raise ValueError("Wrong argument count: it needs a zone and a server")
+        servers = tuple(text.removeprefix("dns://") for text in self._arguments[1:])
+        for server in servers:
+            if "://" in server:
+                raise self._line.refused()
+            if "/" not in server:
                 parse_upstream(server)
-            found.flags["forward"] = ",".join(servers)
-        case ["cache", seconds]:
-            found.flags["cache-ttl"] = _number(seconds)
-        case ["reload", interval]:
-            found.reload = max(2.0, parse_duration(interval))  # the minimum of CoreDNS
-        case _:
-            return False
-    return True
+        options = Forward(_zones(self._arguments[:1])[0], servers, policy="random")
+        self._block.forward.append(options)
+        for words in self._options():
+            self._forward_option(options, words)
+
+    def _forward_option(self, options: Forward, words: list[str]) -> None:
+        match words:
+            case ["except", *zones] if zones:
+                options.excepted += _zones(zones)
+            case ["force_tcp"]:
+                options.protocol = "tcp"
+            case ["prefer_udp"]:
+                options.protocol = options.protocol or "udp"
+            case ["policy", "random" | "round_robin" | "sequential" as policy]:
+                options.policy = policy
+            case ["max_concurrent", count]:
+                options.max_concurrent = _number(count)
+            case ["max_fails", count]:
+                options.max_fails = _number(count)
+            case ["health_check", interval]:
+                options.health_check = max(0.01, parse_duration(interval))
+            case ["expire", _]:
+                self._note("each query has a connection of its own")
+            case _:
+                raise self._line.refused()
+
+    def _cache(self) -> None:
+        zones = self._arguments
+        kinds = self._block.cache = {"success": Caching(3600), "denial": Caching(1800)}
+        if zones and re.fullmatch("-?[0-9]+", zones[0]):
+            kinds["success"].max_ttl = kinds["denial"].max_ttl = _number(zones.pop(0))
+        self._block.cache_zones = _zones(zones) or self._block.zones
+        for words in self._options():
+            match words:
+                case ["disable", "success" | "denial" as kind, *zones]:
+                    kinds[kind].disabled = _zones(zones or ["."])
+                case ["success" | "denial" as kind, capacity]:
+                    kinds[kind].capacity = _number(capacity)
+                case ["success" | "denial" as kind, capacity, seconds]:
+                    kinds[kind].capacity = _number(capacity)
+                    kinds[kind].max_ttl = _number(seconds)
+                case ["prefetch", _, *_]:
+                    self._note("a response is fetched again when it has expired")
+                case _:
+                    raise self._line.refused()
+
+    def _log(self) -> None:
+        template = querylog.COMMON
+        if len(self._arguments) > 1 and "{" in self._arguments[-1]:
+            template = self._arguments.pop().replace("{common}", querylog.COMMON)
+            template = template.replace("{combined}", querylog.COMBINED)
+        if "{local}" in template:
+            raise ValueError("{local} is not supported by clusterdns")
+        classes: list[str] = []
+        for name, *values in self._options():
+            if name != "class" or not values or not set(values) <= set(querylog.CLASSES):
+                raise self._line.refused()
+            classes += values
+        rule = querylog.LogRule(template, tuple(classes or ["all"]))
+        self._block.log.append((_zones(self._arguments or ["."]), rule))
+
+    def _rewrite(self) -> None:
+        """A rule may be spread over the lines of a block."""
+        words = [*self._arguments, *(word for option in self._options() for word in option)]
+        mode = words.pop(0) if words[:1] in (["stop"], ["continue"]) else "stop"
+        match words:
+            case ["name", old, new]:
+                rule = NameRule(_replacement("exact", old, new))
+            case ["name", "exact" | "prefix" | "suffix" | "substring" | "regex" as kind, old, new, *answers]:
+                rule = NameRule(_replacement(kind, old, new))
+                _read_answers(rule, answers)
+            case _:
+                raise Directive(self._line.file, self._line.line, ["rewrite", *words]).refused()
+        rule.stop = mode == "stop"
+        self._block.rewrite.append(rule)
 
 
-def _option(words: list[str], flags: dict[str, str]) -> bool:
-    """Apply an option of a plugin. False if it is not supported. Raises ValueError."""
-    match words:
-        case ["health", "lameduck", duration]:
-            parse_duration(duration)
-            flags["lameduck"] = duration
-        case ["kubernetes", "ttl", seconds]:
-            flags["ttl"] = _number(seconds)
-        case ["kubernetes", "kubeconfig", file]:
-            flags["kubeconfig"] = file
-        case ["forward", "max_concurrent", count]:
-            flags["max-concurrent"] = _number(count)
-        case ["kubernetes", "fallthrough", *zones]:
-            return sorted(zones) == REVERSE
-        case ["cache", "disable", "success" | "denial", zone]:
-            return zone.rstrip(".") == flags.get("domain")  # the cache never has the cluster's names
-        case _:
-            return words == ["kubernetes", "pods", "insecure"]
-    return True
+def _read_answers(rule: NameRule, words: list[str]) -> None:
+    while words:
+        match words[1:] if words[0] == "answer" else words:
+            case ["auto", *rest]:
+                rule.auto = True
+            case ["name", old, new, *rest]:
+                rule.answers.names.append(_replacement("regex", old, new))
+            case ["value", old, new, *rest]:
+                rule.answers.values.append(_replacement("regex", old, new))
+            case _:
+                raise ValueError(f"invalid answer rule '{' '.join(words)}'")
+        words = rest
 
 
-def _number(text: str) -> str:
-    if not re.fullmatch("[0-9]{1,9}", text):
-        raise ValueError(f"{text!r} is not a number")
-    return str(int(text))
+def _replacement(kind: str, old: str, new: str) -> Replacement:
+    """CoreDNS ends both texts with a dot, even a prefix.
+
+    Expressions are those of Go, which never backtrack.
+    """
+    new = new.lower().removesuffix(".") + "."
+    if kind != "regex":
+        return Replacement(kind, old.lower().removesuffix(".") + ".", new)
+    quiet = re2.Options()
+    quiet.log_errors = False
+    try:
+        compiled = re2.compile(old, quiet)
+    except re2.error:
+        raise ValueError(f"invalid regex matching pattern: {old}") from None
+    if len(set(re.findall(r"\{[0-9]+\}", new))) > compiled.groups:
+        raise ValueError(f"{new} uses more subexpressions than {old} has")
+    return Replacement(kind, old, new, compiled.search)
+
+
+def _zones(words: Sequence[str]) -> Zones:
+    zones: list[str] = []
+    for word in words:
+        if "/" in word:
+            zones += _reverse_zones(word)
+        elif re.fullmatch(r"\.|(?:[\w*-]{1,63}\.)+", word.removesuffix(".") + ".", re.ASCII) and word:
+            zones.append(absolute(word))
+        else:
+            raise ValueError(
+                f"{word[:200]!r} is not a valid domain name" + ": is a variable not set?" * (not word)
+            )
+    return tuple(zones)
+
+
+def _reverse_zones(text: str) -> Iterator[str]:
+    """The zones for a range of addresses. A label stands for 8 bits, or for 4 in IPv6."""
+    network = ipaddress.ip_network(text, strict=False)
+    bits = 8 if network.version == 4 else 4
+    for subnet in network.subnets(-network.prefixlen % bits):
+        labels = subnet.network_address.reverse_pointer.split(".")
+        yield absolute(".".join(labels[(subnet.max_prefixlen - subnet.prefixlen) // bits :]))
+
+
+def _number(text: str, least: int = 0, most: int = 10**9) -> int:
+    if not re.fullmatch("[0-9]{1,10}", text) or not least <= int(text) <= most:
+        raise ValueError(f"{text[:200]!r} is not a number from {least} to {most}")
+    return int(text)

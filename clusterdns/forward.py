@@ -9,13 +9,15 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import logging
+import random
 import secrets
 import time
+from collections import Counter
+from collections.abc import Iterable
 from pathlib import Path
+from typing import Any, NamedTuple
 
-from dnslib import DNSRecord
-
-from clusterdns import metrics, wire
+from clusterdns import config, metrics, wire
 
 log = logging.getLogger(__name__)
 
@@ -26,8 +28,19 @@ PORT = 53
 Upstream = tuple[str, int]
 
 
+class Loop(NamedTuple):
+    """The `name` of a probe that has come back, and the address of its last `sender`."""
+
+    name: str
+    sender: str
+
+
 class NoUpstream(Exception):
     """No upstream server responded, or none is configured."""
+
+
+class TooManyQueries(NoUpstream):
+    """The limit of concurrent queries is reached."""
 
 
 def parse_upstream(text: str) -> Upstream:
@@ -35,6 +48,8 @@ def parse_upstream(text: str) -> Upstream:
     host, _, port = text.rpartition(":") if text.count(":") == 1 or "]" in text else (text, "", "")
     host = host.strip("[]")
     ipaddress.ip_address(host)
+    if port and not 0 < int(port) < 65536:
+        raise ValueError(f"{port} is not a port")
     return host, int(port) if port else PORT
 
 
@@ -47,6 +62,14 @@ def from_resolv_conf(path: Path) -> list[Upstream]:
         return []
     words = [line.split() for line in lines]
     return [(each[1].partition("%")[0], PORT) for each in words if len(each) >= 2 and each[0] == "nameserver"]
+
+
+def upstreams_of(sources: Iterable[str]) -> list[Upstream]:
+    """The servers for addresses, and for paths of files like resolv.conf. Raises ValueError."""
+    upstreams = []
+    for source in sources:
+        upstreams += from_resolv_conf(Path(source)) if "/" in source else [parse_upstream(source)]
+    return upstreams
 
 
 class _Exchange(asyncio.DatagramProtocol):
@@ -68,12 +91,17 @@ class _Exchange(asyncio.DatagramProtocol):
 
 
 class Forwarder:
-    """Queries the upstream servers in order. The one that responded last is tried first."""
+    """Queries one upstream server after another, until one responds. Those that are down come last."""
 
-    def __init__(self, upstreams: list[Upstream], max_in_flight: int = MAX_IN_FLIGHT) -> None:
+    def __init__(self, upstreams: list[Upstream], options: config.Forward | None = None) -> None:
+        self.options = options or config.Forward()
         self._upstreams = list(upstreams)
-        self._slots = asyncio.Semaphore(max_in_flight)
+        self._slots = asyncio.Semaphore(self.options.max_concurrent or MAX_IN_FLIGHT)
         self._probe = ""
+        self._loop: Loop | None = None
+        self._failed_checks: Counter[Upstream] = Counter()
+        self._suspects: set[Upstream] = set()
+        self._has_suspects = asyncio.Event()
 
     @property
     def available(self) -> bool:
@@ -83,28 +111,50 @@ class Forwarder:
         """The upstream's response to `query`, with the query's own id. Raises NoUpstream."""
         if self._slots.locked():
             metrics.rejected.inc()
-            raise NoUpstream("too many queries are being forwarded")
+            raise TooManyQueries("concurrent queries exceeded maximum")
+        if self.options.protocol:
+            tcp = self.options.protocol == "tcp"
         async with self._slots:
             reason = "no upstream server is configured"
-            for upstream in list(self._upstreams):
+            for upstream in self._in_order():
                 started = time.monotonic()
                 try:
-                    async with asyncio.timeout(TIMEOUT):
-                        response = await self._exchange(upstream, query, tcp)
-                except (NoUpstream, OSError, TimeoutError, asyncio.IncompleteReadError) as error:
-                    reason = f"{upstream[0]}: {str(error) or type(error).__name__}"
+                    response = await self._ask(upstream, query, tcp)
+                except NoUpstream as error:
+                    reason = str(error)
+                    self._suspect(upstream)
                     continue
-                self._prefer(upstream)
-                to = f"{upstream[0]}:{upstream[1]}"
-                seconds = metrics.upstream_seconds.labels("forward", to, wire.rcode_of(response))
-                seconds.observe(time.monotonic() - started)
+                if self.options.policy == "sticky":
+                    self._upstreams.sort(key=upstream.__ne__)
+                seconds = time.monotonic() - started
+                metrics.count_forwarded(metrics.address_label(*upstream), wire.rcode_of(response), seconds)
                 return query[:2] + response[2:]
         raise NoUpstream(reason)
 
-    def _prefer(self, upstream: Upstream) -> None:
-        if self._upstreams and self._upstreams[0] != upstream and upstream in self._upstreams:
-            self._upstreams.remove(upstream)
-            self._upstreams.insert(0, upstream)
+    def _in_order(self) -> list[Upstream]:
+        if self.options.policy == "random":
+            random.shuffle(self._upstreams)
+        elif self.options.policy == "round_robin":
+            self._upstreams = self._upstreams[1:] + self._upstreams[:1]
+        down = list(filter(self._is_down, self._upstreams))
+        for upstream in down:
+            self._suspect(upstream)
+        if down and down == self._upstreams:
+            metrics.all_upstreams_down.inc()
+        return sorted(self._upstreams, key=self._is_down)
+
+    async def _ask(self, upstream: Upstream, query: bytes, tcp: bool) -> bytes:
+        """Raises NoUpstream, in Go's words, because people search for those."""
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                response = await self._exchange(upstream, query, tcp)
+        except (NoUpstream, OSError, asyncio.IncompleteReadError) as error:
+            cause = "i/o timeout" if isinstance(error, TimeoutError) else str(error).lower()
+            raise NoUpstream(
+                f"read {'tcp' if tcp else 'udp'} {metrics.address_label(*upstream)}: {cause}"
+            ) from None
+        del self._failed_checks[upstream]
+        return response
 
     async def _exchange(self, upstream: Upstream, query: bytes, tcp: bool) -> bytes:
         identity = secrets.token_bytes(2)
@@ -123,30 +173,66 @@ class Forwarder:
             transport.close()
         return await _over_tcp(upstream, message) if response[2] & 0x02 else response
 
+    # -- health ----------------------------------------------------------------------------------------------
+
+    def _is_down(self, upstream: Upstream) -> bool:
+        return 0 < self.options.max_fails < self._failed_checks[upstream]
+
+    def _suspect(self, upstream: Upstream) -> None:
+        if self.options.max_fails:
+            self._suspects.add(upstream)
+            self._has_suspects.set()
+
+    async def check_health(self) -> None:
+        """Until cancelled, check each server that has failed a query, until it responds or counts as down.
+
+        One that is down is checked only while queries arrive. So a cluster without a network is quiet at
+        rest.
+        """
+        while True:
+            await self._has_suspects.wait()
+            self._has_suspects.clear()
+            async with asyncio.TaskGroup() as group:
+                while self._suspects:
+                    group.create_task(self._check(self._suspects.pop()))
+            await asyncio.sleep(self.options.health_check)
+
+    async def _check(self, upstream: Upstream) -> None:
+        """Any response shows that the server is up."""
+        try:
+            await self._ask(upstream, wire.question(".", "NS"), self.options.protocol == "tcp")
+        except NoUpstream:
+            self._failed_checks[upstream] += 1
+            metrics.count_failed_check(metrics.address_label(*upstream))
+            if not self._is_down(upstream):
+                self._suspect(upstream)
+
     # -- loops -----------------------------------------------------------------------------------------------
 
-    async def probe_loop(self, domain: str) -> None:
-        """Send one query for a random name to the upstream servers.
+    async def probe_loop(self, zone: str) -> Loop | None:
+        """Send one query for a random name in the zone to the upstream servers.
 
         If `noticed` sees it, they forward to this server, and forwarding is switched off.
         """
         if not self._upstreams:
-            return
-        self._probe = f"{secrets.randbits(60)}.{secrets.randbits(60)}.{domain.strip('.')}."
+            return None
+        self._probe = config.absolute(f"{secrets.randbits(60)}.{secrets.randbits(60)}.{zone}")
         try:
-            await self.exchange(bytes(DNSRecord.question(self._probe, "HINFO").pack()))
+            await self.exchange(wire.question(self._probe, "HINFO"))
         except NoUpstream as error:
             log.warning("no upstream server responded: %s", error)
+        return self._loop
 
-    def noticed(self, name: str) -> bool:
-        """True if a received query is our own probe. Then forwarding is switched off."""
+    def noticed(self, name: str, sender: tuple[Any, ...]) -> bool:
+        """True if a received query is our own probe."""
         if not self._probe or name.lower() != self._probe:
             return False
         if self._upstreams:
             log.error(
                 "the upstream servers forward to this one: forwarding is off", extra={"to": self._upstreams}
             )
-            self._upstreams.clear()
+            self._loop = Loop(self._probe, metrics.address_label(*sender[:2]))
+            self._upstreams = []
         return True
 
 
@@ -158,7 +244,7 @@ async def _over_tcp(upstream: Upstream, message: bytes) -> bytes:
         response = await reader.readexactly(size)
     finally:
         writer.close()
-    if response[:2] != message[:2]:
+    if len(response) < 12 or response[:2] != message[:2]:
         raise NoUpstream("the response is to another question")
     return response
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, Protocol
 
@@ -33,6 +33,8 @@ class View(Protocol):
     def slices(self, namespace: str, name: str) -> Iterable[Object]: ...
 
     def has_namespace(self, namespace: str) -> bool: ...
+
+    def has_pod(self, namespace: str, ip: str) -> bool: ...
 
     def services_at(self, ip: str) -> Iterable[Object]:
         """Services with this cluster IP."""
@@ -95,9 +97,20 @@ class _Endpoint(NamedTuple):
 
 
 class Records:
-    """Resolves the names of one cluster domain, such as `cluster.local`."""
+    """Resolves the names of one cluster domain, such as `cluster.local`.
 
-    def __init__(self, view: View, domain: str = wellknown.CLUSTER_DOMAIN, *, ttl: int = DEFAULT_TTL) -> None:
+    `pods` decides which names of pods exist: none if "disabled", all if "insecure", or the "verified" ones.
+    """
+
+    def __init__(
+        self,
+        view: View,
+        domain: str = wellknown.CLUSTER_DOMAIN,
+        *,
+        ttl: int = DEFAULT_TTL,
+        pods: str = "insecure",
+    ) -> None:
+        self._pods = pods
         self._view = view
         self._domain: Name = tuple(domain.strip(".").lower().split("."))
         self._zone = ".".join(self._domain)
@@ -114,22 +127,12 @@ class Records:
                 return Result(Status.FOUND, found)
         return Result(Status.NOT_OURS)
 
-    def follow(self, result: Result, kind: str) -> tuple[Result, str]:
-        """Follow a CNAME as long as its target is in our zone.
-
-        Returns the result with all records found, and the first target outside of our zone, or "".
-        """
-        for _ in range(MAX_CNAMES):
-            last = result.answers[-1] if result.answers else None
-            if last is None or last.type != "CNAME" or kind not in ("A", "AAAA"):
-                return result, ""
-            more = self.resolve(str(last.data), kind)
-            if more.status is Status.NOT_OURS:
-                return result, str(last.data)
-            result = replace(more, answers=(*result.answers, *more.answers))
-            if not more.answers:
-                return result, ""
-        return result, ""
+    def reverse(self, name: str, kind: str, zone: str, serial: int) -> Result:
+        """Resolve a question in a zone of addresses, such as `in-addr.arpa.`."""
+        result = self.resolve(name, kind)
+        if result.status is Status.FOUND:
+            return result
+        return Result(Status.NO_SUCH_NAME, authority=(self._soa(serial, zone.rstrip(".")),))
 
     def _in_zone(self, name: str, labels: Name, kind: str, serial: int) -> Result:
         found = self._lookup(name, labels, kind, serial)
@@ -154,8 +157,8 @@ class Records:
                 return None
             case (_, "svc") | (_, "pod"):
                 return []
-            case (dashed, _, "pod"):
-                return self._pod(name, dashed, kind)
+            case (dashed, namespace, "pod"):
+                return self._pod(name, dashed, namespace, kind)
             case (*rest, service, namespace, "svc"):
                 return self._service(name, tuple(rest), service, namespace, kind)
         return None
@@ -165,14 +168,19 @@ class Records:
             return [self._soa(serial)]
         return [self._record(self._zone, "NS", f"ns.dns.{self._zone}")] if kind == "NS" else []
 
-    def _soa(self, serial: int) -> Record:
-        data = Soa(f"ns.dns.{self._zone}", f"hostmaster.{self._zone}", serial, 7200, 1800, 86400, self._ttl)
-        return self._record(self._zone, "SOA", data)
+    def _soa(self, serial: int, zone: str = "") -> Record:
+        zone = zone or self._zone
+        data = Soa(f"ns.dns.{zone}", f"hostmaster.{zone}", serial, 7200, 1800, 86400, self._ttl)
+        return self._record(zone, "SOA", data)
 
-    def _pod(self, name: str, dashed: str, kind: str) -> list[Record] | None:
+    def _pod(self, name: str, dashed: str, namespace: str, kind: str) -> list[Record] | None:
         """`10-200-0-5.<namespace>.pod`: the address is in the name itself."""
         ip = _undashed(dashed)
-        return None if ip is None else self._addresses(name, [ip], kind)
+        if ip is None or self._pods == "disabled":
+            return None
+        if self._pods == "verified" and not self._view.has_pod(namespace, ip):
+            return None
+        return self._addresses(name, [ip], kind)
 
     def _service(
         self, name: str, rest: Name, service_name: str, namespace: str, kind: str

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable
 
 from apimachinery.objects import Object
+from clusterdns import metrics
 from kubeclient.informer import InformerFactory
-from kubeclient.resources import ENDPOINTSLICES, NAMESPACES, SERVICES
+from kubeclient.resources import ENDPOINTSLICES, NAMESPACES, PODS, SERVICES
+from kubeclient.triggertime import trigger_time
 
 _SERVICE_LABEL = "kubernetes.io/service-name"
+_HEADLESS_LABEL = "service.kubernetes.io/headless"
+_RUNNING = "status.phase!=Succeeded,status.phase!=Failed,status.phase!=Unknown"
 
 
 def _cluster_ips(service: Object) -> Iterable[str]:
@@ -26,10 +31,16 @@ def _owner(each: Object) -> Iterable[str]:
     return [f"{metadata['namespace']}/{name}"] if name else []
 
 
-class InformerView:
-    """A `records.View` over live caches."""
+def _pod_address(pod: Object) -> list[str]:
+    metadata = pod["metadata"]
+    ip = (pod.get("status") or {}).get("podIP")
+    return [f"{metadata['namespace']}/{ip}"] if ip and not metadata.get("deletionTimestamp") else []
 
-    def __init__(self, factory: InformerFactory) -> None:
+
+class InformerView:
+    """A `records.View` over live caches. Pods cost much memory, so they are watched only on request."""
+
+    def __init__(self, factory: InformerFactory, *, pods: bool = False) -> None:
         self._factory = factory
         self._services = factory.informer(SERVICES)
         self._slices = factory.informer(ENDPOINTSLICES)
@@ -38,8 +49,23 @@ class InformerView:
         self._slices.add_index("ip", _addresses)
         self._slices.add_index("service", _owner)
         self._version = 0
-        for informer in (self._services, self._slices, self._namespaces):
+        self._started = time.time()
+        self._slices.add_handler(lambda new: self._measure(None, new), self._measure, lambda _: None)
+        informers = [self._services, self._slices, self._namespaces]
+        if pods:
+            self._pods = factory.informer(PODS, field_selector=_RUNNING)
+            self._pods.add_index("ip", _pod_address)
+            informers.append(self._pods)
+        for informer in informers:
             informer.add_handler(self._changed, lambda old, new: self._changed(new), self._changed)
+
+    def _measure(self, old: Object | None, new: Object) -> None:
+        """Only the records of a headless Service follow its pods."""
+        is_headless = _HEADLESS_LABEL in (new["metadata"].get("labels") or {})
+        if is_headless and (moment := trigger_time(old, new, self._started)) is not None:
+            metrics.programming_seconds.labels("headless_with_selector").observe(
+                max(0.0, time.time() - moment)
+            )
 
     def _changed(self, _: Object) -> None:
         self._version += 1
@@ -59,6 +85,9 @@ class InformerView:
 
     def has_namespace(self, namespace: str) -> bool:
         return namespace in self._namespaces.store
+
+    def has_pod(self, namespace: str, ip: str) -> bool:
+        return bool(self._pods.store.by_index("ip", f"{namespace}/{ip}"))
 
     def services_at(self, ip: str) -> Iterable[Object]:
         return self._services.store.by_index("ip", ip)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 import dnslib
@@ -11,6 +11,7 @@ from dnslib import QTYPE, RCODE, RR, DNSHeader, DNSRecord
 from clusterdns.records import Record, Result, Soa, Srv, Status
 
 LONGEST_NAME = 255  # bytes on the wire, with the root's empty label
+MAX_TCP = 65_535
 MIN_UDP = 512
 MAX_UDP = 1232
 """The largest response in one datagram, even if the client accepts more (DNS flag day 2020)."""
@@ -26,15 +27,26 @@ class BadQuery(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """One question. `udp_size` is the client's limit for a datagram; `message` is the parsed query."""
+    """One question. `udp_size` is the client's limit for a datagram; `message` is the parsed `data`."""
 
     name: str
     type: str
     udp_size: int
     message: DNSRecord
+    data: bytes
+    tcp: bool
+
+    @property
+    def limit(self) -> int:
+        """The most bytes of a response."""
+        return MAX_TCP if self.tcp else self.udp_size
+
+    @property
+    def wants_dnssec(self) -> bool:
+        return any(record.rtype == QTYPE.OPT and record.edns_do for record in self.message.ar)
 
 
-def parse(data: bytes) -> Query:
+def parse(data: bytes, *, tcp: bool = False) -> Query:
     """Parse a query. Raises BadQuery, with the reply FORMERR or NOTIMP if the header is readable."""
     try:
         message = DNSRecord.parse(data)
@@ -59,7 +71,7 @@ def parse(data: bytes) -> Query:
         raise BadQuery(_bad_version(message))
     size = options[0].edns_len if options else MIN_UDP
     name = str(message.q.qname)
-    return Query(name, str(QTYPE[message.q.qtype]), min(MAX_UDP, max(MIN_UDP, size)), message)
+    return Query(name, str(QTYPE[message.q.qtype]), min(MAX_UDP, max(MIN_UDP, size)), message, data, tcp)
 
 
 def _header_only(data: bytes, rcode: int) -> bytes | None:
@@ -103,15 +115,71 @@ def _reply(query: Query, rcode: int, *, authoritative: bool) -> DNSRecord:
 
 
 def completed(query: Query, result: Result, rest: bytes) -> DNSRecord:
-    """Our CNAME, together with an upstream server's response for its target. Raises BadQuery."""
-    try:
-        upstream = DNSRecord.parse(rest)
-    except Exception as error:
-        raise BadQuery(None) from error
-    message = _reply(query, upstream.header.rcode, authoritative=False)
+    """Our CNAME, together with the response for its target. Raises BadQuery."""
+    upstream = _parse_response(rest)
+    message = _reply(query, upstream.header.rcode, authoritative=True)
+    message.header.tc = upstream.header.tc
     message.add_answer(*_rrs(result.answers), *upstream.rr)
     message.add_auth(*(rr for rr in upstream.auth if rr.rtype == QTYPE.SOA))
     return message
+
+
+def _parse_response(data: bytes) -> DNSRecord:
+    try:
+        return DNSRecord.parse(data)
+    except Exception as error:
+        raise BadQuery(None) from error
+
+
+def renamed(query: Query, name: str) -> Query:
+    """The same query for another name. Raises BadQuery if that is no valid name."""
+    message = DNSRecord.parse(query.data)
+    try:
+        message.q.qname = name
+        return parse(bytes(message.pack()), tcp=query.tcp)
+    except (UnicodeError, dnslib.DNSLabelError) as error:
+        raise BadQuery(None) from error
+
+
+# The fields in the data of records that are names.
+_NAME_FIELDS = {
+    "CNAME": "label",
+    "NS": "label",
+    "PTR": "label",
+    "MX": "label",
+    "SRV": "target",
+    "SOA": "mname",
+}
+
+
+def with_names(
+    query: Query, response: bytes, names: Callable[[str], str], values: Callable[[str], str]
+) -> bytes:
+    """A response with the question of this query, and with other names in its records. Raises BadQuery."""
+    message = _parse_response(response)
+    message.questions = [query.message.q]
+    try:
+        for record in (*message.rr, *message.auth, *message.ar):
+            if record.rtype != QTYPE.OPT:
+                record.rname = names(str(record.rname))
+            if field := _NAME_FIELDS.get(QTYPE[record.rtype]):
+                setattr(record.rdata, field, values(str(getattr(record.rdata, field))))
+        return pack(message, query.limit)
+    except (UnicodeError, dnslib.DNSLabelError) as error:
+        raise BadQuery(None) from error
+
+
+def fitting(query: Query, response: bytes) -> bytes:
+    return response if len(response) <= query.limit else truncated(query)
+
+
+def class_of(response: bytes) -> str:
+    """CoreDNS' class of a response: `success`, `denial` or `error`."""
+    rcode = rcode_of(response)
+    if rcode not in ("NOERROR", "NXDOMAIN"):
+        return "error"
+    only_authority = not any(response[6:8]) and any(response[8:10])
+    return "denial" if rcode == "NXDOMAIN" or only_authority else "success"
 
 
 def question(name: str, kind: str) -> bytes:

@@ -19,10 +19,11 @@ import uvloop
 from dnslib import QTYPE, RR, A, DNSRecord
 
 from apimachinery.objects import Object
-from clusterdns.cache import MAX_TTL, Cache
-from clusterdns.forward import Forwarder
-from clusterdns.records import Records
-from clusterdns.server import Resolver, serve
+from clusterdns import app
+from clusterdns.cache import MAX_TTL
+from clusterdns.plugins import Chain
+from clusterdns.resolver import Resolver
+from clusterdns.server import serve
 
 SECONDS = 3.0
 IN_FLIGHT = 64
@@ -51,6 +52,9 @@ class View:
     def has_namespace(self, namespace: str) -> bool:
         return namespace == "bench"
 
+    def has_pod(self, namespace: str, ip: str) -> bool:
+        return False
+
     def services_at(self, ip: str) -> Iterable[Object]:
         return ()
 
@@ -77,17 +81,10 @@ async def _dns(on_listening: Callable[[int], None], memo: bool) -> None:
     query = DNSRecord.question("example.org")
     response = query.reply()
     response.add_answer(RR("example.org", QTYPE.A, ttl=MAX_TTL, rdata=A("192.0.2.1")))
-    cache = Cache()
-    cache.put(bytes(query.pack()), bytes(response.pack()), time.monotonic())
+    chain = Chain(app.block_of(app.declare_flags().parse(["--forward=127.0.0.1:9"])), View(), lambda: True)
+    chain.caches["success"].put(bytes(query.pack()), bytes(response.pack()), time.monotonic())
     changes = iter(range(1 << 62))
-    resolver = Resolver(
-        Records(View()),
-        Forwarder([("127.0.0.1", 9)]),
-        domain="cluster.local",
-        ready=lambda: True,
-        version=(lambda: 1) if memo else (lambda: next(changes)),
-        cache=cache,
-    )
+    resolver = Resolver({".": chain}, "dns://:53", (lambda: 1) if memo else (lambda: next(changes)))
     await serve(resolver, "127.0.0.1", 0, on_listening=on_listening)
 
 

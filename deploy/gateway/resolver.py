@@ -71,7 +71,7 @@ class Resolver:
         try:
             query = wire.parse(data)
         except wire.BadQuery as error:
-            return wire.pack(error.reply) if error.reply else None
+            return error.reply
         if query.name.rstrip(".").lower() == self._name:
             return wire.pack(wire.respond(query, self._own(query)), None if tcp else query.udp_size)
         try:

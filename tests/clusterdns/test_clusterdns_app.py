@@ -100,7 +100,7 @@ def test_responses_follow_the_cluster(tmp_path: Path) -> None:
                     assert (await pages.get(f"http://127.0.0.1:{health}/health")).text == "OK"
                     assert (await pages.get(f"http://127.0.0.1:{ready}/ready")).status_code == 200
                     page = (await pages.get(f"http://127.0.0.1:{metrics}/metrics")).text
-                    assert 'rcode="NXDOMAIN",server="dns://:53",view="",zone="lab.test."' in page
+                    assert f'rcode="NXDOMAIN",server="dns://127.0.0.1:{dns}",view="",zone="lab.test."' in page
                 daemon.cancel()
                 async with httpx.AsyncClient() as pages:
                     # It reports that it is not ready, and goes on serving the clients that still come.

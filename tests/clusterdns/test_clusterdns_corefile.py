@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import random
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from clusterdns import app, coredns, corefile
+from clusterdns.config import Caching, Forward
 from componentbase.clock import RealClock
 from tests.clusterdns.test_clusterdns_app import SERVICES, kubeconfig, service, until
 from tests.kubeclient.fakeapi import running
@@ -25,16 +28,13 @@ def server(plugins: str) -> str:
 @pytest.mark.parametrize(
     ("plugins", "expected"),
     [
-        ("# nothing", {"listen": ":53", "domain": "lab.test", "health_listen": "", "cache_ttl": 0}),
-        ("errors\nloop\nloadbalance", {"resolv_conf": "/dev/null", "lameduck": 0}),
+        ("# nothing", {"domain": "lab.test", "health_listen": ""}),
+        ("errors\nloop\nloadbalance", {"lameduck": 0}),
         (
             "health {\n lameduck 7s\n}\nready",
             {"health_listen": ":8080", "ready_listen": ":8181", "lameduck": 7},
         ),
         ("prometheus :9000", {"metrics_listen": ":9000"}),
-        ("forward . /run/resolv { max_concurrent 9 }", {"resolv_conf": "/run/resolv", "max_concurrent": 9}),
-        ("forward . 192.0.2.1 192.0.2.2:54", {"forward": ["192.0.2.1", "192.0.2.2:54"]}),
-        ("cache 10 {\ndisable success lab.test\ndisable denial lab.test\n}", {"cache_ttl": 10}),
     ],
 )
 def test_plugins_become_flags(plugins: str, expected: dict[str, object]) -> None:
@@ -47,15 +47,20 @@ def test_plugins_become_flags(plugins: str, expected: dict[str, object]) -> None
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (server("rewrite name a b"), "^2 - .*'rewrite name a b' is not supported"),
-        (server("forward corp.test 192.0.2.1"), "'forward corp.test 192.0.2.1' is not supported"),
+        (server("rewrite type ANY HINFO"), "^2 - .*'rewrite type ANY HINFO' is not supported"),
+        (server("rewrite name regex ( b"), "invalid regex"),
+        (server("forward . tls://192.0.2.1"), "'forward . tls://192.0.2.1' is not supported"),
         (server("forward . nowhere"), "plugin/forward: 'nowhere'"),
-        (server("cache {\ndisable denial other.test\n}"), "^3 - .*'disable denial other.test'"),
-        (server("cache long"), "plugin/cache: 'long' is not a number"),
-        (server("") + "corp.test:53 {\n}", "^5 - .*'corp.test:53' is not supported"),
-        (server("").replace("insecure", "verified"), "'pods verified' is not supported"),
-        (". { kubernetes lab.test }", "needs the option 'pods insecure'"),
-        (". { errors }", "needs the plugin 'kubernetes'"),
+        (server("cache {\nserve_stale\n}"), "^3 - .*'serve_stale'"),
+        (server("cache {\nsuccess many\n}"), "^3 - .*plugin/cache: 'many' is not a number"),
+        (server("hosts\nhosts"), "only be used once"),
+        (server("proxy . 192.0.2.1"), "Unknown directive 'proxy'"),
+        (server("") + "tls://corp.test {\n}", "^5 - .*'tls://corp.test' is not supported"),
+        (server("") + ".:53 {\n}", "already defined"),
+        (server("import absent"), "File to import not found"),
+        ("(a) {\nimport a\n}\n" + server("import a"), "is there a cycle"),
+        (server('log . "{name}'), "^2 - .*quote is not closed"),
+        (". { kubernetes {$NOT_SET} }", "is a variable not set"),
         (". {\nerrors", "Unexpected EOF"),
         ("}", "Unexpected '}'"),
         ("", "no server block"),
@@ -84,17 +89,41 @@ def test_a_changed_file_is_reloaded_and_a_wrong_one_is_not(tmp_path: Path) -> No
         if texts:
             path.write_text(texts.pop(0))
         found = coredns.load(path, port)
-        return replace(found, flags={**found.flags, "listen": f"127.0.0.1:{port}"}, reload=0.01)
+        return replace(found, reload=0.01)
 
     async def test() -> None:
         async with running() as (api, _), asyncio.TaskGroup() as group:
             api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
             api.put(SERVICES, service("web", "10.32.0.20"))
             access = kubeconfig(tmp_path, f"http://127.0.0.1:{api.port}")
-            first = server("reload").replace("insecure", f"insecure\nkubeconfig {access}")
+            first = server("reload\nbind 127.0.0.1").replace("insecure", f"insecure\nkubeconfig {access}")
             texts.extend([first, "}", first.replace("lab.test", "new.test")])
             daemon = group.create_task(coredns.run(read, RealClock()))
             await until(port, "web.default.svc.new.test", ["10.32.0.20"])
             daemon.cancel()
 
     on_loop(test)
+
+
+def test_the_options_of_a_block() -> None:
+    text = server(
+        "forward . /run/resolv 192.0.2.2:54 { max_concurrent 9 }\ncache 10 { disable denial Lab.test }"
+    )
+    [block, reverse] = corefile.settings(f"{text}10.0.0.0/15:54 {{\n}}").blocks
+    assert block.forward == [Forward(".", ("/run/resolv", "192.0.2.2:54"), policy="random", max_concurrent=9)]
+    assert block.cache == {"success": Caching(10), "denial": Caching(10, disabled=("lab.test.",))}
+    assert reverse.addresses == [("0.10.in-addr.arpa.", 54), ("1.10.in-addr.arpa.", 54)]
+
+
+def test_any_text_is_read_or_refused_with_a_line(tmp_path: Path) -> None:
+    words = """{ } " "" # . a.b 1 -1 5s 10.0.0.0/9 ::1 [::1]:x (s) s {$X} {1} * \0 name regex answer
+        auto stop class ttl fallthrough except success disable lameduck reload import"""
+    plugins = "log hosts rewrite forward cache kubernetes bind health reload import"
+    rng, accepted = random.Random(0), 0
+    for _ in range(3000):
+        lines = [" ".join(rng.choices(words.split(), k=rng.randrange(4))) for _ in range(2)]
+        zone = rng.choice((".", ".", rng.choice(words.split())))
+        text = f"{zone} {{\n{rng.choice(plugins.split())} {lines[0]} {{\n{lines[1]}\n}}\n}}"
+        with contextlib.suppress(corefile.CorefileError):
+            accepted += bool(corefile.settings(text, 53, str(tmp_path / "Corefile")))
+    assert 100 < accepted < 2900

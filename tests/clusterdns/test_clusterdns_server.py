@@ -11,20 +11,29 @@ from typing import Any
 
 import pytest
 from dnslib import EDNS0, QTYPE, RCODE, RR, A, DNSHeader, DNSRecord
+from prometheus_client import REGISTRY
 
-from clusterdns import app, forward, wire
+from clusterdns import app, corefile, forward, wire
+from clusterdns.config import Forward
 from clusterdns.forward import Forwarder, Upstream, parse_upstream
-from clusterdns.records import Records
-from clusterdns.server import Reply, Resolver, serve
+from clusterdns.plugins import Chain
+from clusterdns.resolver import Received, Resolver
+from clusterdns.server import serve
 from tests.clusterdns.test_clusterdns_records import VIEW, Fixed, endpoint, service, slice_of
 from tests.idle import in_idle_time
-from tests.kubeclient.loops import on_loop
+from tests.kubeclient.loops import eventually, on_loop
 from tests.ports import free_port
 
 MANY = Fixed(
     [service("crowd", clusterIP="None")],
     [slice_of("crowd", *(endpoint(f"10.200.{n // 250}.{n % 250 + 1}") for n in range(200)))],
 )
+
+
+def chain_of(view: Any, forwarder: Forwarder, ready: bool = True) -> Chain:
+    chain = Chain(app.block_of(app.declare_flags().parse(["--forward=127.0.0.1:9"])), view, lambda: ready)
+    chain.forwarders = [forwarder]
+    return chain
 
 
 @contextlib.asynccontextmanager
@@ -35,7 +44,7 @@ async def serving(
     host: str = "127.0.0.1",
 ) -> AsyncIterator[tuple[int, Forwarder]]:
     forwarder = Forwarder(upstreams or [])
-    resolver = Resolver(Records(view), forwarder, domain="cluster.local", ready=lambda: ready)
+    resolver = Resolver({".": chain_of(view, forwarder, ready)}, "dns://:53", lambda: 0)
     listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
     async with asyncio.TaskGroup() as group:
         # Not 0: what the kernel takes for TCP may be another's over UDP.
@@ -428,19 +437,58 @@ def test_two_edns_records_are_a_malformed_query() -> None:
 def test_kept_responses_are_forgotten_when_anything_changes() -> None:
     view = Fixed([service("web", clusterIP="10.32.0.20")], [])
     version = 1
-    resolver = Resolver(
-        Records(view), Forwarder([]), domain="cluster.local", ready=lambda: True, version=lambda: version
-    )
+    resolver = Resolver({".": chain_of(view, Forwarder([]))}, "dns://:53", lambda: version)
 
     def ask() -> str:
         data = question("web.default.svc.cluster.local")
-        reply = resolver.handle(data, tcp=False)
-        assert isinstance(reply, Reply)
-        assert reply.data[:2] == data[:2]
-        return addresses(reply.data)[0]
+        reply = resolver.handle(Received(data, False, ("127.0.0.1", 1), 0))
+        assert isinstance(reply, bytes)
+        assert reply[:2] == data[:2]
+        return addresses(reply)[0]
 
     assert ask() == "10.32.0.20"
     view._services[0]["spec"] = {"clusterIP": "10.32.0.21", "ports": []}
     assert ask() == "10.32.0.20", "kept: no change was reported"
     version += 1
     assert ask() == "10.32.0.21"
+
+
+def test_an_upstream_is_checked_until_it_is_down_and_the_alerts_can_see_that() -> None:
+    dead = "127.0.0.1", free_port()
+
+    def sample(name: str, **labels: str) -> float:
+        return REGISTRY.get_sample_value(f"coredns_forward_healthcheck_{name}_total", labels) or 0
+
+    async def test() -> None:
+        forwarder, broken = Forwarder([dead], Forward(health_check=0.001)), sample("broken")
+        async with asyncio.TaskGroup() as group:
+            checking = group.create_task(forwarder.check_health())
+            for failures in (3, 4):
+                with pytest.raises(forward.NoUpstream, match="connection refused"):
+                    await forwarder.exchange(question("example.org"))
+                await eventually(
+                    lambda least=failures: sample("failures", to=f"127.0.0.1:{dead[1]}") >= least
+                )
+            checking.cancel()
+        transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(Upstreams, local_addr=dead)
+        with contextlib.closing(transport):
+            for _ in range(2):
+                assert addresses(await forwarder.exchange(question("example.org"))) == ["192.0.2.1"]
+        assert sample("broken") == broken + 2, "the first and the last query found it healthy"
+
+    on_loop(test)
+
+
+def test_a_rewrite_keeps_the_question_and_a_hosts_file_is_followed(tmp_path: Path) -> None:
+    rules = f"rewrite name suffix .a .b\nrewrite name regex (.*).twice {{1}}{{1}}\nhosts {tmp_path}/hosts"
+    chain = Chain(corefile.settings(f". {{\n{rules}\n}}").blocks[0], None, lambda: True)
+    resolver = Resolver({".": chain}, "dns://:53", lambda: 0)
+
+    def ask(name: str) -> Any:
+        return resolver.handle(Received(question(name), False, ("127.0.0.1", 1), 0))
+
+    assert [rcode(ask(name)) for name in ("DB.a", "x" * 40 + ".twice")] == ["SERVFAIL"] * 2
+    for address in ("192.0.2.1", "192.0.2.2"):
+        (tmp_path / "hosts").write_text(f"\ufeff{address} db.b\r\n")
+        chain.read_hosts()
+        assert (addresses(ask("DB.a")), str(DNSRecord.parse(ask("DB.a")).q.qname)) == ([address], "DB.a.")
