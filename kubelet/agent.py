@@ -119,6 +119,15 @@ class Kubelet(Parts):
                     await self.node.read_features()
             await self.clock.sleep(STARTUP_POLL)
 
+    async def serve_device_plugins(self) -> None:
+        """Run until cancelled. A new device is reported at once, because pods may be waiting for it."""
+
+        async def report_if_registered() -> None:
+            if self.node.object:
+                await self.node.report()
+
+        await supervise("device plugins", lambda: self.devices.run(report_if_registered), self.clock)
+
     async def _read_manifests(self) -> None:
         # Before the informer's first list, every mirror pod would seem to be missing.
         self.manifests.mirrors_known = self.pod_informer.synced
@@ -126,8 +135,7 @@ class Kubelet(Parts):
 
     async def _remove_orphans(self) -> None:
         """Remove the containers, directories and cgroups that belong to no known pod."""
-        all_pods_are_known = self.pod_informer.synced and self.manifests.scanned
-        if all_pods_are_known and self.cache.relisted_at is not None:
+        if self.all_pods_are_known() and self.cache.relisted_at is not None:
             await self.housekeeping.once()
 
     # -- a pod arrives ---------------------------------------------------------------------------------------

@@ -209,7 +209,7 @@ def report_missing_isolation(settings: Settings, kubelet: Kubelet) -> None:
 async def serve_pod_resources(kubelet: Kubelet) -> None:
     """Serve the PodResources API until cancelled."""
     workers = kubelet.workers
-    api = PodResources(workers.active_pods, workers.known_pods, kubelet.clock)
+    api = PodResources(workers.active_pods, workers.known_pods, kubelet.devices, kubelet.clock)
     await supervise("pod resources", lambda: podresources.serve(api, kubelet.settings.root), kubelet.clock)
 
 
@@ -244,6 +244,7 @@ async def _run_with_servers(kubelet: Kubelet) -> None:
         group.create_task(kubelet.run(), name="kubelet")
         group.create_task(run_servers(kubelet), name="servers")
         group.create_task(serve_pod_resources(kubelet), name="pod-resources")
+        group.create_task(kubelet.serve_device_plugins(), name="device-plugins")
         if isinstance(kubelet.runtime, EmbeddedRuntime):
             serving = supervise(
                 "CRI", lambda: cri.serve(kubelet.runtime, kubelet.settings.root), kubelet.clock

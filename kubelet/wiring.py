@@ -32,6 +32,7 @@ from kubeclient.store import Store
 from kubelet.base import metrics
 from kubelet.config.settings import Settings
 from kubelet.cri.interface import Features, Handler, Runtime
+from kubelet.devices.manager import DeviceManager
 from kubelet.linux import cgroups
 from kubelet.linux.driver import CgroupDriver
 from kubelet.linux.userns import UserRanges
@@ -131,6 +132,7 @@ class Parts(ABC):
         self.cgroup_driver = CgroupDriver(lambda: self._runtime_features().systemd_cgroups)
         self.cache = RuntimeCache(self.runtime, self.clock, self._wake_pod, self._termination_message_file)
         self.rates = Rates(self.clock.now())
+        self.devices = DeviceManager(self.settings.root, self.clock, self._tasks, self._needs_devices)
         self.node = self._make_node_agent()
 
     def _create_pod_parts(self) -> None:
@@ -190,6 +192,7 @@ class Parts(ABC):
             problems=lambda: [NOT_READY] if self.shutdown.shutting_down else [],
             record_event=self.record_node_event,
             volumes_in_use=lambda: self.csi.attachments.in_use() if self.csi else [],
+            count_devices=self.devices.registry.count_devices,
             update_every=config.node_status_update,
             report_every=config.node_status_report,
             lease_seconds=config.node_lease_seconds,
@@ -229,6 +232,15 @@ class Parts(ABC):
         log.log(V2, "Recording event message for node", extra={"node": name, "event": reason})
         node: Node = {"kind": "Node", "metadata": {"name": name, "uid": name}}
         self.recorder.event(node, event_type, reason, message)
+
+    def all_pods_are_known(self) -> bool:
+        """False after a start, while a pod without a worker may only not have been read yet."""
+        return self.pod_informer.synced and self.manifests.scanned
+
+    def _needs_devices(self, uid: str) -> bool:
+        if self.workers.find_pod(uid) is None:
+            return not self.all_pods_are_known()
+        return not self.workers.has_ended(uid)
 
     def _runtime_features(self) -> Features:
         return self.node.features or Features()
@@ -343,6 +355,7 @@ class Parts(ABC):
     def _make_admitter(self) -> Admitter:
         return Admitter(
             node=self.node,
+            devices=self.devices,
             allocatable=self.allocatable,
             allowed_sysctls=self.settings.config.allowed_sysctls,
             security_modules=security_modules(),
@@ -374,6 +387,7 @@ class Parts(ABC):
         configs = self.config_builder_type(
             node=self.node_facts,
             objects=self.objects,
+            devices=self.devices,
             cgroup_driver=self.cgroup_driver,
             user_ranges=UserRanges(self.volumes.root, self.spec.max_pods, self.settings.config.users_per_pod),
             pod_dir=self.volumes.pod_dir,

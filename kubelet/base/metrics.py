@@ -47,6 +47,12 @@ EXITS = metrics.counter(
     ("container_type", "exit_code", "reason"),
 )
 REJECTIONS = metrics.counter("kubelet_admission_rejections_total", "Pods that were rejected.", ("reason",))
+PLUGIN_REGISTRATIONS = metrics.counter(
+    "kubelet_device_plugin_registration_total", "Registrations of device plugins.", ("resource_name",)
+)
+DEVICE_ALLOCATION_SECONDS = metrics.histogram(
+    "kubelet_device_plugin_alloc_duration_seconds", "The time of a plugin's Allocate.", ("resource_name",)
+)
 
 # These counters are older than the suffix `_total`, which prometheus_client gives every counter. So they are
 # kept as gauges, and `/metrics` corrects their type.

@@ -269,6 +269,10 @@ def mounts(
             )
         flags = PROPAGATION[mount.propagation]
         out.append(_mount(mount.host_path, mount.container_path, mount.readonly, flags))
+    if config.CDI_devices:
+        raise RuntimeFailure(
+            f"device {config.CDI_devices[0].name}: CDI is not supported by the embedded runtime"
+        )
     for device in config.devices:
         if "w" not in device.permissions:  # a read-only mount does not protect a device
             raise RuntimeFailure(

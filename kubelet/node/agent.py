@@ -56,12 +56,14 @@ class NodeAgent:
         record_event: Callable[[str, str, str], None],
         volumes_in_use: Callable[[], list[str]] = list,
         *,
+        count_devices: Callable[[dict[str, str]], tuple[dict[str, str], dict[str, str]]],
         update_every: float,
         report_every: float,
         lease_seconds: int,
         registers: bool = True,
     ) -> None:
         self._registers = registers
+        self._count_devices = count_devices
         self._client, self._runtime, self._cache, self._clock = client, runtime, cache, clock
         self._spec, self._machine, self._pressures, self._problems = spec, machine, pressures, problems
         self._record_event, self._volumes_in_use = record_event, volumes_in_use
@@ -180,6 +182,9 @@ class NodeAgent:
         self.ready = not problems
         status = node_status(self._spec, self._machine, version=version, images=images, able=able, made=made)
         status["allocatable"] |= extended_allocatable(self._node.get("status") or {})
+        devices, healthy_devices = self._count_devices(o.status(self._node).get("capacity") or {})
+        status["capacity"] |= devices
+        status["allocatable"] |= healthy_devices
         if self._spec.external_cloud and (self._node.get("status") or {}).get("addresses"):
             del status["addresses"]  # after registration the cloud controller manager sets them
         if (used := self._volumes_in_use()) or (self._node.get("status") or {}).get("volumesInUse"):

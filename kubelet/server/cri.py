@@ -14,10 +14,10 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from kubelet.base import unixgrpc
 from kubelet.base.directories import tree_size
 from kubelet.cri.interface import NotFound, Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.server import unixgrpc
 
 SOCKET = "embedded.sock"  # in the kubelet's root directory
 Call = Callable[[Any], Awaitable[Any]]

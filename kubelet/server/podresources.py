@@ -1,8 +1,7 @@
 """The PodResources API: which of the node's devices, CPUs and memory belong to which container.
 
-Monitoring agents on the same machine read it from `<root-dir>/pod-resources/kubelet.sock`. This kubelet has
-no device plugins, and its CPU and memory managers have the policy `none`. So no container holds anything of
-its own. The responses have only names, as those of Kubernetes with these settings.
+Monitoring agents on the same machine read it from `<root-dir>/pod-resources/kubelet.sock`. The CPU and
+memory managers have the policy `none`, so containers hold only the devices of plugins.
 """
 
 from __future__ import annotations
@@ -18,8 +17,9 @@ from google.protobuf.message import DecodeError
 from componentbase import metrics
 from componentbase.clock import Clock
 from kubeclient.ratelimit import TokenBucket
+from kubelet.base import unixgrpc
+from kubelet.devices.manager import DeviceManager
 from kubelet.pb import podresources_pb2 as pb
-from kubelet.server import unixgrpc
 
 Pod = Mapping[str, Any]
 
@@ -33,24 +33,42 @@ REQUESTS = metrics.counter(
 )
 
 
-def resources_of(pod: Pod) -> pb.PodResources:
-    """The resources of a pod's containers and sidecars. Other init containers are left out. Pure."""
+def resources_of(pod: Pod, devices: DeviceManager) -> pb.PodResources:
+    """The resources of a pod's containers and sidecars. Other init containers are left out."""
     spec = pod["spec"]
     sidecars = [each for each in spec.get("initContainers") or [] if each.get("restartPolicy") == "Always"]
-    return pb.PodResources(
-        name=pod["metadata"]["name"],
-        namespace=pod["metadata"]["namespace"],
-        containers=[pb.ContainerResources(name=each["name"]) for each in [*sidecars, *spec["containers"]]],
-    )
+    metadata = pod["metadata"]
+    resources = pb.PodResources(name=metadata["name"], namespace=metadata["namespace"])
+    for container in [*sidecars, *spec["containers"]]:
+        entry = resources.containers.add(name=container["name"])
+        for held in devices.allocations_of(metadata["uid"], container["name"]):
+            entry.devices.extend(
+                _describe_device(devices, held.resource, device) for device in held.device_ids
+            )
+    return resources
+
+
+def _describe_device(devices: DeviceManager, resource_name: str, device_id: str) -> pb.ContainerDevices:
+    entry = pb.ContainerDevices(resource_name=resource_name, device_ids=[device_id])
+    resource = devices.registry.resources.get(resource_name)
+    if resource is not None and device_id in resource.devices:
+        for numa_node in resource.devices[device_id].topology.nodes:
+            entry.topology.nodes.add(ID=numa_node.ID)
+    return entry
 
 
 class PodResources:
     """The methods of the API. `running` returns the pods that have not terminated, `known` all pods."""
 
     def __init__(
-        self, running: Callable[[], Iterable[Pod]], known: Callable[[], Iterable[Pod]], clock: Clock
+        self,
+        running: Callable[[], Iterable[Pod]],
+        known: Callable[[], Iterable[Pod]],
+        devices: DeviceManager,
+        clock: Clock,
     ) -> None:
         self._running, self._known, self._clock = running, known, clock
+        self._devices = devices
         self._bucket = TokenBucket(RATE, BURST, clock.monotonic())
 
     def services(self) -> list[grpc.GenericRpcHandler]:
@@ -82,18 +100,25 @@ class PodResources:
         return grpc.unary_unary_rpc_method_handler(handle)
 
     def _list(self, _: bytes) -> bytes:
-        found = [resources_of(pod) for pod in self._running()]
+        found = [resources_of(pod, self._devices) for pod in self._running()]
         return pb.ListPodResourcesResponse(pod_resources=found).SerializeToString()
 
     def _allocatable(self, _: bytes) -> bytes:
-        return pb.AllocatableResourcesResponse().SerializeToString()
+        healthy = [
+            _describe_device(self._devices, name, device)
+            for name, resource in self._devices.registry.resources.items()
+            for device in resource.healthy_ids()
+        ]
+        return pb.AllocatableResourcesResponse(devices=healthy).SerializeToString()
 
     def _get(self, message: bytes) -> bytes:
         request = pb.GetPodResourcesRequest.FromString(message)
         wanted = (request.pod_namespace, request.pod_name)
         for pod in self._known():
             if (pod["metadata"]["namespace"], pod["metadata"]["name"]) == wanted:
-                return pb.GetPodResourcesResponse(pod_resources=resources_of(pod)).SerializeToString()
+                return pb.GetPodResourcesResponse(
+                    pod_resources=resources_of(pod, self._devices)
+                ).SerializeToString()
         raise LookupError(f"pod {request.pod_name} in namespace {request.pod_namespace} not found")
 
 

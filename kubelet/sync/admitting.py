@@ -20,6 +20,8 @@ from apimachinery.api import Pod
 from componentbase.clock import Clock
 from kubelet.base import metrics
 from kubelet.cri.interface import Features
+from kubelet.devices.manager import DeviceManager
+from kubelet.devices.plugin import DeviceError
 from kubelet.node import admission, eviction, shutdown
 from kubelet.node.agent import NodeAgent
 from kubelet.pods import isolation
@@ -36,6 +38,7 @@ class Admitter:
     """Applies the rules of `node/admission.py` to the node as it is now."""
 
     node: NodeAgent
+    devices: DeviceManager
     allocatable: Mapping[str, str]
     allowed_sysctls: tuple[str, ...]
     security_modules: isolation.SecurityModules
@@ -48,6 +51,13 @@ class Admitter:
 
     async def admit_or_reject(self, work: Work) -> None:
         """Decide on a new pod. A critical one may take the place of others."""
+        try:
+            await self.devices.allocate_pod(work.pod)
+        except DeviceError as error:
+            # The scheduler has counted the devices, so they should have been there.
+            message = f"Allocate failed due to {error}, which is unexpected"
+            self._reject_pod(work, Refusal("UnexpectedAdmissionError", message))
+            return
         if admission.misfit(work.pod, self.active_pods(), self.node.object, self.allocatable):
             # Our copy of the Node is seconds old. The scheduler may have seen a new label or resource.
             await self.node.refresh()

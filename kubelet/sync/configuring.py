@@ -21,6 +21,8 @@ from apimachinery.api import Container, EphemeralContainer, Pod
 from kubelet.base.blocking import BlockingCalls
 from kubelet.cri.interface import Handler
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.devices.manager import DeviceManager
+from kubelet.devices.plugin import DeviceError
 from kubelet.linux.driver import CgroupDriver
 from kubelet.linux.userns import UserRanges
 from kubelet.objects.source import Objects
@@ -68,6 +70,7 @@ class ConfigBuilder:
 
     node: NodeFacts
     objects: Objects
+    devices: DeviceManager
     cgroup_driver: CgroupDriver
     user_ranges: UserRanges
     pod_dir: Callable[[str], Path]
@@ -108,9 +111,7 @@ class ConfigBuilder:
             all_mounts += await self._make_managed_mounts(start, all_mounts)
         except OSError as error:
             raise ConfigError(str(error)) from error
-        if users is not None:
-            _map_file_owners(all_mounts, users)
-        return container_config(
+        config = container_config(
             start.pod,
             start.container,
             attempt=start.attempt,
@@ -123,6 +124,16 @@ class ConfigBuilder:
             round=start.view.round,
             users=users,
         )
+        await self._add_plugin_devices(start, config)
+        if users is not None:
+            _map_file_owners(config.mounts, users)
+        return config
+
+    async def _add_plugin_devices(self, start: ContainerStart, config: pb.ContainerConfig) -> None:
+        try:
+            await self.devices.prepare_container(start.pod, start.container, config)
+        except DeviceError as error:
+            raise ConfigError(str(error)) from error
 
     async def _fetch_env_sources(self, start: ContainerStart) -> Sources:
         """Fetch all that the container's variables refer to, so that computing them needs no I/O."""

@@ -201,18 +201,18 @@ class PodWorkers:
 
     def active_pods(self) -> list[Pod]:
         """The pods whose requests count against the node's resources (upstream: `GetActivePods`)."""
-        return [work.pod for work in self._work.values() if self._holds_resources(work)]
+        admitted = [work for work in self._work.values() if work.admission is Admission.ADMITTED]
+        # A preempted pod has given its share to its successor, although it may still be stopping.
+        return [work.pod for work in admitted if work.failure is None and not self.has_ended(work.uid)]
 
-    def _holds_resources(self, work: Work) -> bool:
-        if work.admission is not Admission.ADMITTED or work.failure is not None:
-            return False
+    def has_ended(self, uid: str) -> bool:
+        """True if a known pod's resources and devices can go to another one."""
+        work = self._work[uid]
         if work.state is WorkerState.TERMINATED:
-            return False
+            return True
         # The scheduler no longer counts a pod that is gone or has a terminal phase. If the kubelet
         # still did, it would reject the pod that the scheduler sends in its place.
-        if work.deletion is Deletion.DONE:
-            return False
-        return self._statuses.latest_phase(work.pod) not in TERMINAL_PHASES
+        return work.deletion is Deletion.DONE or self._statuses.latest_phase(work.pod) in TERMINAL_PHASES
 
 
 def _operation_type(work: Work) -> str:

@@ -39,6 +39,7 @@ class World:
         self._group: asyncio.TaskGroup
         self._tasks: list[asyncio.Task[None]] = []
         self.port = 0
+        self.serves_device_plugins = False
         self.sweeps: list[Container[str]] = []  # the pods whose cgroups each sweep keeps
 
     async def start(self) -> None:
@@ -57,6 +58,8 @@ class World:
         target = Target(f"http://127.0.0.1:{self.port}")
         async with RestClient(target) as client, Background("kubelet") as tasks:
             self.kubelet = Kubelet(settings, client, self.runtime, RealClock(), tasks)
+            if self.serves_device_plugins:
+                tasks.spawn("devices", self.kubelet.serve_device_plugins())
             await self.kubelet.run()
 
     async def kill(self) -> None:

@@ -1,0 +1,1 @@
+"""Device plugins: GPUs and other devices that pods request as extended resources."""

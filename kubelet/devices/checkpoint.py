@@ -1,0 +1,108 @@
+"""The file that says which container has which devices, so that a restarted kubelet gives none away twice.
+
+Neither the API nor the runtime knows that: a pod only asks for a number of devices. The file is JSON with
+a version. It is not the real kubelet's `kubelet_internal_checkpoint`, whose checksum covers Go's types.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import orjson
+from google.protobuf import json_format
+
+from kubelet.devices.plugin import DeviceError
+from kubelet.pb import deviceplugin_pb2 as pb
+from pki.files import write_atomic
+
+FILE = "device_checkpoint.json"  # in the kubelet's root, because plugins can write to their own directory
+VERSION = 1
+
+
+@dataclass(frozen=True, slots=True)
+class Allocation:
+    """The devices of one resource that one container has for the life of its pod."""
+
+    pod_uid: str
+    container: str
+    resource: str
+    device_ids: tuple[str, ...]
+    response: pb.ContainerAllocateResponse
+    """Kept so that the container can restart while its plugin is away."""
+    needs_pre_start: bool
+
+
+class Checkpoint:
+    """Reads and writes the file. Both raise `DeviceError`."""
+
+    def __init__(self, root: Path) -> None:
+        self._path = root / FILE
+        self._newest = _encode([], [])
+        self._on_disk = self._newest
+        self._writing = threading.Lock()
+
+    async def read(self) -> tuple[list[str], list[Allocation]]:
+        """The names of the plugins' resources, and the allocations."""
+        try:
+            content = await asyncio.to_thread(self._path.read_bytes)
+            decoded = _decode(content)
+        except FileNotFoundError:
+            return [], []
+        except (OSError, ValueError, LookupError, TypeError, json_format.ParseError) as error:
+            advice = "remove it when no pod uses devices"
+            raise DeviceError(f"{self._path} cannot be read ({error}): {advice}") from error
+        self._on_disk = content
+        return decoded
+
+    async def write(self, resources: Iterable[str], allocations: Iterable[Allocation]) -> None:
+        self._newest = _encode(resources, allocations)
+        try:
+            await asyncio.to_thread(self._write_newest)
+        except OSError as error:
+            raise DeviceError(f"failed to write checkpoint file: {error}") from error
+
+    def _write_newest(self) -> None:
+        # Threads run in any order, also after their caller was cancelled. None may write older content.
+        with self._writing:
+            content = self._newest
+            if content != self._on_disk:
+                write_atomic(self._path, content, 0o600)
+                self._on_disk = content
+
+
+def _encode(resources: Iterable[str], allocations: Iterable[Allocation]) -> bytes:
+    entries = [
+        {
+            "podUID": allocation.pod_uid,
+            "container": allocation.container,
+            "resource": allocation.resource,
+            "deviceIDs": allocation.device_ids,
+            "response": json_format.MessageToDict(allocation.response),
+            "preStart": allocation.needs_pre_start,
+        }
+        for allocation in allocations
+    ]
+    return orjson.dumps({"version": VERSION, "resources": sorted(resources), "allocations": entries})
+
+
+def _decode(content: bytes) -> tuple[list[str], list[Allocation]]:
+    document: Any = orjson.loads(content)
+    if document["version"] != VERSION:
+        raise ValueError(f"it has version {document['version']}, and only {VERSION} is known")
+    allocations = [
+        Allocation(
+            pod_uid=entry["podUID"],
+            container=entry["container"],
+            resource=entry["resource"],
+            device_ids=tuple(entry["deviceIDs"]),
+            response=json_format.ParseDict(entry["response"], pb.ContainerAllocateResponse()),
+            needs_pre_start=entry["preStart"],
+        )
+        for entry in document["allocations"]
+    ]
+    return list(document["resources"]), allocations
