@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -11,11 +12,18 @@ import httpx
 
 from apiserver.storage import transform
 from apiserver.storage.etcd import EtcdStore
+from componentbase.clock import RealClock
+from controllers import app as controllers
+from controllers import registry
 from etcdlite import app
 from etcdlite.client import EtcdClient
 from etcdlite.client.ops import compare_mod, op_put
 from etcdlite.mvcc import swap
 from etcdlite.server.kv import KV
+from kubeclient.rest import RestClient
+from kubelet.config.file import KubeletConfig
+from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
+from scheduler import app as scheduler
 from tests.apiserver import test_storage
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, config_map, harness, pod
 from tests.apiserver.test_fanout import TABLE, connected
@@ -93,3 +101,53 @@ def test_a_get_and_a_put_run_their_trails(tmp_path: Path) -> None:
 
     with test_storage.member([sys.executable, "-m", "etcdlite"], tmp_path) as url:
         asyncio.run(main(url))
+
+
+async def run_daemons(kubeconfig: Path) -> None:
+    """Run two controllers, the scheduler and the kubelet of a hollow node until cancelled."""
+    flags = [f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0"]
+    manager = controllers.declare_flags().parse(flags)
+    entries = registry.select(["deployment-controller", "replicaset-controller"])
+    scheduling = scheduler.declare_flags().parse(flags)
+    async with RestClient.from_kubeconfig(kubeconfig) as client, asyncio.TaskGroup() as tasks:
+        tasks.create_task(controllers.Manager(manager, controllers.to_options(manager), entries).run())
+        tasks.create_task(scheduler._run(scheduling, scheduler.configuration(scheduling)))
+        tasks.create_task(run_hollow_nodes(HollowNodes(1, "node-", KubeletConfig()), client, RealClock()))
+
+
+def test_a_deployment_runs_the_trail_to_its_container(tmp_path: Path) -> None:
+    deployments = "/apis/apps/v1/namespaces/default/deployments"
+    labels = {"app": "web"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "web", "image": "nginx"}]}}
+    deployment = {
+        "metadata": {"name": "web"},
+        "spec": {"selector": {"matchLabels": labels}, "template": template},
+    }
+
+    async def deploy(http: httpx.AsyncClient) -> Ran:
+        await http.post("/api/v1/namespaces/default/serviceaccounts", json=DEFAULT_ACCOUNT)
+        async with http.stream("GET", f"{deployments}?watch=1") as watch:
+            lines = watch.aiter_lines()
+            with recording() as ran:
+                assert (await http.post(deployments, json=deployment)).status_code == 201
+                while '"availableReplicas":1' not in await anext(lines):
+                    pass
+        return ran
+
+    async def main() -> Ran:
+        # No controller runs that would take the taint off a new node.
+        no_taint = "--disable-admission-plugins=TaintNodesByCondition"
+        async with harness(no_taint) as api, connected(api) as http, asyncio.TaskGroup() as tasks:
+            document = {
+                "clusters": [{"name": "c", "cluster": {"server": str(http.base_url)}}],
+                "users": [{"name": "u", "user": {}}],
+                "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+                "current-context": "c",
+            }
+            (tmp_path / "kubeconfig").write_text(json.dumps(document))
+            daemons = tasks.create_task(run_daemons(tmp_path / "kubeconfig"))
+            ran = await deploy(http)
+            daemons.cancel()
+        return ran
+
+    assert not_run("A Deployment becomes a container", asyncio.run(main())) == []
