@@ -136,7 +136,9 @@ class NodeAgent:
             group.create_task(forever("lease renewal", self._renew, renew, jitter=0.04, clock=self._clock))
 
     async def _report_for_ever(self) -> None:
-        backoff, waiting = Backoff(0.2, self._update_every), Backoff(QUICK, self._update_every, 1.3)
+        period = self._update_every
+        backoff = Backoff(min(0.2, period), period)
+        waiting = Backoff(min(QUICK, period), period, 1.3)
         starting_until = self._clock.monotonic() + STARTING
         while True:
             try:

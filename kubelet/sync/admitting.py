@@ -58,15 +58,19 @@ class Admitter:
             message = f"Allocate failed due to {error}, which is unexpected"
             self._reject_pod(work, Refusal("UnexpectedAdmissionError", message))
             return
-        if admission.misfit(work.pod, self.active_pods(), self.node.object, self.allocatable):
+
+        victims: list[Pod] = []
+        misfit = admission.misfit(work.pod, self.active_pods(), self.node.object, self.allocatable)
+        if misfit is not None:
             # Our copy of the Node is seconds old. The scheduler may have seen a new label or resource.
             await self.node.refresh()
+            others = self.active_pods()
+            capacity = admission.capacity(self.node.object, self.allocatable)
+            victims = admission.victims(work.pod, others, capacity)
+            staying = [other for other in others if other not in victims]
+            misfit = admission.misfit(work.pod, staying, self.node.object, self.allocatable)
 
-        pod = work.pod
-        others = self.active_pods()
-        victims = admission.victims(pod, others, admission.capacity(self.node.object, self.allocatable))
-        staying = [other for other in others if other not in victims]
-        refusal = self._check_node(pod) or admission.misfit(pod, staying, self.node.object, self.allocatable)
+        refusal = self._check_node(work.pod) or misfit
         if refusal is not None:
             self._reject_pod(work, refusal)
             return
