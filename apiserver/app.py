@@ -117,7 +117,8 @@ class Server:
 
     async def _reload_authorities(self) -> None:
         await self.access.reload_authorities()
-        await self.bootstrap.publish_authentication_info()  # for extension API servers
+        if not self.values.read_only:
+            await self.bootstrap.publish_authentication_info()  # for extension API servers
 
     async def _reload_encryption(self) -> None:
         assert isinstance(self.store, EtcdStore)
