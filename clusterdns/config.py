@@ -23,8 +23,11 @@ def absolute(name: str) -> str:
 
 def zone_of(name: str, zones: Iterable[str]) -> str:
     """The longest of the zones that contains a name, or ""."""
-    containing = (zone for zone in zones if zone in (".", name) or name.endswith(f".{zone}"))
-    return max(containing, key=len, default="")
+    longest = ""
+    for zone in zones:
+        if len(zone) > len(longest) and (zone in (".", name) or name.endswith(f".{zone}")):
+            longest = zone
+    return longest
 
 
 @dataclass

@@ -72,11 +72,8 @@ class Chain:
         }
         self._ready = ready
         self._serial = int(time.time())
-        self._labels = {
-            "server": metrics.server_label(block.bind[0], block.addresses[0][1]),
-            "zones": ",".join(block.cache_zones),
-            "view": "",
-        }
+        server = metrics.server_label(block.bind[0], block.addresses[0][1])
+        self._labels = server, ",".join(block.cache_zones), ""
         self._records: dict[str, Records] = {}
         if view is not None and (options := block.kubernetes):
             self._records = {
@@ -185,7 +182,7 @@ class Chain:
             self.caches[kind].put(
                 query.data, cache.capped(response, self.block.cache[kind].max_ttl), time.monotonic()
             )
-            metrics.cache_entries.labels(type=kind, **self._labels).set(sum(self.caches[kind].sizes))
+            metrics.cache_entries.labels(*self._labels, kind).set(sum(self.caches[kind].sizes))
         return Reply(wire.fitting(query, response), "forward")
 
     def _error(self, query: wire.Query, rcode: str, cause: str) -> Reply:
@@ -197,12 +194,12 @@ class Chain:
     def _from_cache(self, query: wire.Query, name: str) -> Reply | None:
         if not zone_of(name, self.block.cache_zones):
             return None
-        metrics.cache_requests.labels(**self._labels).inc()
+        metrics.cache_requests.labels(*self._labels).inc()
         for kind, responses in self.caches.items():
             if cached := responses.get(query.data, time.monotonic()):
-                metrics.cache_hits.labels(type=kind, **self._labels).inc()
+                metrics.cache_hits.labels(*self._labels, kind).inc()
                 return Reply(wire.fitting(query, cached[0]), "cache")
-        metrics.cache_misses.labels(**self._labels).inc()
+        metrics.cache_misses.labels(*self._labels).inc()
         return None
 
     def _cached_kind(self, name: str, response: bytes) -> str:
@@ -214,7 +211,7 @@ class Chain:
 
     def _with_capped_ttls(self, name: str, reply: Reply) -> Reply:
         """Our own records need no cache. But as in CoreDNS, clients keep them no longer than it would."""
-        if kind := self._cached_kind(name, reply.data):
+        if reply.plugin != "cache" and (kind := self._cached_kind(name, reply.data)):
             return reply._replace(data=cache.capped(reply.data, self.block.cache[kind].max_ttl))
         return reply
 
