@@ -10,6 +10,7 @@ from typing import NamedTuple
 from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.objects import Object
+from apimachinery.podresources import is_sidecar
 from controllers import pods
 
 HEADLESS_LABEL = "service.kubernetes.io/headless"
@@ -111,7 +112,7 @@ def target_port(port: Object, pod: Object) -> int | None:
 def _containers(pod: Object) -> Iterator[Object]:
     yield from o.spec(pod).get("containers") or ()
     for container in o.spec(pod).get("initContainers") or ():
-        if container.get("restartPolicy") == "Always":  # a sidecar (KEP-753)
+        if is_sidecar(container):
             yield container
 
 

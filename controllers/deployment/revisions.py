@@ -216,14 +216,10 @@ def obsolete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaS
 
 def _is_empty(replica_set: ReplicaSet) -> bool:
     """True if the set wants no pods and has none. A status from before its last change proves nothing."""
-    status_is_current = objects.generation(replica_set) <= (
-        objects.status(replica_set).get("observedGeneration") or 0
-    )
-    return (
-        status_is_current
-        and objects.replicas(replica_set) == 0
-        and not objects.status(replica_set).get("replicas")
-    )
+    status = objects.status(replica_set)
+    if status.get("observedGeneration", 0) < objects.generation(replica_set):
+        return False
+    return objects.replicas(replica_set) == 0 and not status.get("replicas")
 
 
 def size_annotations(replica_set: ReplicaSet, *, desired: int, maximum: int) -> dict[str, str]:

@@ -150,11 +150,9 @@ def is_scaling_event(deployment: Deployment, all_sets: Iterable[ReplicaSet]) -> 
     """True if `spec.replicas` changed since an active ReplicaSet was last scaled."""
     for replica_set in all_sets:
         desired = objects.annotations_of(replica_set).get(revisions.DESIRED)
-        if (
-            objects.replicas(replica_set) > 0
-            and desired is not None
-            and desired != str(objects.replicas(deployment))
-        ):
+        if objects.replicas(replica_set) == 0 or desired is None:
+            continue  # nobody renews the annotation of an empty set, and an adopted one may have none
+        if desired != str(objects.replicas(deployment)):
             return True
     return False
 

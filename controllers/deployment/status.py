@@ -28,7 +28,7 @@ from apimachinery.api import (
 )
 from controllers.deployment.rollout import bounds, new_and_old
 
-NO_DEADLINE = 2**31 - 1
+NO_DEADLINE = 2**31 - 1  # the field has a default, so this value is the only way to switch it off
 PROGRESSING = "Progressing"
 COMPLETE = "NewReplicaSetAvailable"
 TIMED_OUT = "ProgressDeadlineExceeded"
@@ -82,9 +82,8 @@ def compute_status(
     """
     all_sets = new_and_old(new, old)
     new_status = _count_pods(deployment, new, all_sets)
-    conditions = put_condition(
-        objects.status(deployment).get("conditions") or [], _judge_availability(deployment, new_status, now)
-    )
+    stored_conditions = objects.status(deployment).get("conditions") or []
+    conditions = put_condition(stored_conditions, _judge_availability(deployment, new_status, now))
     if rolling_out:
         conditions = _judge_progress(deployment, new_status, conditions, new, now)
         conditions = _copy_replica_failure(conditions, new, old, now)
@@ -108,9 +107,8 @@ def _count_pods(
     }
     # A stored status has no zeros in these fields, and ours must be able to equal it.
     new_status = cast("DeploymentStatus", {name: count for name, count in counts.items() if count})
-    if all(
-        "terminatingReplicas" in objects.status(replica_set) for replica_set in all_sets
-    ):  # otherwise the sum is not known yet
+    # A set without this field has not been synced yet, and then the sum is unknown.
+    if all("terminatingReplicas" in objects.status(replica_set) for replica_set in all_sets):
         new_status["terminatingReplicas"] = _sum_over_sets(all_sets, "terminatingReplicas")
     return new_status
 
@@ -118,11 +116,9 @@ def _count_pods(
 def _judge_availability(
     deployment: Deployment, new_status: DeploymentStatus, now: float
 ) -> DeploymentCondition:
-    enough = (
-        new_status.get("availableReplicas", 0)
-        >= objects.replicas(deployment) - bounds(deployment).unavailable
-    )
-    if enough:
+    """The condition Available. It allows for maxUnavailable, so a healthy rollout never makes it False."""
+    minimum = objects.replicas(deployment) - bounds(deployment).unavailable
+    if new_status.get("availableReplicas", 0) >= minimum:
         text = "Deployment has minimum availability."
         return make_condition("Available", "True", "MinimumReplicasAvailable", text, now)
     text = "Deployment does not have minimum availability."
@@ -145,6 +141,7 @@ def _judge_progress(
     new: ReplicaSet | None,
     now: float,
 ) -> list[DeploymentCondition]:
+    """The conditions, with Progressing saying: complete, moving or timed out. Otherwise it stays as it is."""
     if not has_deadline(deployment):
         return objects.drop_condition(conditions, PROGRESSING)
     current = objects.find_condition(conditions, PROGRESSING)

@@ -184,6 +184,8 @@ OLD_SET = changed(
     status={"observedGeneration": 1},
 )
 LEFTOVER = owned_by(r.REPLICASETS, make.replicaset("gone"), {"metadata": make.meta("leftover")})
+FORGETFUL = changed(make.replicaset("web", 0), spec={"revisionHistoryLimit": 0})
+OLD_REVISION = {"metadata": make.meta("old", labels=WEB), "revision": 1, "data": {"spec": {"template": {}}}}
 NAMESPACE = deleted({"metadata": make.meta("default", ""), "spec": {"finalizers": ["kubernetes"]}})
 DECISIONS: dict[str, tuple[Callable[[Context], Any], str, list[Stored]]] = {
     "taint": (TaintEvictionController, "default/p", [(r.PODS, make.pod("p")), TAINTED]),
@@ -205,6 +207,14 @@ DECISIONS: dict[str, tuple[Callable[[Context], Any], str, list[Stored]]] = {
         DeploymentController,
         "default/web",
         [(r.REPLICASETS, owned_by(r.DEPLOYMENTS, PAUSED, OLD_SET)), (r.DEPLOYMENTS, PAUSED)],
+    ),
+    "history": (
+        StatefulSetController,
+        "default/web",
+        [
+            (r.CONTROLLERREVISIONS, owned_by(r.STATEFULSETS, FORGETFUL, OLD_REVISION)),
+            (r.STATEFULSETS, FORGETFUL),
+        ],
     ),
     "podgc": (podgc.PodGarbageCollector, "", [(r.PODS, deleted(make.pod("p", node="", phase="Failed")))]),
     "garbage": (GarbageCollector, o.uid(LEFTOVER), [(r.CONFIGMAPS, LEFTOVER)]),
