@@ -3,7 +3,7 @@
 Invariants:
 
 - Each accepted write is recorded in `Written`, so the owner's next sync waits until the cache shows it.
-- The owner gets an event for each pod, or for the API's refusal. `kubectl describe` shows them.
+- The owner gets an event for each such write, and for a refusal that matters. `kubectl describe` shows them.
 - One failed request never cancels another. A cancelled one could still create a pod that nobody has recorded.
 
 Upstream: `RealPodControl` in `pkg/controller/controller_utils.go`, and the ReplicaSet's `slowStartBatch`.

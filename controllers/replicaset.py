@@ -1,7 +1,8 @@
 """The ReplicaSet controller keeps `spec.replicas` pods of one template in existence.
 
 One sync counts the set's pods, creates or deletes the difference, and writes the counts into the status. It
-never changes a pod, and it does not care whether one runs: that is the work of the scheduler and the kubelet.
+changes an existing pod only to adopt or release it, and never its spec. To make the pods run is the work of
+the scheduler and the kubelet.
 
 Invariants:
 

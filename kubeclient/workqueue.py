@@ -11,8 +11,8 @@ changes that arrive while a key waits cost one sync.
 Invariants:
 
 - No two workers have the same key, so a controller needs no lock for an object.
-- After every `add`, a worker starts on the key. Work that is under way does not count, because it may have
-  read the object before the change.
+- Until the shutdown, a worker starts on a key after every `add`. Work that is under way does not count,
+  because it may have read the object before the change.
 - A key is queued at most once, so the queue is never longer than the number of objects.
 
 Upstream: client-go's `util/workqueue`, which keeps these states in the sets `dirty` and `processing`.

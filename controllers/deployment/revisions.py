@@ -6,7 +6,7 @@ number.
 Invariants:
 
 - A set is found by comparing templates, never hashes. So a manager with another hash restarts no pod.
-- The hash is a label in each set's selector and on its pods. So the sets never select each other's pods.
+- Each set that we create has the hash as a label in its selector. So these never select each other's pods.
 
 Upstream: `util/deployment_util.go` and `rollback.go` in `pkg/controller/deployment`.
 """
