@@ -39,6 +39,9 @@ _RESTRICTING_SNIPPET = re.compile(
     r"|\breturn\s+[45]\d\d|\bif\s*\(\s*\$(ssl_client|cookie_|arg|query_|geoip|http_(?!origin|host|upgrade))"
     r"|\bif\s*\(\s*\$\w{0,20}(remote_|real_ip|_addr|forwarded_for)"
     r"|(http|tcp)-request\s.{0,80}\b(deny|auth|reject|tarpit|silent-drop|return|lua)\b"
+    # A path that is led to a fixed other one may be hidden that way. To add a slash hides nothing.
+    r"|\bif\s*\(\s*\$(request_)?uri\b[^{}]{0,200}\{[^{}]{0,200}\b(return|rewrite)\s"
+    r"|\brewrite\s++[\"'^(]{0,4}(?P<path>/\(?\w++)\S*+\s++(?![\"']?(?P=path))[^\s$;]++[\s;]"
     r"|REMOTE_ADDR|,(deny|drop|block)\b|(?i:SecRuleEngine\s+On)",
     re.MULTILINE,
 )

@@ -67,6 +67,8 @@ def decision(objects: list[Object], url: str) -> str | int:
         (f"{NGINX}configuration-snippet", "if ($the_real_ip != 10.0.0.1) { return 302 /; }"),
         (f"{NGINX}configuration-snippet", "if ($geoip_country_code != DE) { return 302 /; }"),
         (f"{NGINX}configuration-snippet", "if ($args !~ key=k) { return 302 /; }"),
+        (f"{NGINX}configuration-snippet", "if ($request_uri ~ ^/admin/1) { return 302 /; }"),
+        (f"{NGINX}configuration-snippet", "rewrite ^/admin/.* /login redirect;"),
         (f"{NGINX}modsecurity-snippet", "SecRuleEngine On"),
         ("haproxy-ingress.github.io/waf", "modsecurity"),
         ("appprotect.f5.com/app-protect-enable", "True"),
@@ -454,3 +456,11 @@ def test_other_spellings_of_a_restricted_path(served: Served, path: str, regex: 
     assert got == expected
     statuses = {"restricted": 403, "open": 200, 400: 400}
     assert {each: statuses[decision(objects, f"http://x{each}")] for each in expected} == expected
+
+
+@pytest.mark.parametrize(
+    "snippet", ["rewrite ^(/admin)$ $1/ redirect;", "rewrite ^/admin$ /admin/ redirect;"]
+)
+def test_a_rewrite_that_adds_a_slash_is_no_restriction(snippet: str) -> None:
+    objects = [annotated(admin(), {f"{NGINX}configuration-snippet": snippet})]
+    assert decision(objects, "http://x/admin/1") == "open"
