@@ -39,7 +39,8 @@ _SAME_AS_V1: Final = {
     "resource.k8s.io/v1beta1": "DeviceClass",
     "resource.k8s.io/v1beta2": "DeviceClass ResourceClaim ResourceClaimTemplate ResourceSlice",
     "scheduling.k8s.io/v1beta1": "PriorityClass",
-    "storage.k8s.io/v1beta1": "CSIDriver CSINode CSIStorageCapacity StorageClass VolumeAttributesClass",
+    "storage.k8s.io/v1beta1": """CSIDriver CSINode CSIStorageCapacity StorageClass VolumeAttachment
+        VolumeAttributesClass""",
 }
 # v1beta1 of a CRD has these at the top if all versions agree. v1 has them in each version, by these names.
 _SHARED_BY_VERSIONS: Final = {
@@ -79,6 +80,10 @@ def from_protobuf(value: bytes) -> Object:
 def _as_stored_by_us(kind: Kind, obj: Object, definition: str) -> Object:
     if obj["apiVersion"] == _CRD_BETA:
         _convert_crd(obj)
+    if obj["kind"] == "PriorityLevelConfiguration":
+        limited = obj["spec"].get("limited") or {}
+        if "assuredConcurrencyShares" in limited:  # its name in JSON before v1beta3
+            limited["nominalConcurrencyShares"] = limited.pop("assuredConcurrencyShares")
     stored_as = (obj["kind"], _successor(obj["apiVersion"], kind.kind))
     if stored_as != (kind.kind, _successor(kind.stored_version, kind.kind)):
         raise _unsupported(obj["apiVersion"], obj["kind"])

@@ -62,6 +62,13 @@ def test_a_crd_is_stored_as_v1beta1() -> None:
     ] * 2
 
 
+def test_a_field_that_kept_its_number_but_not_its_name() -> None:
+    kind = KINDS["PriorityLevelConfiguration"]
+    level = {"kind": kind.kind, "apiVersion": f"{kind.group}/v1beta2", "metadata": {"name": "a"}}
+    value = orjson.dumps({**level, "spec": {"limited": {"assuredConcurrencyShares": 7}}}) + b"\n"
+    assert decode_stored(kind, value, 1)["spec"]["limited"]["nominalConcurrencyShares"] == 7
+
+
 def test_the_bitmap_of_node_ports() -> None:
     fields = wire.delimited(2, b"1-9") + wire.delimited(3, b"\5")
     value = protobuf.enveloped("v1", "RangeAllocation", wire.delimited(2, fields))
