@@ -11,7 +11,6 @@ import multiprocessing
 import random
 import resource
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -63,10 +62,12 @@ STEPS: dict[str, Callable[[Path], object]] = {
 
 
 def measure(step: str, folder: Path) -> str:
-    began = time.process_time()
+    before = resource.getrusage(resource.RUSAGE_SELF)
     STEPS[step](folder)
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return f"{time.process_time() - began:.2f} s of CPU, {peak / 1024:.0f} MiB"
+    after = resource.getrusage(resource.RUSAGE_SELF)
+    user = after.ru_utime - before.ru_utime
+    system = after.ru_stime - before.ru_stime
+    return f"{user:.2f} s user, {system:.2f} s system, {after.ru_maxrss / 1024:.0f} MiB"
 
 
 def main() -> None:
