@@ -136,6 +136,7 @@ class ReloadingContext(ssl.SSLContext):
 
     _current: ssl.SSLContext
     _content: list[bytes]
+    _protocols: tuple[str, ...] = ()
 
     def __new__(cls, build: Callable[[], ssl.SSLContext], *files: str | Path) -> ReloadingContext:
         content, current = read_files(files), build()
@@ -145,6 +146,11 @@ class ReloadingContext(ssl.SSLContext):
 
     def __init__(self, build: Callable[[], ssl.SSLContext], *files: str | Path) -> None:
         self._build, self._files, self._checked = build, files, time.monotonic()
+
+    def set_alpn_protocols(self, alpn_protocols: Iterable[str]) -> None:
+        """Offer these protocols, also after a reload. Other settings belong into `build`."""
+        self._protocols = tuple(alpn_protocols)
+        self._current.set_alpn_protocols(self._protocols)
 
     def wrap_socket(self, *args: Any, **options: Any) -> ssl.SSLSocket:
         return self._fresh().wrap_socket(*args, **options)
@@ -159,6 +165,8 @@ class ReloadingContext(ssl.SSLContext):
         if self._content != before:
             try:
                 self._current = self._build()
+                if self._protocols:
+                    self._current.set_alpn_protocols(self._protocols)
                 log.info("certificates reloaded", extra={"files": ",".join(map(str, self._files))})
             except OSError as error:
                 log.error("the new certificates are not used: %s", error)

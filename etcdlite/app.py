@@ -202,8 +202,11 @@ def _peer_tls(given: flags.Values) -> tuple[ssl.SSLContext | None, ssl.SSLContex
         return None, None
     if given.peer_client_cert_auth and not ca:
         raise ConfigurationError("--peer-client-cert-auth needs --peer-trusted-ca-file")
-    server = tlsutil.server_context(cert, key, ca or None, bool(ca))
-    return server, tlsutil.client_context(ca or None, cert, key)
+    server = tlsutil.ReloadingContext(
+        lambda: tlsutil.server_context(cert, key, ca or None, bool(ca)), cert, key
+    )
+    client = tlsutil.ReloadingContext(lambda: tlsutil.client_context(ca or None, cert, key), cert, key)
+    return server, client
 
 
 def _either(given: flags.Values, name: str) -> Any:

@@ -50,7 +50,8 @@ def read_credentials(
     """A TLS context from PEM files; None (plain text) without a CA. Raises OSError."""
     if ca is None:
         return None
-    return tlsutil.client_context(ca, cert, key)
+    renewable = [file for file in (cert, key) if file is not None]
+    return tlsutil.ReloadingContext(lambda: tlsutil.client_context(ca, cert, key), *renewable)
 
 
 def split_endpoint(endpoint: str) -> tuple[str, bool]:

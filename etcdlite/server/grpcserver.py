@@ -48,8 +48,12 @@ class ServerTLS:
     names_users: bool = False
 
     def context(self) -> ssl.SSLContext:
-        """Read the files. Raises OSError."""
-        return tlsutil.server_context(self.cert, self.key, self.ca, self.ca is not None)
+        """Read the files, and again when the certificate is renewed. Raises OSError."""
+        return tlsutil.ReloadingContext(
+            lambda: tlsutil.server_context(self.cert, self.key, self.ca, self.ca is not None),
+            self.cert,
+            self.key,
+        )
 
 
 _MODULES: Final = {"etcdserverpb": rpc_pb2, "v3electionpb": v3election_pb2, "v3lockpb": v3lock_pb2}

@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import socket
+import ssl
 from pathlib import Path
 
 import pytest
 
 from componentbase import tlsutil
+from componentbase.http2.frames import PREFACE
 from componentbase.tasks import all_of
 from etcdlite.client import EtcdClient, Unavailable
+from etcdlite.client.endpoints import read_credentials
 from etcdlite.consensus import transport
 from etcdlite.pb import raft_pb2
 from pki import ca, certs
+from tests.e2e.cluster import eventually
 from tests.etcdlite.server.members import member, running
 from tests.ports import free_port
 
@@ -62,6 +68,36 @@ def test_only_clients_of_the_ca(tmp_path: Path, kind: str, more: list[str]) -> N
         plain = EtcdClient([one.client_url.replace("https", "http")], timeout=1.0)
         asyncio.run(all_of(refused(each) for each in (*strangers, plain)))
         assert asyncio.run(put(client(one.client_url, pki, "client"))) == 3, "nothing else got in"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["etcdlite", "etcd"])
+def test_renewed_certificates_are_used_without_a_restart(tmp_path: Path, kind: str) -> None:
+    pki = make_pki(tmp_path)
+    context = read_credentials(pki / "ca.pem", pki / "stranger.pem", pki / "stranger-key.pem")
+    assert context is not None
+    context.set_alpn_protocols(["h2"])
+
+    def served(port: int) -> tuple[bytes | None, str | None] | None:
+        with (
+            contextlib.suppress(OSError),
+            socket.create_connection(("127.0.0.1", port), 30) as plain,
+            context.wrap_socket(plain, server_hostname="localhost") as secure,
+        ):
+            secure.sendall(PREFACE)
+            if secure.recv(1):  # only now is it known that the member accepts our certificate
+                return secure.getpeercert(binary_form=True), secure.selected_alpn_protocol()
+        return None
+
+    with running(kind, tmp_path, extra=server_flags(pki), scheme="https") as one:
+        port = int(one.client_url.rpartition(":")[2])
+        assert served(port) is None
+        (pki / "server.pem").unlink()
+        make_pki(pki)
+        for ending in (".pem", "-key.pem"):
+            (pki / f"client{ending}").replace(pki / f"stranger{ending}")
+        renewed = ssl.PEM_cert_to_DER_cert((pki / "server.pem").read_text())
+        eventually("both sides have new certificates", lambda: served(port) == (renewed, "h2"))
 
 
 def test_members_of_one_ca_form_a_cluster(tmp_path: Path) -> None:
