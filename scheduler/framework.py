@@ -58,9 +58,8 @@ class ClusterEvent(Flag):
 
 NOTHING = ClusterEvent(0)
 ANY_EVENT = ~NOTHING
-Nominated = Sequence[
-    tuple[PodInfo, str]
-]  # pods that wait for the room that they have preempted, and its node
+# Pods that wait for the room that their preemption makes, each with the name of its node.
+Nominated = Sequence[tuple[PodInfo, str]]
 # The decision has no clock. It calls this with the extension point that it has just spent time on.
 Lap = Callable[[str], None]
 
