@@ -77,7 +77,6 @@ class NodeAgent:
         self._reported_at = 0.0
         self._cordoned = False
         self._lacks_network = False
-        self._last_problems: list[str] = []
         self.ready = False
         self.features: Features | None = None  # None until the runtime has responded
 
@@ -178,9 +177,6 @@ class NodeAgent:
         problems = runtime_problems(runtime, self._cache.healthy) + self._problems()
         old = (self._node.get("status") or {}).get("conditions") or []
         made = conditions(self._pressures(), problems, old, self._clock.now())
-        if problems and problems != self._last_problems:
-            log.info("Node became not ready", extra={"node": self._spec.name, "err": "; ".join(problems)})
-        self._last_problems = problems
         self.ready = not problems
         status = node_status(self._spec, self._machine, version=version, images=images, able=able, made=made)
         status["allocatable"] |= extended_allocatable(self._node.get("status") or {})
@@ -224,6 +220,7 @@ class NodeAgent:
                 await self.register()
                 return
             raise
+        self._log_if_not_ready(status)
         self._reported, self._reported_at = status, now
         for change in changes(before, status["conditions"]):
             self._record_event("Normal", change, f"Node {self._spec.name} status is now: {change}")
@@ -231,6 +228,12 @@ class NodeAgent:
         if last and last != boot:
             text = f"Node {self._spec.name} has been rebooted, boot id: {boot}"
             self._record_event("Warning", "Rebooted", text)
+
+    def _log_if_not_ready(self, status: Object) -> None:
+        """Log the cause with each status that is written, so when it changes and every few minutes."""
+        ready = o.find_condition(status["conditions"], "Ready")
+        if ready is not None and ready["status"] != "True":
+            log.info("Node became not ready", extra={"node": self._spec.name, "err": ready["message"]})
 
     def _record_schedulable(self) -> None:
         """Record an event if someone has cordoned or uncordoned the node."""

@@ -9,6 +9,8 @@ status for each name. So a status is made from the newest two containers of that
     exited               terminated                   the exit of the one before
     exited, in back-off  waiting (CrashLoopBackOff)   its own exit
 
+A container is *outdated* if a rule with the action RestartAllContainers has matched since its creation.
+
 Upstream: `convertToAPIContainerStatuses` in kubelet_pods.go.
 """
 

@@ -8,6 +8,8 @@ A *sandbox* holds what the containers of a pod share, above all the network. The
 3. Then all regular containers run at once. The restart policy says whether one that exits runs again.
 4. A container that keeps crashing waits for its back-off first.
 5. When no regular container will run again, the sidecars and the sandbox are stopped.
+6. If an exit matches a rule with the action RestartAllContainers, the pod begins a new *round*. All its
+   containers are then *outdated*: they are killed, and it starts again at rule 2, in the same sandbox.
 
 A plan holds only what can be done now. A pod with one init container needs two:
 

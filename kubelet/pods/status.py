@@ -62,6 +62,7 @@ def compute_pod_status(pod: Pod, view: PodView, facts: Facts) -> PodStatus:
 
     _add_container_statuses(status, pod, view, facts)
     status["phase"] = _compute_phase(pod, view, status, facts)
+    # The requests and limits of the pod as a whole: those granted, and those in force.
     status.update(cast(PodStatus, pod_totals(pod, view, facts.actuated)))
     _add_addresses(status, pod, view, facts)
     status["conditions"] = compute_conditions(pod, view, status, facts)

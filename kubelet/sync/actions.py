@@ -72,6 +72,7 @@ class ActionRunner:
     def plan_actions(self, work: Work, view: PodView, now: float) -> PodActions:
         """The pod's plan, without the actions that are on hold after a failure."""
         _drop_outdated_backoffs(work)
+        # The complete view also has containers that someone removed, and marks those that a probe killed.
         plan = compute_pod_actions(
             work.pod,
             self.reporter.complete_view(work, view),
@@ -117,6 +118,7 @@ class ActionRunner:
 
     async def _kill_container(self, work: Work, view: PodView, kill: KillContainer, pod_ip: str) -> None:
         if kill.reason in (KillReason.LIVENESS_PROBE, KillReason.STARTUP_PROBE):
+            # It may exit with 0 on SIGTERM. The policy OnFailure must restart it all the same.
             work.killed_by_probe[kill.name] = kill.id
         target = next(container for container in view.containers if container.id == kill.id)
         await self.stopper.kill_container(work.pod, target, _grace_for_kill(work, kill), kill.message, pod_ip)

@@ -6,6 +6,8 @@ Each state of the worker (`pods/lifecycle.py`) has its method:
     TERMINATING   sync_terminating_pod   stop the containers and the sandbox, and report the final status
     TERMINATED    sync_terminated_pod    unmount the volumes; after a deletion, remove everything
 
+A *view* is what the runtime has of the pod: its sandboxes and containers, running or not.
+
 Invariants:
 - A sync can fail or be cancelled at any `await`. The next one starts from the top, so every step can be
   repeated without harm.
@@ -64,9 +66,11 @@ REPEAT_DELETION = 5.0  # seconds between two requests to remove the same API obj
 class PodCleanup(Protocol):
     """The last steps of a deleted pod, which lie outside the runtime."""
 
-    async def delete_api_object(self, pod: Pod) -> None: ...
+    async def delete_api_object(self, pod: Pod) -> None:
+        """Delete the object with a grace period of 0. The user's deletion has only marked it."""
 
-    async def forget_pod(self, pod: Pod) -> None: ...
+    async def forget_pod(self, pod: Pod) -> None:
+        """Remove the pod's cgroup, its watches of ConfigMaps and Secrets, and the back-offs of its pulls."""
 
 
 @dataclass(kw_only=True)
@@ -109,8 +113,10 @@ class PodSyncer:
             work.become_failed(Failure(reason, status.get("message", ""), is_disruption))
         if phase in TERMINAL_PHASES and not view.alive:
             work.become_terminated()
+        # Each exit goes into the log and the metrics once. These are from the time of the earlier kubelet.
         work.counted_exits = {container.id for container in view.containers if container.state == EXITED}
-        self.resizer.recover(work, view)
+        # The spec may ask for a size that was never granted. The pod goes on with the one that it has.
+        self.resizer.recover_size(work, view)
 
     async def sync_by_state(self, work: Work) -> float | None:
         """Take the pod through as many states as it can pass now.
@@ -119,7 +125,9 @@ class PodSyncer:
         """
         # A cancelled sync may have left a start under way. A kill would miss that container.
         await self.executor.wait_for_pending_start(work.uid)
-        self.resizer.allocate(work)
+        # All later steps read `work.pod`. This updates it from the API's version, except for a resize that
+        # does not fit. A new pod is taken as it is, and admission then judges its size.
+        self.resizer.take_newest_version(work)
         if work.deletion is Deletion.NOT_REQUESTED:
             await self._admit_and_observe(work)
 
@@ -180,6 +188,8 @@ class PodSyncer:
 
         view = self.cache.view(work.uid)
         if not view.empty:
+            # Bring changed ConfigMaps, Secrets and tokens into the volumes, in the background. A pod that
+            # has nothing in the runtime yet is new: its volumes are about to be written for the first time.
             self.mounting.request_refresh(work)
         volume_paths = await self.mounting.mount_volumes(work, view)
         if volume_paths is None:
@@ -222,7 +232,11 @@ class PodSyncer:
             log.error("Failed to remove container", extra=log_fields(work.pod, err=error))
 
     def _seconds_to_next_timer(self, work: Work, plan: PodActions, planned_at: float) -> float:
-        """The time until a back-off, a hold or the pod's deadline ends. No event announces those."""
+        """The time until a back-off, a hold or the pod's deadline ends. No event announces those.
+
+        A *back-off* (`plan.waiting`) delays a container that ran and exited. A *hold* delays the next attempt
+        at an action that failed, such as a pull.
+        """
         now = self.clock.now()
         end_times = [*plan.waiting.values(), *work.holds.end_times()]
         # Compared with `planned_at`, because a timer that has ended since then still needs its sync.
@@ -268,6 +282,7 @@ class PodSyncer:
             await self._clean_up_finished_pod(work)
             return self.resync_period
 
+        # Unmount the volumes, and delete the pod's whole directory.
         await self.volumes.remove(work.uid)
         if work.deletion is Deletion.REQUESTED:
             await self.statuses.wait_until_written(work.uid)
@@ -276,6 +291,7 @@ class PodSyncer:
             work.repeat_deletion_at = self.clock.monotonic() + REPEAT_DELETION
             return REPEAT_DELETION
 
+        # Deletion.DONE: the object is gone, so nobody can ask for the containers' logs any more.
         await self._remove_from_runtime(work)
         self.statuses.forget_pod(work.uid)
         self.resizer.forget(work.uid)
@@ -284,6 +300,7 @@ class PodSyncer:
 
     async def _clean_up_finished_pod(self, work: Work) -> None:
         """Free the volumes of a pod that stays in the API. Its containers stay too, for `kubectl logs`."""
+        # Unlike `remove`, this keeps the rest of the pod's directory, with the termination messages.
         await self.volumes.tear_down(work.uid)
         was_evicted = work.failure is not None and work.failure.reason == EVICTED
         if was_evicted and not self.cache.view(work.uid).empty:

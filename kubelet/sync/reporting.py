@@ -48,7 +48,7 @@ class StatusReporter:
     def report_status(self, work: Work, view: PodView) -> PodStatus:
         """Queue the pod's status. The result has the true phase, which the API may learn only later."""
         # A new version of the pod may have come during the sync. The status should be about that one.
-        self.resizer.allocate(work)
+        self.resizer.take_newest_version(work)
         previous = self.statuses.latest_status(work.pod)
         if previous.get("phase") in TERMINAL_PHASES and view.empty:
             # The containers are gone, so a new status could only know less.

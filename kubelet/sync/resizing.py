@@ -56,13 +56,13 @@ class Resizer:
 
     # -- allocation ------------------------------------------------------------------------------------------
 
-    def recover(self, work: Work, view: PodView) -> None:
+    def recover_size(self, work: Work, view: PodView) -> None:
         """Find the resources that an earlier kubelet allocated. The spec may request others by now."""
         reported = resize.reported_sizes(work.wanted.get("status") or {})
         known = reported | resize.given_sizes(view, self.given(work.wanted, view))
         work.pod = with_sizes(work.wanted, known)
 
-    def allocate(self, work: Work) -> None:
+    def take_newest_version(self, work: Work) -> None:
         """Make the newest version of the pod the one to run. It gets a new size only if that fits."""
         wanted = work.wanted
         if work.pod is wanted:

@@ -68,6 +68,7 @@ class PodWorkers:
         if work is None:
             _log_news("SyncLoop ADD", pod)
             work = self._start_worker(Work(wanted=pod, pod=pod))
+            # After a restart of the kubelet, a pod that is new to us may be running already.
             self._syncer.recover_state(work)
         elif o.generation(pod) != o.generation(work.wanted) and not o.is_terminating(pod):
             _log_news("SyncLoop UPDATE", pod)
@@ -125,7 +126,7 @@ class PodWorkers:
                 log.error("Failed to update status for pod", extra=log_fields(work.pod, err=error))
 
     def retry_failed_starts(self, uid: str) -> None:
-        """End a pod's holds, because a ConfigMap or Secret that it may be waiting for has changed."""
+        """End the delays after failed starts. A ConfigMap or Secret that the pod may need has changed."""
         work = self._work.get(uid)
         if work is not None:
             work.holds.release_all()
