@@ -51,7 +51,7 @@ def test_one_line_names_the_mistake(
     message: str,
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(log, "setup", lambda *_: None)
+    monkeypatch.setattr(log, "setup", lambda *_, **__: None)
     head = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"
     Path("junk").write_text(head + "profiles: [1]")
     Path("keyless").write_text(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 
 from apiserver.request.message import JSON, encode
@@ -13,11 +14,15 @@ from apiserver.storage.interface import Store
 from componentbase import metrics, version
 from componentbase.health import Health
 
+# The keys of /version, spelt as labels: git_version for gitVersion.
+_BUILD_LABELS = {re.sub("(?=[A-Z])", "_", key).lower(): text for key, text in version.version_info().items()}
+
 STORAGE_OBJECTS = metrics.gauge("apiserver_storage_objects", "Stored objects.", ("resource",))
 RESOURCE_OBJECTS = metrics.gauge("apiserver_resource_objects", "Stored objects.", ("group", "resource"))
 STORAGE_SIZE = metrics.gauge(
     "apiserver_storage_size_bytes", "Size of etcd's database.", ("storage_cluster_id",)
 )
+BUILD = metrics.gauge("kubernetes_build_info", "1, with the version in its labels.", tuple(_BUILD_LABELS))
 IN_FLIGHT = metrics.gauge(
     "apiserver_current_inflight_requests", "The most requests at once in the last second.", ("request_kind",)
 )
@@ -32,6 +37,7 @@ class ServerHealth(Health):
         self._store = store
         self._cacher = cacher
         self._watches = watches
+        BUILD.labels(**_BUILD_LABELS).set(1)
         self.add("etcd", self._check_etcd_responds, live=False)
         self.add("informer-sync", self._check_cache_is_filled, live=False)
         self.warn("storage-readable", self._check_all_is_readable)

@@ -117,11 +117,12 @@ class Cacher:
         return True
 
     def all_caches(self) -> Iterator[FilledCache]:
+        """Every cache that follows etcd, served or not. A resource has one for each of its versions."""
         for versions in self._filled.values():
             yield from versions
 
     def count_unreadable(self) -> dict[str, int]:
-        """The number of stored objects that cannot be read, for each resource that has some."""
+        """The number of stored objects that cannot be read, by resource. `/readyz` warns of them."""
         counts = {}
         for kind, cache in self.all_caches():
             if cache.unreadable:
@@ -339,6 +340,7 @@ class _NextContent:
 
 
 def _was_listed(cache: ResourceCache) -> bool:
+    """True if a cache has got a whole list, even if its converter is still working on it."""
     if cache.converter is not None:
         return bool(cache.converter.started)
     return cache.generation > 0

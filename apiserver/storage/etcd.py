@@ -244,7 +244,7 @@ class EtcdStore:
         return ""
 
     async def database_size(self) -> int | None:
-        """The bytes of one member's database; None if it does not respond."""
+        """The bytes of one member's database, for the metrics; None if it does not respond."""
         try:
             status = await self._client.status(timeout=ATTEMPT_SECONDS)
         except etcd.EtcdError:

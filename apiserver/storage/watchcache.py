@@ -123,9 +123,11 @@ class ResourceCache:
     def __init__(self, capacity: int = LOG_CAPACITY) -> None:
         # Sorted by key as in etcd, so that either of the two can serve the next page of a list.
         self.entries: SortedDict = SortedDict()
-        self.unreadable: dict[str, str] = {}  # key -> why its stored value cannot be read
+        # Key -> why its stored value cannot be read. Reads, writes and admission look here first, and answer
+        # with a 500 if such a key may concern them. The cacher removes a key at its next readable change.
+        self.unreadable: dict[str, str] = {}
         self.floor = 0  # the oldest revision that a watch may start from
-        self.latest = 0  # the revision of the newest change
+        self.latest = 0  # the revision of the newest change; a paged list that began later is still current
         self.generation = 0  # 0 until the first list; see the invariants
         self.changes = 0  # rises with every change, so that a reader sees cheaply if its results are stale
         self.converter: Any = None  # a CacheConverter (converter.py), if a webhook converts this kind
@@ -252,7 +254,7 @@ class ResourceCache:
         return map(self.entries.__getitem__, keys)  # unlike a loop, this runs no Python code for each entry
 
     def count(self, prefix: str, start: str) -> int:
-        """The number of entries that `scan` gives, without a look at them."""
+        """The number of entries that `scan` would give. A page of a list reports it as remainingItemCount."""
         first, end = self._find_index_range(prefix, start)
         return max(end - first, 0)
 

@@ -87,3 +87,12 @@ def test_requests_are_logged_without_secrets(caplog: pytest.LogCaptureFixture) -
         ("HTTP", "CONNECT", f"{PODS}/a/exec", 403),
     ]
     assert "hidden" not in str(records)
+
+
+def test_a_scrape_has_the_version_and_the_stored_objects() -> None:
+    async def body(api: Harness) -> None:
+        text = (await api.call("GET", "/metrics")).text
+        assert f'git_version="{(await api.ok("GET", "/version"))["gitVersion"]}"' in text
+        assert 'apiserver_storage_objects{resource="namespaces"} 4' in text
+
+    run(body)
