@@ -193,7 +193,7 @@ class Cluster:
         old = None if placed is None else placed.info
         is_counted_correctly = old == pod  # the comparison ignores the status
         if is_counted_correctly:
-            self.columns.note_status(pod)
+            self.columns.note_status(pod)  # preemption ranks its victims by their start times
         else:
             self.columns.add_pod(pod, pod.node_name)
             if old is not None and _has_shrunk(old, pod):

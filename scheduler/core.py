@@ -1,7 +1,8 @@
 """The decision: filter out the nodes that cannot take the pod, score the others, and choose the best.
 
 Each node is a row of `Columns`, and a plugin judges many rows in one call. So a set of nodes is a *mask*, an
-array with one boolean for each row. A node that passes all filters is *feasible*.
+array with one boolean for each row. A node that passes all filters is *feasible*. A plugin's result is
+*local* if no other node matters for it, and else *cross-node*. Only local results can be cached.
 
 There are two paths (ADR 008). `decide` wants only the winner, and reuses results for pods of one template
 (`resultcache`). `explain` runs every plugin on every node, and keeps the reasons. If no node is feasible,
@@ -61,13 +62,17 @@ def decide(
     nominated: Nominated = (),
     lap: Lap = untimed,
 ) -> Decision:
-    """Choose a node for the pod. `cache` keeps results between decisions; without it nothing is reused."""
+    """Choose a node for the pod. `cache` keeps results between decisions; without it nothing is reused.
+
+    `lap` is told which extension point has just run, so that the caller can time each for its metrics.
+    """
     refusal = _refusal_of_all_nodes(profile, pod, nodes)
     lap("PreFilter")
     if refusal is not None:
         return _decision_of_pre_filter(refusal, nodes)
 
     cache = cache or ResultCache()
+    # For each row, the sum of its local scores. It is UNFIT if a local filter refuses the node.
     local_totals = cache.of(profile, pod).refresh(profile, pod, nodes, lap)
     feasible = _find_feasible_nodes(profile, pod, nodes, nominated, local_totals)
     feasible_count = int(np.count_nonzero(feasible))

@@ -7,6 +7,9 @@
 A decision takes far less time than a write to the API. So the scheduler does not wait for the write. It
 *assumes* the pod: it counts it on the node at once, and goes on while the binding runs.
 
+A pod is *nominated* for a node while it waits to get there: for the pods that it has evicted, or for a slow
+binding. `status.nominatedNodeName` shows that, and less important pods leave room for it.
+
 Invariants:
 
 * Nothing waits between a decision and its assumption. So each decision sees all earlier ones, and two pods
@@ -46,7 +49,7 @@ from scheduler.resultcache import ResultCache
 
 log = logging.getLogger(__name__)
 
-_LONGEST_SLEEP = 60.0  # seconds
+_LONGEST_SLEEP = 60.0  # seconds; only a safeguard, since every change of the queue wakes the loop
 
 
 class SchedulingLoop:
@@ -65,10 +68,11 @@ class SchedulingLoop:
         self._queue = cluster.queue
         self._profiles = profiles  # by `spec.schedulerName`
         self._rng = rng
-        self._cache = ResultCache()
-        self._archive = archive or Archive()  # for `hardway why`
+        self._cache = ResultCache()  # plugins' results for each node, which pods of one template share
+        self._archive = archive or Archive()  # the latest decisions with their reasons, for `hardway why`
         self._reporter = Reporter(client, recorder)
         self._handle = PluginHandle(client, cluster)
+        # The pods that a Permit plugin holds back. Code outside the loop allows or rejects them here.
         self.waiting = self._handle.waiting_pods
         self._queue_changed = asyncio.Event()
         cluster.on_change = self._on_cluster_change
@@ -77,6 +81,7 @@ class SchedulingLoop:
         """Start one attempt after another, until cancelled. `fence` closes while leadership is in doubt."""
         async with Background("bindings") as attempts:
             while True:
+                # Each attempt ends in a write. Slots limit how many of those the apiserver gets at once.
                 await self._handle.slots.wait_until_free()
                 if fence:
                     await fence.wait_open()
@@ -84,6 +89,7 @@ class SchedulingLoop:
                 if queued is None:
                     await self._wait_for_work()
                     continue
+                # By uid, so that a slot which a waiting pod gives back early is not freed a second time.
                 self._handle.slots.take(queued.info.uid)
                 attempts.spawn(queued.info.key, self._run_attempt(queued))
                 # Let the new task make its decision. The watches get their turn too, even in a long burst.
@@ -103,7 +109,8 @@ class SchedulingLoop:
     def _on_cluster_change(self, event: ClusterEvent) -> None:
         """Wake the loop, and the plugins that wait in a binding cycle."""
         self._queue_changed.set()
-        # New and placed pods are by far the most frequent changes, and no plugin waits for those.
+        # NOTHING means that only the queue has changed, by a new or updated pending pod. That and a placed
+        # pod are by far the most frequent changes, and no plugin waits for them.
         if event not in (NOTHING, ClusterEvent.POD_PLACED):
             self._handle.announce_change()
 
@@ -159,6 +166,7 @@ class SchedulingLoop:
         began = time.perf_counter()
         nodes = self._cluster.columns
         nominated = self._cluster.nominated
+        # The archive skips its costly explanation if so many pods follow that they would push it out again.
         backlog = self._queue.count_in(Place.ACTIVE)
         with tracing.span("schedulingCycle", nodes=nodes.node_count):
             self._archive.remember(profile, pod, nodes, nominated, time.time(), backlog)
@@ -181,7 +189,8 @@ class SchedulingLoop:
 
         if failure.cause is FailureCause.REJECTED:
             _log_no_fit(pod, str(failure))
-            # Reserve and Permit plugins name no events, so any change may help.
+            # Reserve and Permit plugins name no events, so any change may help. An idle queue must not cut
+            # the back-off short, or the pod would take and lose its node again and again.
             self._queue.park(queued, ANY_EVENT, needs_full_backoff=True)
             reason = "Unschedulable"
             result = AttemptResult.UNSCHEDULABLE
@@ -194,6 +203,7 @@ class SchedulingLoop:
 
         # A request that timed out may have succeeded. Then the watch has taken the pod from the queue.
         if self._queue.is_current(queued):
+            # The pod has given up its node, so nobody should keep room for it there.
             nomination = _nomination_to_write(nominated_node, "")
             await self._reporter.unschedulable(pod, str(failure), nominated=nomination, reason=reason)
         return result
@@ -203,8 +213,8 @@ class SchedulingLoop:
     async def _handle_no_fit(self, profile: Profile, queued: QueuedPod, decision: Decision) -> None:
         """Park the pod and report the reasons. If evictions would make room for it, carry them out.
 
-        The pod is not bound now, because its victims need time to terminate. It is *nominated* for their
-        node, which keeps less important pods from taking the room. The victims' deletion wakes it.
+        The pod is not bound now, because its victims need time to terminate. It is nominated for their
+        node, and their deletion wakes it.
         """
         # The watch may not have shown the nomination of the last attempt yet.
         pod = replace(queued.info, nominated_node=self._cluster.nominated_node(queued.info))
@@ -218,6 +228,8 @@ class SchedulingLoop:
             _log_no_fit(pod, message)
         self._archive.refused(pod, message)
 
+        # `waits`: the plugin sought no victims, mostly as those of the last attempt still terminate. Then
+        # the nomination stays. If it has sought and found none, the nomination ends.
         nominated_node = pod.nominated_node if plan.waits else plan.node
         self._cluster.set_nominated_node(pod, nominated_node)
         self._queue.park(queued, events_that_may_help(profile, decision))
@@ -245,7 +257,7 @@ class SchedulingLoop:
             if outcome.message:
                 messages.append(outcome.message)
             if outcome.waits:
-                keeps_nomination = True
+                keeps_nomination = True  # an earlier preemption may still succeed
         stopwatch.finish("PostFilter", Status.UNSCHEDULABLE)
         return Outcome(", ".join(messages), waits=keeps_nomination)
 

@@ -8,6 +8,8 @@ rejects it, and a leader when it no longer hears a majority. After a split vote,
 The pre-vote (thesis 9.6) is a poll that changes nobody's term. Without it, a member that is cut off would
 raise its term at each timeout, and depose a healthy leader when it comes back.
 
+A leader can serve reads by a *lease*: its followers have promised to stay out of elections for a moment.
+
 Invariants (Figure 3):
 
 * Election Safety: a term has at most one leader.
@@ -34,7 +36,9 @@ def tick_follower(raft: Raft) -> None:
     A member that may not campaign goes on counting. To start again at 0 would look as if it had heard the
     leader, and it would refuse its vote to a candidate that needs it.
     """
-    raft.apply_later = False  # the disk may never be idle, so applying waits for one tick at most
+    # A follower without clients stores new entries before it applies older ones. Under steady load it would
+    # never get to applying, so each tick ends that delay.
+    raft.apply_later = False
     raft.election_elapsed += 1
     if raft.election_elapsed >= raft.election_timeout:
         campaign(raft)
@@ -238,7 +242,7 @@ def tick_leader(raft: Raft) -> None:
             return
     if raft.heartbeat_elapsed >= raft.config.heartbeat_ticks:
         raft.heartbeat_elapsed = 0
-        deferral.catch_up(raft)
+        deferral.catch_up(raft)  # followers without clients now get the appends that were kept back
         raft.heartbeat_wanted = True
 
 

@@ -9,6 +9,9 @@ The core does no I/O. It says what has to be done, and its *driver* does it and 
         apply ready.committed                               then node.report_applied(index)
         serve ready.reads, and log ready.events
 
+Two savings are not in the paper. A follower can *promise* not to vote for a moment, so that the leader may
+serve reads alone (`lease`). A *resting* follower has no clients, and gets entries in batches (`deferral`).
+
 Invariants:
 
 * The parts of a `Ready` can be done in any order. A vote or an acknowledgement that depends on a write is not
@@ -121,7 +124,7 @@ class RawNode:
         self.raft = Raft(config, log, hard_state, conf)
         self._write_in_progress: Write | None = None
         self._messages_after_write: list[m.Message] = []  # they depend on the write in progress
-        lease.begin(self.raft)
+        lease.begin(self.raft)  # promises are not on disk, so assume that one was made just before the start
         self.raft.become_follower(hard_state.term, NOBODY)
 
     # -- inputs: time, peers and clients ---------------------------------------------------------------------
@@ -161,7 +164,7 @@ class RawNode:
         raft = self.raft
         if raft.role is not Role.LEADER or raft.term != proposal.term:
             return
-        deferral.rouse(raft, proposal.sender)
+        deferral.rouse(raft, proposal.sender)  # it has a client now, so it no longer rests
         # A proposal has no reply. The deadline of its client ends the wait.
         with contextlib.suppress(ProposalRefused):
             replication.append_proposal(raft, proposal.kind, proposal.data)
@@ -353,7 +356,7 @@ class RawNode:
         """The next entries to apply. On a leader, they make room for new proposals."""
         raft = self.raft
         if raft.apply_later:
-            return []
+            return []  # a resting follower first finishes its write, for which the leader waits
         entries = raft.log.take_entries_to_apply(raft.config.max_apply_bytes)
         if entries and raft.uncommitted_bytes:
             size = sum(len(entry.data) for entry in entries)

@@ -8,6 +8,7 @@ that. So the member asks the leader for a *read index*, and reads when it has ap
 3. It gives the noted index to the member that asked.
 
 Rounds are numbered, and a heartbeat carries the newest number. So one round confirms all earlier reads.
+With their replies, followers can promise not to vote for a moment. During that *lease*, step 2 is needless.
 
 Invariant: a read index is not below any entry that was committed when the read was requested.
 
@@ -104,7 +105,8 @@ def resume_after_first_commit(raft: Raft) -> None:
 
 def handle_read_request(raft: Raft, request: m.ReadIndexRequest) -> None:
     """Leader: find a read index for a follower."""
-    # The follower has to apply up to that index, so its appends must not be deferred.
+    # The leader keeps appends back from followers without clients (`deferral`). This one needs them now, to
+    # apply up to the index. If it still calls itself resting, it gets them only this once.
     deferral.rouse(raft, request.sender, briefly=request.resting)
     request_read_index(raft, request.sender, request.context)
 

@@ -9,6 +9,13 @@
 A follower that lacks the earlier entry rejects the append. The leader then goes back until the logs agree,
 and overwrites the rest. If it has compacted the entries that are needed, it sends a snapshot (§7).
 
+Two savings are not in the paper. On a first reading, skip the lines that name them:
+
+* *Deferral*: a follower without clients is *resting*. Unless a majority needs it, the leader keeps appends
+  back until a *catch-up*, at the next heartbeat or sooner. Many writes then share a message and an fsync.
+* A *lease*: with a heartbeat, the leader can ask the followers to promise not to vote for a short time. While
+  a majority has promised, no other member can lead, so the leader serves reads without asking anybody.
+
 Invariants (Figure 3):
 
 * Leader Append-Only: a leader never changes or deletes an entry of its log.
@@ -66,7 +73,8 @@ def append_entries(raft: Raft, kind: EntryKind, payloads: list[bytes]) -> None:
 def broadcast_append(raft: Raft) -> None:
     """Leader: send each follower the entries that it lacks, or else only the commit index.
 
-    A follower without clients ("resting") is left out, unless a majority needs it. See `deferral`.
+    A resting follower is left out, unless a majority needs it. Nobody is left out in a catch-up, or during a
+    change of members or of the leader.
     """
     last_index = raft.log.last
     may_defer = deferral.allowed(raft)
@@ -135,7 +143,7 @@ def _maybe_send_snapshot(raft: Raft, follower: NodeId, progress: Progress) -> bo
 
 def broadcast_heartbeat(raft: Raft) -> None:
     """Leader: send heartbeats. They keep the followers from campaigning, and their replies confirm reads."""
-    lease_start = lease.request(raft)
+    lease_start = lease.request(raft)  # the leader's time if it asks for promises, and else 0
     reads_need_replies = bool(lease_start or raft.unconfirmed_reads)
     for follower, progress in raft.progress.items():
         if follower == raft.id:
@@ -167,7 +175,8 @@ def handle_append(raft: Raft, request: m.AppendRequest) -> None:
         return
     # Entries after those of this request were not checked, and may be another leader's.
     log.commit_to(min(request.commit, last_matching))
-    # If no client waits here, the leader's wait for the reply matters more than applying.
+    # To apply earlier entries now would delay the fsync of the new ones, and so the reply. If no client waits
+    # here, put it off until that write is done, or until the next tick.
     raft.apply_later = raft.resting and log.stable < last_matching
     if not request.quiet:
         raft.send(m.AppendReply(raft.id, request.sender, raft.term, last_matching))
@@ -239,6 +248,7 @@ def handle_append_reply(raft: Raft, reply: m.AppendReply) -> None:
     if progress.maybe_raise_match(reply.index):
         _resume_replication(raft, progress)
         if maybe_commit(raft):
+            # This follower was fast enough to complete the majority. `deferral.needed` will choose it again.
             progress.last_commit_decided = raft.log.committed
         elif was_paused:
             raft.append_wanted = True  # during the pause it may have missed a new commit index
@@ -246,8 +256,9 @@ def handle_append_reply(raft: Raft, reply: m.AppendReply) -> None:
     elif progress.state is ProgressState.PROBE and reply.index >= progress.match:
         progress.become_replicate()  # it has nothing new, but the probe has shown that the logs agree
 
-    waits_for_catch_up = progress.resting and raft.deferral is not Deferral.NOTHING_DEFERRED
-    if not waits_for_catch_up:
+    # If `broadcast_append` has kept entries back from this follower, its reply must not fetch them after all.
+    appends_are_deferred = progress.resting and raft.deferral is not Deferral.NOTHING_DEFERRED
+    if not appends_are_deferred:
         _send_remaining_entries(raft, reply.sender)
 
 

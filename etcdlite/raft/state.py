@@ -150,17 +150,17 @@ class Raft:
         self.append_wanted = False
         self.heartbeat_wanted = False
 
-        # See `reads`.
+        # A leader confirms reads with numbered rounds of heartbeats (`reads`).
         self.read_round = 0  # the newest round of heartbeats
         self.read_acks: dict[NodeId, int] = {}  # the newest round that each member has acknowledged
         self.unconfirmed_reads: list[UnconfirmedRead] = []  # in the order of their rounds
         self.reads_before_first_commit: list[tuple[NodeId, int]] = []  # requester and context
 
-        # See `lease`.
+        # It needs no round while a majority has promised not to vote (`lease`).
         self.promises: dict[NodeId, int] = {}  # when each follower was asked for its last promise
-        self.lease_given_up = False
+        self.lease_given_up = False  # it has ordered an election, in which the promises do not count
 
-        # See `deferral`.
+        # Followers without clients get their entries in batches, which saves fsyncs (`deferral`).
         self.deferral = Deferral.NOTHING_DEFERRED
         self.apply_later = False  # a resting follower stores and replies before it applies
 

@@ -30,7 +30,7 @@ def admit_message(raft: Raft, message: m.Message) -> bool:
         _tell_sender_of_newer_term(raft, message)
         return False
     if lease.forbids(raft, message):
-        return False
+        return False  # it asks for a vote, and a leader serves reads on the promise to give none yet
     if message.term > raft.term:
         return _admit_newer_term(raft, message)
     if isinstance(message, _SENT_ONLY_BY_LEADERS):

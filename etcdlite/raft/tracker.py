@@ -47,7 +47,7 @@ class Progress:
     inflight: deque[Index] = field(default_factory=deque)  # REPLICATE: where each unanswered append ends
     recent_active: bool = False  # it has replied since the leader last checked its majority
 
-    # See `deferral`.
+    # Of the followers without clients, only the fastest get each entry at once (`deferral`).
     resting: bool = False  # it has no clients, so its appends may wait
     last_commit_decided: Index = NO_INDEX  # its reply completed the majority for this entry, so it is fast
     last_index_at_heartbeat: Index = NO_INDEX  # where the leader's log ended at its last heartbeat reply
