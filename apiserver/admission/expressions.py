@@ -8,13 +8,13 @@ from typing import Any
 from apimachinery.objects import Object
 from apiserver.admission.webhookrules import review
 from apiserver.auth.authorize import Attributes, Union
-from apiserver.cel import libraries
-from apiserver.cel.expressions import Scope, stored
-from apiserver.cel.runtime import LIMIT, Failed, Unusable
-from apiserver.cel.types import DYN
-from apiserver.cel.values import parse_timestamp
 from apiserver.registry.call import Call
 from apiserver.request.user import service_account
+from componentbase.cel import libraries
+from componentbase.cel.expressions import Scope, stored
+from componentbase.cel.runtime import LIMIT, Failed, Unusable
+from componentbase.cel.types import DYN
+from componentbase.cel.values import parse_timestamp
 
 BUDGET = 10 * LIMIT  # the cost limit for all expressions of a policy in one call
 MATCH_BUDGET = BUDGET // 4  # that for the match conditions of one webhook

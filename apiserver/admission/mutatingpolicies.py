@@ -19,11 +19,11 @@ from apimachinery.patch import json as json_patch
 from apiserver.admission.bindings import BoundPolicies, Unconfigured
 from apiserver.admission.expressions import Facts, met
 from apiserver.admission.matching import Matcher, take
-from apiserver.cel.expressions import Scope, policy_scope
-from apiserver.cel.runtime import Failed, plain
-from apiserver.cel.timeouts import with_timeout
 from apiserver.registry.call import Call
 from apiserver.registry.patching import clone
+from componentbase.cel.expressions import Scope, policy_scope
+from componentbase.cel.runtime import Failed, plain
+from componentbase.cel.timeouts import with_timeout
 
 # The fields that identify an object. A policy cannot change them.
 FIXED = ("name", "namespace", "uid")

@@ -17,10 +17,10 @@ from apimachinery.objects import Object
 from apiserver.admission.bindings import BoundPolicies, Unconfigured
 from apiserver.admission.expressions import Facts, met
 from apiserver.admission.matching import Matcher
-from apiserver.cel.expressions import Scope, policy_scope
-from apiserver.cel.runtime import Failed
-from apiserver.cel.timeouts import with_timeout
 from apiserver.registry.call import Call
+from componentbase.cel.expressions import Scope, policy_scope
+from componentbase.cel.runtime import Failed
+from componentbase.cel.timeouts import with_timeout
 
 POLICIES, BINDINGS = "validatingadmissionpolicies", "validatingadmissionpolicybindings"
 CODES = {"Unauthorized": 401, "Forbidden": 403, "RequestEntityTooLarge": 413, "Invalid": 422}

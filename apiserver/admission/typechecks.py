@@ -14,13 +14,13 @@ from apimachinery.objects import Object
 from apimachinery.schema import openapi
 from apimachinery.schema.decode import definition_of
 from apimachinery.scheme import Kind, Scheme
-from apiserver.cel import types
-from apiserver.cel.expressions import typed_environment
-from apiserver.cel.runtime import Environment, Invalid, result_type
-from apiserver.cel.types import DYN, Type
 from apiserver.extensions.declarations import declared
 from apiserver.extensions.serving import OBJECT_META, CustomKind, crd_name, openapi_schemas
 from apiserver.extensions.structural import INT_OR_STRING, Schema
+from componentbase.cel import types
+from componentbase.cel.expressions import typed_environment
+from componentbase.cel.runtime import Environment, Invalid, result_type
+from componentbase.cel.types import DYN, Type
 
 MOST = 10  # the number of kinds that are checked for one rule
 _PREFIX = "#/components/schemas/"

@@ -20,15 +20,15 @@ from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts,
 from apiserver.admission.matching import as_matched, selected, take
 from apiserver.admission.metrics import PASSED, REJECTED, WEBHOOKS
 from apiserver.admission.webhookrules import GROUP, operation_of, review
-from apiserver.cel.expressions import CONDITION
-from apiserver.cel.runtime import Failed
-from apiserver.cel.timeouts import with_timeout
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
 from apiserver.registry.patching import clone
 from apiserver.registry.webhookclient import CallFailed, WebhookClient
 from apiserver.series import excuse
 from apiserver.storage.watchcache import Derived, ResourceCache
+from componentbase.cel.expressions import CONDITION
+from componentbase.cel.runtime import Failed
+from componentbase.cel.timeouts import with_timeout
 from componentbase.log import Limited
 
 _log = Limited(logging.getLogger("apiserver.admission"))

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
-from apiserver.cel.runtime import Failed, Program, Unusable, environment_of, plain
-from apiserver.cel.types import DYN, STRING, map_of
+from componentbase.cel.runtime import Failed, Program, Unusable, environment_of, plain
+from componentbase.cel.types import DYN, STRING, map_of
 
 VARIABLES = {"claims": map_of(STRING, DYN), "user": DYN, "request": DYN}
 

@@ -12,13 +12,13 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.cel.runtime import LIMIT, Failed, Overspent, Program, Unusable, older
-from apiserver.cel.types import DYN
-from apiserver.cel.values import NOTHING, Optional
 from apiserver.extensions.declarations import Convert, converter
 from apiserver.extensions.programs import compiled
 from apiserver.extensions.rules import field_path
 from apiserver.extensions.structural import EMBEDDED, MISSING, RULES, Schema, correlated
+from componentbase.cel.runtime import LIMIT, Failed, Overspent, Program, Unusable, older
+from componentbase.cel.types import DYN
+from componentbase.cel.values import NOTHING, Optional
 
 BUDGET = 10 * LIMIT  # the cost limit of all rules together, for one object
 MAX_MESSAGE = 5 * 1024

@@ -14,10 +14,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from apiserver.cel import formats, types, values
-from apiserver.cel.parser import KEYWORDS
-from apiserver.cel.types import Type
 from apiserver.extensions.structural import EMBEDDED, INT_OR_STRING, Schema
+from componentbase.cel import formats, types, values
+from componentbase.cel.parser import KEYWORDS
+from componentbase.cel.types import Type
 
 REQUEST = 3 * 1024 * 1024  # the maximum size of a request in bytes
 _TEXT, _TIMES = 2, 32  # the length of the shortest string in JSON, and of the longest timestamp or duration

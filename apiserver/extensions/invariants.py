@@ -11,8 +11,8 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.cel import regex
 from apiserver.extensions.structural import EMBEDDED, INT_OR_STRING, JUNCTORS, PRESERVE, RULES, Schema
+from componentbase.cel import regex
 
 ROOT, ITEM, FIELD = "at the root", "for specified array items", "for specified object fields"
 # The form in which controller-gen writes int-or-string. Only here, schemas inside of anyOf may have types.

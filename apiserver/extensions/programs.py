@@ -13,11 +13,11 @@ from typing import Any
 
 import orjson
 
-from apiserver.cel import types
-from apiserver.cel.runtime import Environment, Program, Unusable, environment_of
-from apiserver.cel.types import Type
 from apiserver.extensions.declarations import Declared, declared
 from apiserver.extensions.structural import RULES, Schema
+from componentbase.cel import types
+from componentbase.cel.runtime import Environment, Program, Unusable, environment_of
+from componentbase.cel.types import Type
 
 KEPT = 4096  # the number of schemas in the cache
 

@@ -12,11 +12,11 @@ from typing import Any
 
 from apimachinery import field as causes
 from apimachinery.errors import Cause
-from apiserver.cel.costs import UNBOUNDED, worst_cost
-from apiserver.cel.runtime import Program, Unusable
 from apiserver.extensions.declarations import REQUEST, Declared
 from apiserver.extensions.programs import Compiled, compiled
 from apiserver.extensions.structural import EMBEDDED, RULES, Schema
+from componentbase.cel.costs import UNBOUNDED, worst_cost
+from componentbase.cel.runtime import Program, Unusable
 
 # Limits for the estimated cost of one rule, and of all rules in a schema.
 RULE_LIMIT, TOTAL_LIMIT = 10_000_000, 100_000_000

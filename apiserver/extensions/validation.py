@@ -14,8 +14,8 @@ import orjson
 
 from apimachinery import field as causes
 from apimachinery.errors import Cause
-from apiserver.cel import formats, regex
 from apiserver.extensions.structural import INT_OR_STRING, MISSING, Schema, correlated
+from componentbase.cel import formats, regex
 
 NOWHERE = "<nil>"  # the field in errors of allOf, anyOf, oneOf and not
 _FLOAT32 = 3.4028234663852886e38

@@ -14,11 +14,11 @@ from apimachinery.kinds.common import spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import CREATED_AT
-from apiserver.cel import formats
 from apiserver.extensions import conditions, schemas, structural
 from apiserver.extensions.conversion import REVIEWS
 from apiserver.extensions.rules import field_path
 from apiserver.kinds.webhookclientconfig import client_config
+from componentbase.cel import formats
 
 SCOPES = ("Cluster", "Namespaced")
 CONVERSIONS = ("None", "Webhook")

@@ -18,7 +18,7 @@ from apimachinery.kinds import checks, common, resourcenames
 from apimachinery.kinds.common import column, dig, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.cel.devices import unusable
+from componentbase.cel.devices import unusable
 
 GROUP = "resource.k8s.io"
 MODES = ("All", "ExactCount")

@@ -11,7 +11,6 @@ from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.cel.expressions import MUTATION, Scope, compiles, policy_scope
 from apiserver.kinds.policies import (
     GROUP,
     binding_causes,
@@ -24,6 +23,7 @@ from apiserver.kinds.policies import (
     variable_causes,
 )
 from apiserver.kinds.webhooks import REINVOCATION
+from componentbase.cel.expressions import MUTATION, Scope, compiles, policy_scope
 
 PATCH_TYPES = ("ApplyConfiguration", "JSONPatch")
 OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")

@@ -14,11 +14,18 @@ from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.cel.expressions import ANNOTATION, Scope, compiled, compiles, match_conditions, policy_scope
-from apiserver.cel.parser import KEYWORDS
-from apiserver.cel.types import STRING
 from apiserver.kinds import statusconditions
 from apiserver.kinds.admissionrules import FAILURE_POLICIES, default_match, match_causes
+from componentbase.cel.expressions import (
+    ANNOTATION,
+    Scope,
+    compiled,
+    compiles,
+    match_conditions,
+    policy_scope,
+)
+from componentbase.cel.parser import KEYWORDS
+from componentbase.cel.types import STRING
 
 GROUP = "admissionregistration.k8s.io"
 REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")

@@ -11,9 +11,9 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.cel.expressions import CONDITION, match_conditions
 from apiserver.kinds.admissionrules import FAILURE_POLICIES, MATCH_POLICIES, SELECTORS, rule_causes
 from apiserver.kinds.webhookclientconfig import client_config
+from componentbase.cel.expressions import CONDITION, match_conditions
 
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 10, 30
 REVIEWS = ("v1", "v1beta1")  # supported versions of AdmissionReview

@@ -34,7 +34,6 @@ from apimachinery.errors import StatusError
 from apimachinery.managedfields import manager
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
-from apiserver.cel.timeouts import with_timeout
 from apiserver.options import EVENT_TTL
 from apiserver.registry import deletion, kindrules, metadata, storageerrors, traceannotations
 from apiserver.registry.call import Call
@@ -49,6 +48,7 @@ from apiserver.storage.entries import decode_converted, encode_converted
 from apiserver.storage.interface import KeyExists, RevisionMismatch, StorageError, Store, Stored
 from apiserver.storage.watchcache import Entry
 from componentbase import tasks
+from componentbase.cel.timeouts import with_timeout
 from componentbase.clock import RealClock
 
 Compute = Callable[[Object], Awaitable[Object]]

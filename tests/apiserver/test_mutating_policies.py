@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from apiserver.cel.expressions import compiled, policy_scope
-from apiserver.cel.runtime import plain
+from componentbase.cel.expressions import compiled, policy_scope
+from componentbase.cel.runtime import plain
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
 VERSION = "admissionregistration.k8s.io/v1"

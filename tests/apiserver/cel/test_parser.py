@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from apiserver.cel import types
-from apiserver.cel.parser import MAX_LENGTH, MAX_NESTING
-from apiserver.cel.runtime import Failed, Program, Unusable, environment_of
+from componentbase.cel import types
+from componentbase.cel.parser import MAX_LENGTH, MAX_NESTING
+from componentbase.cel.runtime import Failed, Program, Unusable, environment_of
 
 NAMES = environment_of({"self": types.DYN, "n": types.INT, "s": types.STRING, "l": types.list_of(types.INT)})
 GIVEN = {"self": {"a": [1, "b", None, {"c": 2.5}]}, "n": 3, "s": "äb", "l": [3, 1, 2]}

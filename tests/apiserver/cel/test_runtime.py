@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from apiserver.cel import libraries, types
-from apiserver.cel.runtime import Failed, Overspent, Program, Unusable, environment_of
+from componentbase.cel import libraries, types
+from componentbase.cel.runtime import Failed, Overspent, Program, Unusable, environment_of
 
 
 def value(text: str, **given: Any) -> Any:

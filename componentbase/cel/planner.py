@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from apiserver.cel import operators, types, values
-from apiserver.cel.frame import COST, FIRST, Frame, Run, pay
-from apiserver.cel.functions import Failed, Overload, Price
-from apiserver.cel.loops import looped
-from apiserver.cel.syntax import Bind, Call, Entry, ListOf, Literal, Loop, Made, MapOf, Name, Node, Select
-from apiserver.cel.types import Type
-from apiserver.cel.values import NOTHING, Optional
+from componentbase.cel import operators, types, values
+from componentbase.cel.frame import COST, FIRST, Frame, Run, pay
+from componentbase.cel.functions import Failed, Overload, Price
+from componentbase.cel.loops import looped
+from componentbase.cel.syntax import Bind, Call, Entry, ListOf, Literal, Loop, Made, MapOf, Name, Node, Select
+from componentbase.cel.types import Type
+from componentbase.cel.values import NOTHING, Optional
 
 _LIST, _MAP, _OBJECT = 10, 30, 40  # the costs of creating a list, a map and an object
 _SIMPLE = frozenset(("bool", "string", "bytes", "int", "uint", "duration", "timestamp"))

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from apiserver.cel.functions import Overload
-from apiserver.cel.types import ERROR, Type
+from componentbase.cel.functions import Overload
+from componentbase.cel.types import ERROR, Type
 
 
 @dataclass(slots=True, eq=False)

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeVar
 
-from apiserver.cel import macros
-from apiserver.cel.lexer import Token, Unreadable, number_value, text_value, tokens
-from apiserver.cel.syntax import Call, Entry, Invalid, ListOf, Literal, Made, MapOf, Name, Node, Select
+from componentbase.cel import macros
+from componentbase.cel.lexer import Token, Unreadable, number_value, text_value, tokens
+from componentbase.cel.syntax import Call, Entry, Invalid, ListOf, Literal, Made, MapOf, Name, Node, Select
 
 MAX_NESTING = 80  # nested brackets; this many fit safely on Python's stack
 MAX_LENGTH = 100_000

@@ -11,12 +11,12 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from apiserver.cel import types
-from apiserver.cel.functions import Overload
-from apiserver.cel.operators import PATTERN_STEP, TEXT_STEP
-from apiserver.cel.syntax import Bind, Call, ListOf, Literal, Loop, Made, MapOf, Name, Node, Select
-from apiserver.cel.types import Type
-from apiserver.cel.values import Uint
+from componentbase.cel import types
+from componentbase.cel.functions import Overload
+from componentbase.cel.operators import PATTERN_STEP, TEXT_STEP
+from componentbase.cel.syntax import Bind, Call, ListOf, Literal, Loop, Made, MapOf, Name, Node, Select
+from componentbase.cel.types import Type
+from componentbase.cel.values import Uint
 
 UNBOUNDED = (1 << 64) - 1
 LIST_COST, MAP_COST, OBJECT_COST = 10, 30, 40

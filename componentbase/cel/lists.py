@@ -7,9 +7,9 @@ from functools import cmp_to_key
 from itertools import pairwise
 from typing import Any
 
-from apiserver.cel import operators, values
-from apiserver.cel.functions import Failed, Overload, Price
-from apiserver.cel.types import (
+from componentbase.cel import operators, values
+from componentbase.cel.functions import Failed, Overload, Price
+from componentbase.cel.types import (
     BOOL,
     BYTES,
     DOUBLE,
@@ -22,7 +22,7 @@ from apiserver.cel.types import (
     A,
     list_of,
 )
-from apiserver.cel.values import Duration, Uint
+from componentbase.cel.values import Duration, Uint
 
 COMPARABLE = (INT, UINT, DOUBLE, BOOL, DURATION, TIMESTAMP, STRING, BYTES)
 MADE, CALLED = 10, 1  # the costs of a new list and of a call

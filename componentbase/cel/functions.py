@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from apiserver.cel.types import Type
+from componentbase.cel.types import Type
 
 
 class Failed(Exception):

@@ -9,9 +9,9 @@ from typing import Any
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apiserver.cel import libraries, literals, types
-from apiserver.cel.runtime import Environment, Program, Unusable, environment_of, older
-from apiserver.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
+from componentbase.cel import libraries, literals, types
+from componentbase.cel.runtime import Environment, Program, Unusable, environment_of, older
+from componentbase.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
 
 MAX_CONDITIONS = 64
 COMPILED = 4096  # the number of compiled expressions in the cache

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from apiserver.cel.functions import Failed
+from componentbase.cel.functions import Failed
 
 SECOND = 1_000_000_000
 _UNITS = {

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from apiserver.cel.lexer import Unreadable
-from apiserver.cel.syntax import Bind, Call, Entry, ListOf, Literal, Loop, MapOf, Name, Node, Select
+from componentbase.cel.lexer import Unreadable
+from componentbase.cel.syntax import Bind, Call, Entry, ListOf, Literal, Loop, MapOf, Name, Node, Select
 
 RESULT = "@result"  # not a valid name, so expressions cannot use it
 _SORTED = "@__sortBy_input__"

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from apiserver.cel import regex, types, values
-from apiserver.cel.functions import Failed, Overload
-from apiserver.cel.operators import kind_of, step
-from apiserver.cel.standard import number_text, pattern_cost, to_text
-from apiserver.cel.types import DYN, INT, STRING
-from apiserver.cel.values import Duration, Timestamp
+from componentbase.cel import regex, types, values
+from componentbase.cel.functions import Failed, Overload
+from componentbase.cel.operators import kind_of, step
+from componentbase.cel.standard import number_text, pattern_cost, to_text
+from componentbase.cel.types import DYN, INT, STRING
+from componentbase.cel.values import Duration, Timestamp
 
 _LOWER = str.maketrans("ABCDEFGHIJKLMNOPQRSTUVWXYZ", "abcdefghijklmnopqrstuvwxyz")
 _UPPER = str.maketrans("abcdefghijklmnopqrstuvwxyz", "ABCDEFGHIJKLMNOPQRSTUVWXYZ")

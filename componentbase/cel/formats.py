@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from email.utils import parseaddr
 
 from apimachinery import meta
-from apiserver.cel import regex, urls, values
-from apiserver.cel.values import Duration
+from componentbase.cel import regex, urls, values
+from componentbase.cel.values import Duration
 
 BASE64 = r"^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})$"
 HOST = (

@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from decimal import Decimal
 from typing import Any
 
-from apiserver.cel import regex, types, values
-from apiserver.cel.functions import Failed, Overload, Price
-from apiserver.cel.operators import PATTERN_STEP, kind_of, step, unsigned, whole
-from apiserver.cel.types import (
+from componentbase.cel import regex, types, values
+from componentbase.cel.functions import Failed, Overload, Price
+from componentbase.cel.operators import PATTERN_STEP, kind_of, step, unsigned, whole
+from componentbase.cel.types import (
     BOOL,
     BYTES,
     DOUBLE,
@@ -25,7 +25,7 @@ from apiserver.cel.types import (
     B,
     Type,
 )
-from apiserver.cel.values import NOTHING, SECOND, Duration, Optional, Timestamp, Uint
+from componentbase.cel.values import NOTHING, SECOND, Duration, Optional, Timestamp, Uint
 
 # -- conversions --------------------------------------------------------------------------------------------
 

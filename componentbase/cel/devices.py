@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from apiserver.cel.kubernetes import QUANTITY
-from apiserver.cel.runtime import Program, Unusable, environment_of
-from apiserver.cel.types import BOOL, DYN, STRING, Type, map_of
+from componentbase.cel.kubernetes import QUANTITY
+from componentbase.cel.runtime import Program, Unusable, environment_of
+from componentbase.cel.types import BOOL, DYN, STRING, Type, map_of
 
 
 def _by_domain(kind: Type) -> Type:

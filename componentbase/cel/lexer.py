@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, NamedTuple
 
-from apiserver.cel.values import Uint
+from componentbase.cel.values import Uint
 
 _TOKENS = re.compile(
     r"""

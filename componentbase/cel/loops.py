@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from apiserver.cel.frame import CHECK, COST, Frame, Run, check_limits
-from apiserver.cel.functions import Failed
+from componentbase.cel.frame import CHECK, COST, Frame, Run, check_limits
+from componentbase.cel.functions import Failed
 
 # The cost of each iteration in cel-go, besides the test. There, loops consist of calls.
 _STEPS = {"all": 3, "exists": 4, "exists_one": 1, "map": 12, "transformMap": 3, "transformMapEntry": 2}

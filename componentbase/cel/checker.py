@@ -9,10 +9,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from apiserver.cel import types
-from apiserver.cel.functions import Functions, Overload
-from apiserver.cel.parser import RESERVED
-from apiserver.cel.syntax import (
+from componentbase.cel import types
+from componentbase.cel.functions import Functions, Overload
+from componentbase.cel.parser import RESERVED
+from componentbase.cel.syntax import (
     Bind,
     Call,
     Entry,
@@ -26,8 +26,8 @@ from apiserver.cel.syntax import (
     Node,
     Select,
 )
-from apiserver.cel.types import BOOL, DYN, ERROR, INT, STRING, Bound, Type
-from apiserver.cel.values import Uint
+from componentbase.cel.types import BOOL, DYN, ERROR, INT, STRING, Bound, Type
+from componentbase.cel.values import Uint
 
 _LITERALS = {
     bool: BOOL,

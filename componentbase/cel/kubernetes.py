@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from apimachinery import meta, quantity
-from apiserver.cel import formats, types, urls, values
-from apiserver.cel.functions import Failed, Overload
-from apiserver.cel.operators import KINDS, PATTERN_STEP, step
-from apiserver.cel.texts import MANY, once, twice
-from apiserver.cel.types import BOOL, DOUBLE, INT, STRING, Type
-from apiserver.cel.urls import URL
-from apiserver.cel.values import NOTHING, Optional
+from componentbase.cel import formats, types, urls, values
+from componentbase.cel.functions import Failed, Overload
+from componentbase.cel.operators import KINDS, PATTERN_STEP, step
+from componentbase.cel.texts import MANY, once, twice
+from componentbase.cel.types import BOOL, DOUBLE, INT, STRING, Type
+from componentbase.cel.urls import URL
+from componentbase.cel.values import NOTHING, Optional
 
 QUANTITY, SEMVER = Type("object", "kubernetes.Quantity"), Type("object", "kubernetes.Semver")
 URLS, FORMAT = Type("object", "kubernetes.URL"), Type("object", "kubernetes.NamedFormat")

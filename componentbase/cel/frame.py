@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from apiserver.cel.timeouts import check_time
+from componentbase.cel.timeouts import check_time
 
 COST, CHECK, LIMIT, FIRST = range(4)  # indices in the frame
 STRIDE = 64  # the cost between two checks

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 
-from apiserver.cel import regex, types, values
-from apiserver.cel.syntax import Bind, Call, Invalid, ListOf, Literal, Loop, Made, MapOf, Node, Select
-from apiserver.cel.types import DYN, STRING, Type
+from componentbase.cel import regex, types, values
+from componentbase.cel.syntax import Bind, Call, Invalid, ListOf, Literal, Loop, Made, MapOf, Node, Select
+from componentbase.cel.types import DYN, STRING, Type
 
 OBJECT, PATCH = "Object", "JSONPatch"
 _FIELDS = {"op": STRING, "path": STRING, "from": STRING, "value": DYN}

@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from apiserver.cel import libraries, literals, values
-from apiserver.cel.checker import Environment, check
-from apiserver.cel.frame import FIRST, Exhausted, check_limits
-from apiserver.cel.functions import Failed
-from apiserver.cel.parser import parse
-from apiserver.cel.planner import Planner
-from apiserver.cel.syntax import Invalid, Node
-from apiserver.cel.timeouts import OutOfTime
-from apiserver.cel.types import Type
+from componentbase.cel import libraries, literals, values
+from componentbase.cel.checker import Environment, check
+from componentbase.cel.frame import FIRST, Exhausted, check_limits
+from componentbase.cel.functions import Failed
+from componentbase.cel.parser import parse
+from componentbase.cel.planner import Planner
+from componentbase.cel.syntax import Invalid, Node
+from componentbase.cel.timeouts import OutOfTime
+from componentbase.cel.types import Type
 
 LIMIT = 1_000_000  # the cost limit of one run, about a tenth of a second
 

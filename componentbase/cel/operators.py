@@ -9,9 +9,9 @@ import math
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from apiserver.cel import types, values
-from apiserver.cel.functions import Failed, Overload
-from apiserver.cel.types import (
+from componentbase.cel import types, values
+from componentbase.cel.functions import Failed, Overload
+from componentbase.cel.types import (
     BOOL,
     BYTES,
     DOUBLE,
@@ -25,7 +25,7 @@ from apiserver.cel.types import (
     B,
     Type,
 )
-from apiserver.cel.values import Duration, Optional, Timestamp, Uint
+from componentbase.cel.values import Duration, Optional, Timestamp, Uint
 
 _LEAST, _MOST = -(1 << 63), (1 << 63) - 1
 TEXT_STEP, PATTERN_STEP = 0.1, 0.25  # the cost of one character in a string and in a pattern

@@ -8,10 +8,10 @@ from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any
 
-from apiserver.cel import kubernetes, lists, literals, operators, standard, texts, types
-from apiserver.cel.functions import Functions, Overload, grouped
-from apiserver.cel.timeouts import on_loop
-from apiserver.cel.types import BOOL, STRING, Type
+from componentbase.cel import kubernetes, lists, literals, operators, standard, texts, types
+from componentbase.cel.functions import Functions, Overload, grouped
+from componentbase.cel.timeouts import on_loop
+from componentbase.cel.types import BOOL, STRING, Type
 
 # -- authorizer ---------------------------------------------------------------------------------------------
 
