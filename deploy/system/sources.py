@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib.util
+import io
 import os
 import re
 import zlib
@@ -62,7 +63,8 @@ def take_snapshot(root: Path = ROOT, earlier: Snapshot | None = None) -> Snapsho
             with contextlib.suppress(OSError):  # an editor is just replacing it
                 stamp = (entry.stat().st_ctime_ns, entry.stat().st_size)
                 if version is None or version.stamp != stamp:
-                    version = Version(stamp, zlib.crc32(Path(entry.path).read_bytes()))
+                    with io.FileIO(entry.path) as file:  # `up` waits for a thousand of these
+                        version = Version(stamp, zlib.crc32(file.readall()))
                 snapshot[name] = version
     return snapshot
 

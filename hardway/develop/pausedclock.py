@@ -89,7 +89,9 @@ class Loop(uvloop.Loop):
     def time(self) -> float:
         return self._clock.now()
 
-    def call_later(self, delay: float, callback: Any, *arguments: Any, context: Any = None) -> Any:
+    def call_later(  # type: ignore[override]
+        self, delay: float, callback: Any, *arguments: Any, context: Any = None
+    ) -> Any:
         return _Timer(self, self.time() + delay, functools.partial(callback, *arguments), context)
 
     def close(self) -> None:
