@@ -28,7 +28,9 @@ export function taken({ spec }, side, name) {
     if (container.restartPolicy === "Always") sidecars += of(container);
   }
   const running = spec.containers.reduce((sum, container) => sum + of(container), sidecars);
-  return (of(spec) || Math.max(running, starting)) + quantity(spec.overhead?.[name] ?? "0");
+  const total = of(spec) || Math.max(running, starting);
+  if (side === "limits" && !total) return 0; // the overhead does not turn "no limit" into a small one
+  return total + quantity(spec.overhead?.[name] ?? "0");
 }
 
 function podsOfNode(pods, node) {
