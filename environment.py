@@ -1,7 +1,7 @@
 """Makes the virtual environment of this checkout, for `make`. It needs only the standard library.
 
 python3 environment.py choose PYTHON      prints the better one of this Python and the system's
-python3 environment.py create FOLDER      runs `venv`, if this Python is new enough
+python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ import sys
 import sysconfig
 from pathlib import Path
 
-FIT = "import ensurepip, ssl, sys, venv; assert sys.version_info >= (3, 11)"
+OLDEST = (3, 11)
+NEWEST = (3, 14)  # the lock has no wheels for later ones, which pip would report as tampering
+FIT = f"import ensurepip, ssl, sys, venv; assert {OLDEST} <= sys.version_info[:2] <= {NEWEST}"
 
 
 def is_fit(python: str | Path) -> bool:
@@ -37,8 +39,9 @@ def choose(system: Path) -> int:
 
 def create(folder: Path) -> int:
     """Make a virtual environment with pip. Returns the exit code of `venv`."""
-    if sys.version_info < (3, 11):  # noqa: UP036 - this script is what says so
-        sys.exit(f"Hardway needs Python 3.11 or newer, and {sys.executable} is {sys.version.split()[0]}")
+    if not OLDEST <= sys.version_info[:2] <= NEWEST:
+        found = f"{sys.executable} is {sys.version.split()[0]}"
+        sys.exit(f"Hardway needs Python 3.11 to 3.14, and {found}: `make PYTHON=...` chooses another")
     return subprocess.run([sys.executable, "-m", "venv", folder], check=False).returncode
 
 

@@ -196,7 +196,7 @@ def to_options(values: Values) -> Options:
     if bool(values.cluster_signing_cert_file) != bool(values.cluster_signing_key_file):
         raise BadFlags("--cluster-signing-cert-file and --cluster-signing-key-file go together")
     if values.legacy_service_account_token_clean_up_period <= 0:
-        raise BadFlags("--legacy-service-account-token-clean-up-period must be longer than nothing")
+        raise BadFlags("--legacy-service-account-token-clean-up-period must be greater than 0")
     ca = Path(values.root_ca_file).read_text() if values.root_ca_file else ""
     known = {name: given[name] for name in Options.__dataclass_fields__ if name in given}
     return Options(**known, root_ca_pem=ca)

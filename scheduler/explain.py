@@ -1,6 +1,6 @@
 """`hardway why <pod>`: the latest decisions, with every node's filter result and score per plugin.
 
-Explaining every node costs a hundred times as much as the decision. So it is done with each decision only in
+Explaining every node costs several times as much as the decision. So it is done with each decision only in
 clusters up to `EAGER_NODES`. In larger ones it is done on request, with the present state of the cluster. The
 response shows which of the two applies.
 """

@@ -22,6 +22,8 @@ jobs:
         env:
           PACKAGES: ca-certificates git kmod make openssl procps python3-venv sudo systemd ${{ inputs.packages }}
         run: apt-get update && echo "$PACKAGES" | xargs apt-get install --yes --no-install-recommends
+      # The container shares the runner's kernel, and Ubuntu denies user namespaces to ordinary users.
+      - run: sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # tests run the released commits

@@ -19,6 +19,7 @@ from hardway.chaos.schema import Scenario
 from hardway.status.report import table
 
 SHOWN = 8
+OVERHEAD = 15.0  # estimated seconds for the set-up, the recovery and the checks of a scenario
 
 
 @dataclass(frozen=True)
@@ -31,9 +32,36 @@ class Result:
 
 
 def run(cluster: Cluster, scenarios: Sequence[Scenario], *, seed: int | None, report: Path | None) -> bool:
-    """Run all scenarios on a running cluster. True if there were no violations."""
+    """Run all scenarios on a running cluster. True if there were no violations.
+
+    After Ctrl-C, it reports the finished scenarios, and then passes the KeyboardInterrupt on.
+    """
     started = time.monotonic()
-    results = [_one(cluster, each, each.seed if seed is None else seed) for each in scenarios]
+    results: list[Result] = []
+    try:
+        for index, scenario in enumerate(scenarios):
+            print(_remaining(scenarios[index:]), flush=True)
+            results.append(_one(cluster, scenario, scenario.seed if seed is None else seed))
+    except KeyboardInterrupt:
+        print(f"\nInterrupted after {len(results)} of {_counted(len(scenarios))}.")
+        if results:
+            _report(cluster, results, report, started)
+        raise
+    return _report(cluster, results, report, started)
+
+
+def _counted(scenarios: int) -> str:
+    return "1 scenario" if scenarios == 1 else f"{scenarios} scenarios"
+
+
+def _remaining(scenarios: Sequence[Scenario]) -> str:
+    seconds = sum(scenario.length + OVERHEAD for scenario in scenarios)
+    minutes = max(1, round(seconds / 60))
+    return f"{_counted(len(scenarios))} to go, about {minutes} min. Ctrl-C reports those that are done."
+
+
+def _report(cluster: Cluster, results: Sequence[Result], report: Path | None, started: float) -> bool:
+    """Print the table and write the report. True if there were no violations."""
     print()
     print(summary(results))
     file = report or cluster.folder / "reports" / time.strftime("%Y%m%d-%H%M%S.html")
@@ -44,7 +72,7 @@ def run(cluster: Cluster, scenarios: Sequence[Scenario], *, seed: int | None, re
             print(f"what clients of etcd did and saw in {result.run.scenario.name}: {kept}")
     held = not any(result.evaluation.violations for result in results)
     print(f"\n{'0' if held else sum(r.evaluation.violations for r in results)} violations", end=" ")
-    print(f"in {len(results)} scenarios, {time.monotonic() - started:.0f} s. Report: {file}")
+    print(f"in {_counted(len(results))}, {time.monotonic() - started:.0f} s. Report: {file}")
     return held
 
 

@@ -70,7 +70,7 @@ def _fault_command(actions: Commands[argparse.ArgumentParser], entry: Entry) -> 
 def _duration(text: str) -> float:
     seconds = parse_duration(text)
     if seconds <= 0:
-        raise argparse.ArgumentTypeError("must be longer than nothing")
+        raise argparse.ArgumentTypeError("must be greater than 0")
     return seconds
 
 

@@ -183,7 +183,7 @@ def _scheduled(where: str, given: Fields, length: float) -> Step:
             duration is None and step.entry.lasting,
             f"required, since {step.fault} lasts until it is undone",
         ),
-        ("for", duration == 0.0, "must be longer than nothing"),
+        ("for", duration == 0.0, "must be greater than 0"),
         ("every", times > 1 and not every, "required with `times`"),
         ("times", every and times == 1, "required with `every`"),
         ("until", until and (duration is None or times > 1), "needs `for` as its limit, and no `times`"),

@@ -43,7 +43,7 @@ def _list_chaos(arguments: argparse.Namespace) -> int:
     scenarios = [(each.name, each.title) for each in schema.shipped()]
     tables = (
         table(("FAULT", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), rows),
-        table(("TARGET", "WHO IT IS WHEN ITS TURN COMES"), selectors),
+        table(("TARGET", "MEANING, RESOLVED WHEN THE FAULT STARTS"), selectors),
         table(("SCENARIO", "TITLE"), scenarios),
     )
     data = {

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import shlex
+import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -31,7 +32,7 @@ from deploy.machines.remote import Machine
 from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask
 from deploy.plan import sizes
-from deploy.system import packages, searchpath
+from deploy.system import packages, searchpath, statedir
 from hardway.cli.context import Context
 
 WAYS_ON = (
@@ -48,7 +49,7 @@ def up_options(parser: argparse.ArgumentParser) -> None:
         "--timeout", type=float, help="seconds to wait for the cluster (default: while there is progress)"
     )
     for role in ("controllers", "workers"):
-        parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: as it is, first 3)")
+        parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: unchanged; 3 if new)")
 
 
 def up(context: Context) -> int:
@@ -79,9 +80,30 @@ def up(context: Context) -> int:
         context,
         report,
         "kubectl create deployment web --image=busybox:1.35 -- httpd -f -p 8080",
-        f"hardway exec controller-0 -- {MEMBER_LIST}",
+        f"{_this_command(context)} exec {context.topology.by_role('controller')[0].name} -- {MEMBER_LIST}",
+        _curl(context),
     )
     return 0
+
+
+def _this_command(context: Context) -> str:
+    """`hardway` for this cluster, as it works when pasted. A checkout's command is not on the PATH."""
+    script = Path(sys.executable).with_name("hardway")
+    words = [str(script)] if script.exists() else [sys.executable, "-m", "hardway"]
+    topology_file = Path(context.arguments.topology).resolve()
+    if topology_file not in (clusters.DEFAULT, context.state.root / clusters.KEPT):
+        words += ["--topology", str(topology_file)]
+    if context.state.root != statedir.state(topology.DEFAULT_NAME):
+        words += ["--state", str(context.state.root)]
+    return shlex.join(words)
+
+
+def _curl(context: Context) -> str:
+    pki = context.admin_kubeconfig.parent
+    credentials = ["--cacert", pki / "ca.pem", "--cert", pki / "admin.pem", "--key", pki / "admin-key.pem"]
+    return shlex.join(
+        ["curl", *map(str, credentials), f"{context.topology.outside_server}/api/v1/namespaces"]
+    )
 
 
 def _advice(context: Context) -> str:

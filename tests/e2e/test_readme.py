@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests import pages
-from tests.e2e.cluster import OUTSIDE, Cluster
+from tests.e2e.cluster import OUTSIDE, Cluster, run
 from tests.ports import free_port
 from tests.programs.identity import assert_real_etcd
 
@@ -21,10 +21,12 @@ BLOCKS = dict(pages.RUN.findall(PAGES))
 
 
 def test_there_are_blocks() -> None:
-    assert set(BLOCKS) == {"kubectl", "drill", "curl", "etcdctl", "realetcd"}
+    assert set(BLOCKS) == {"kubectl", "request", "drill", "curl", "etcdctl", "realetcd"}
 
 
-@pytest.mark.parametrize("name", [pytest.param("kubectl", marks=pytest.mark.core), "curl", "etcdctl"])
+@pytest.mark.parametrize(
+    "name", [pytest.param("kubectl", marks=pytest.mark.core), "request", "curl", "etcdctl"]
+)
 def test_block(cluster: Cluster, tmp_path: Path, name: str) -> None:
     """Run a block as written. Only the path of `hardway` and the port are replaced for this cluster."""
     wrapper = tmp_path / "hardway"
@@ -62,3 +64,10 @@ def test_a_cluster_of_its_own_on_the_real_etcd(tmp_path: Path) -> None:
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
     assert_real_etcd(done.stdout)
     assert " 0 failed" in done.stdout, done.stdout
+
+
+def test_the_commands_that_up_prints_work_when_pasted(cluster: Cluster, tmp_path: Path) -> None:
+    script = cluster.hardway("up").partition("Use it:")[2] + "\nkubectl delete deployment web"
+    output = run(["env", "-C", str(tmp_path), f"HOME={tmp_path}", "bash", "-euc", script])
+    assert "started, controller-0" in output
+    assert "NamespaceList" in output

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import runpy
 import shlex
+import subprocess
 import sys
 import sysconfig
 from pathlib import Path
@@ -35,3 +36,14 @@ def test_an_optimised_python_is_chosen(
     monkeypatch.setattr(sysconfig, "get_config_var", lambda name: built_with)
     assert choose(link) == 0
     assert shlex.split(capsys.readouterr().out) == [sys.executable if own_is_chosen else str(link)]
+
+
+@pytest.mark.parametrize("minor", [10, 15])
+def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int) -> None:
+    program = (
+        f"import runpy, sys; sys.version_info = (3, {minor}); runpy.run_path('{SCRIPT}', None, '__main__')"
+    )
+    done = subprocess.run([sys.executable, "-c", program, "create", tmp_path], capture_output=True, text=True)
+    (line,) = done.stderr.splitlines()
+    assert line.startswith("Hardway needs Python 3.11 to 3.14")
+    assert list(tmp_path.iterdir()) == []

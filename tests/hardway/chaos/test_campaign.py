@@ -26,7 +26,7 @@ def cluster(tmp_path: Path) -> Cluster:
     return Cluster(topology.load(FILE), State("lab", tmp_path), FILE)
 
 
-def outcomes(monkeypatch: pytest.MonkeyPatch, *found: Run | Exception) -> list[int]:
+def outcomes(monkeypatch: pytest.MonkeyPatch, *found: Run | BaseException) -> list[int]:
     """Replace the runs of scenarios by these results, in order. Gives the seeds of the runs."""
     seeds: list[int] = []
     left = list(found)
@@ -34,7 +34,7 @@ def outcomes(monkeypatch: pytest.MonkeyPatch, *found: Run | Exception) -> list[i
     def run_scenario(cluster: Cluster, scenario: Scenario, seed: int, say: Say) -> Run:
         seeds.append(seed)
         one = left.pop(0)
-        if isinstance(one, Exception):
+        if isinstance(one, BaseException):
             raise one
         return one
 
@@ -75,3 +75,18 @@ def test_a_scenario_that_breaks_does_not_end_the_others(
     assert seeds == [5, 5, 5]
     kept = cluster.folder / "r.good.json"
     assert from_json(json.loads(kept.read_text())) is not None
+
+
+def test_ctrl_c_reports_what_is_done(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    good = runs.good()
+    outcomes(monkeypatch, good, KeyboardInterrupt())
+    file = cluster.folder / "r.html"
+    with pytest.raises(KeyboardInterrupt):
+        campaign.run(cluster, [good.scenario] * 3, seed=None, report=file)
+    said = capsys.readouterr().out
+    assert said.startswith("3 scenarios to go, about ")
+    assert "Interrupted after 1 of 3 scenarios" in said
+    assert "0 violations in 1 scenario," in said
+    assert file.read_text().count("<svg") == 1
