@@ -11,8 +11,11 @@ from typing import Any
 import orjson
 
 from apimachinery.errors import Cause
+from apimachinery.gotext import number_text
 
 IMMUTABLE = "field is immutable"
+TOLERATED = "Tolerated"  # the reason of a cause that does not refuse an update; it never reaches a client
+_JSON_ESCAPES = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})  # those of Go's encoder
 
 
 def quote(text: str) -> str:
@@ -22,9 +25,15 @@ def quote(text: str) -> str:
 
 def show(value: Any) -> str:
     """A value as error messages show it."""
-    if value is None:
-        return "null"
-    return orjson.dumps(value).decode()
+    if isinstance(value, float):
+        return number_text(value)
+    text = orjson.dumps(value).decode()
+    return text if isinstance(value, str) else text.translate(_JSON_ESCAPES)
+
+
+def tolerated(cause: Cause) -> Cause:
+    """Turn a cause of an update into a warning, whose text is the message."""
+    return Cause(TOLERATED, f"{cause.field}: {cause.message}", cause.field)
 
 
 def required(path: str, detail: str = "") -> Cause:
@@ -60,11 +69,13 @@ def not_found(path: str, value: Any, detail: str = "") -> Cause:
 
 
 def too_long(path: str, limit: int) -> Cause:
-    return Cause("FieldValueTooLong", f"Too long: may not be more than {limit} bytes", path)
+    unit = "byte" if limit == 1 else "bytes"
+    return Cause("FieldValueTooLong", f"Too long: may not be more than {limit} {unit}", path)
 
 
 def too_many(path: str, count: int, limit: int) -> Cause:
-    return Cause("FieldValueTooMany", f"Too many: {count}: must have at most {limit} items", path)
+    unit = "item" if limit == 1 else "items"
+    return Cause("FieldValueTooMany", f"Too many: {count}: must have at most {limit} {unit}", path)
 
 
 def at_least(path: str, value: int, least: int = 0) -> Iterable[Cause]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
@@ -138,6 +138,7 @@ class Kind:
     stored_version: str = ""  # the apiVersion of stored objects; by default its own
     to_storage: Callable[[Object], Object] | None = None
     from_storage: Callable[[Object], Object] | None = None
+    is_custom: ClassVar[bool] = False  # True if a CustomResourceDefinition defines it
     row_conditions: Callable[[Object], list[Object] | None] | None = (
         None  # conditions of a table row, e.g. Completed for a pod
     )

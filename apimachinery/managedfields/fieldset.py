@@ -21,6 +21,8 @@ from typing import Any
 
 import orjson
 
+from apimachinery.gotext import number_text
+
 FieldSet = dict[str, Any]
 Path = tuple[str, ...]  # elements from the root
 
@@ -229,5 +231,13 @@ def _show_element(element: str) -> str:
         return "." + rest
     if kind == "k:":
         pairs = orjson.loads(rest).items()
-        return "[" + ",".join(f"{name}={orjson.dumps(held).decode()}" for name, held in pairs) + "]"
-    return f"[={rest}]" if kind == "v:" else f"[{rest}]"
+        return "[" + ",".join(f"{name}={_show_value(held)}" for name, held in pairs) + "]"
+    return f"[={_show_value(orjson.loads(rest))}]" if kind == "v:" else f"[{rest}]"
+
+
+def _show_value(held: Any) -> str:
+    if isinstance(held, dict):
+        return "".join(f"{name}={_show_value(item)}" for name, item in held.items())
+    if isinstance(held, list):
+        return "[" + ",".join(map(_show_value, held)) + "]"
+    return number_text(held) if isinstance(held, float) else orjson.dumps(held).decode()

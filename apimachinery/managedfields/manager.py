@@ -24,7 +24,7 @@ import orjson
 
 from apimachinery import errors
 from apimachinery.errors import Cause, StatusError
-from apimachinery.managedfields import fieldset, owners, walk
+from apimachinery.managedfields import fieldset, owners, typecheck, walk
 from apimachinery.managedfields.fieldset import FieldSet
 from apimachinery.managedfields.owners import APPLY, UPDATE, Manager, Owned, Owners
 from apimachinery.managedfields.types import Type
@@ -54,7 +54,8 @@ class Write:
     """The manager of a write, and its subresource and time.
 
     `kind` and `api_version` are those of the objects. `ignored` are fields that this kind of write cannot
-    change (`status` for the object, `spec` for its status). It never owns them.
+    change (`status` for the object, `spec` for its status). It never owns them. `may_misfit` is for custom
+    resources: their decoding, unlike that of built-in kinds, does not make sure that they fit their type.
     """
 
     kind: Type
@@ -64,6 +65,8 @@ class Write:
     subresource: str = ""
     ignored: FieldSet | None = None
     convert: Convert | None = None
+    may_misfit: bool = False
+    converts_exactly: bool = False  # `convert` gives a custom resource as it is in the other version
 
     def as_manager(self, operation: str) -> Manager:
         known = self.api_version if operation == UPDATE else ""
@@ -72,18 +75,44 @@ class Write:
 
 def update(write: Write, live: Object | None, new: Object) -> Object:
     """The new object with updated managedFields. `live` is None at a creation."""
+    if _misfit(write, new):
+        return without_entries(new)  # its fields have no paths, which is no reason to refuse the write
     if live is None and not _of(new):
         return with_entries(new, _first_entries(write, new))
     current = _of(live)
     entries = _chosen(current, _of(new), bool(write.subresource))
     known = owners.decode(entries) or {}
-    if live is not None and not known:
+    if (live is not None and not known) or _misfit_in_other_version(write, known, new):
         return with_entries(new, None)
     new = with_entries(new, current)  # the entries themselves are no change
     after = _updated(write, live or {}, new, known)
     if after is known and entries is current:
         return new
     return with_entries(new, owners.encode(owners.capped(after), known, entries))
+
+
+def _misfit(write: Write, obj: Object) -> str:
+    """Why a whole object does not fit its type; "" if it does."""
+    if write.may_misfit:
+        try:
+            typecheck.check(write.kind, obj, allow_duplicates=True)
+        except typecheck.Untypable as error:
+            return str(error)
+    return ""
+
+
+def _misfit_in_other_version(write: Write, known: Owners, obj: Object) -> tuple[str, str] | None:
+    """A version of some manager whose type the object does not fit, and the reason. Duplicates count here."""
+    if not write.converts_exactly or write.convert is None:
+        return None
+    for version in sorted({owned.api_version for owned in known.values()} - {write.api_version}):
+        if conversion := write.convert(version):
+            kind, convert = conversion
+            try:
+                typecheck.check(kind, convert(obj))
+            except typecheck.Untypable as error:
+                return version, str(error)
+    return None
 
 
 def _first_entries(write: Write, new: Object) -> list[Object]:
@@ -184,8 +213,7 @@ def apply(write: Write, live: Object, config: Object, *, force: bool) -> Object:
     if known is None:
         raise errors.internal_error("failed to decode managed fields")
     if not known and live:
-        first = replace(write, manager=BEFORE_FIRST_APPLY, subresource="", ignored=None)
-        known = _updated(first, {}, live, {})
+        known = _owners_before_first_apply(write, live)
     new, after, lost = _applied(write, live, config, known)
     if lost and not force:
         lost = _not_excused(write, live, lost)
@@ -195,12 +223,23 @@ def apply(write: Write, live: Object, config: Object, *, force: bool) -> Object:
     return with_entries(new, owners.encode(after, known, _of(live)))
 
 
+def _owners_before_first_apply(write: Write, live: Object) -> Owners:
+    if why := _misfit(write, live):
+        what = f"failed to convert new object ({_identity(write, live)}) to smd typed"
+        raise errors.status(500, "", f"failed to create manager for existing fields: {what}: {why}")
+    # For `scale` we get the whole object, whose other fields were not written through it.
+    subresource = "" if write.subresource == "scale" else write.subresource
+    return _updated(replace(write, manager=BEFORE_FIRST_APPLY, subresource=subresource), {}, live, {})
+
+
 def _applied(write: Write, live: Object, config: Object, known: Owners) -> tuple[Object, Owners, Conflicts]:
     me = write.as_manager(APPLY)
     try:
         claimed = walk.fields_of(write.kind, config)
-    except walk.Untypable as error:
-        raise _untypable(write, config, error) from None
+    except typecheck.Untypable as error:
+        # Kubernetes reports this mistake of the client as a server error.
+        what = f"failed to create typed patch object ({_identity(write, config)})"
+        raise errors.status(500, "", f"{what}: {error}") from None
     if write.ignored:
         claimed = fieldset.recursive_difference(claimed, write.ignored)
     reconciled = {
@@ -212,6 +251,7 @@ def _applied(write: Write, live: Object, config: Object, known: Owners) -> tuple
     merged = walk.merge(write.kind, live, config)
     last = reconciled.get(me)
     claims = {**reconciled, me: Owned(claimed, write.api_version, write.now)}
+    _check_other_versions(write, claims, merged, prunes=last is not None)
     new = _pruned(write, merged, claims, last) if last else merged
     changes = walk.compare(write.kind, live, new)
     if write.ignored:
@@ -227,22 +267,34 @@ def _applied(write: Write, live: Object, config: Object, known: Owners) -> tuple
     return new, after, lost
 
 
+def _check_other_versions(write: Write, claims: Owners, merged: Object, *, prunes: bool) -> None:
+    """Raise a 500 if conflicts with the managers of another version cannot be found."""
+    if misfit := _misfit_in_other_version(write, claims, merged):
+        version, why = misfit
+        step = "failed to convert new object"
+        if prunes:
+            step = "failed to prune fields: failed add back owned items: "
+            step += f"failed to convert merged object at version {version}"
+        raise errors.status(500, "", f"{step}: {why}")
+
+
 def _pruned(write: Write, merged: Object, claims: Owners, last: Owned) -> Object:
     """Remove fields that this manager applied last time and that no manager claims now."""
     kind = write.kind
     if not fieldset.difference(last.fields, claims[write.as_manager(APPLY)].fields):
         return merged
     of_last = walk.with_structs(kind, last.fields)
-    claimed: FieldSet = {}
+    claimed_by_version: dict[str, FieldSet] = {last.api_version: {}}
     for owned in claims.values():
-        if owned.api_version == write.api_version:
-            claimed = fieldset.union(claimed, owned.fields)
-    claimed = walk.with_structs(kind, claimed)
+        others = claimed_by_version.get(owned.api_version, NOTHING)
+        claimed_by_version[owned.api_version] = fieldset.union(others, owned.fields)
     every = walk.with_structs(kind, _set_of(kind, merged))
-    bare = walk.with_structs(kind, _set_of(kind, walk.remove(kind, merged, of_last)))
-    # First restore the fields of other managers, then those that this manager never owned.
-    owned_back = walk.remove(kind, merged, fieldset.difference(every, fieldset.union(bare, claimed)))
-    kept = walk.with_structs(kind, _set_of(kind, owned_back))
+    kept = walk.with_structs(kind, _set_of(kind, walk.remove(kind, merged, of_last)))
+    # First restore the claimed fields, then those that this manager never owned.
+    for claimed in claimed_by_version.values():
+        wanted = fieldset.union(kept, walk.with_structs(kind, claimed))
+        restored = walk.remove(kind, merged, fieldset.difference(every, wanted))
+        kept = walk.with_structs(kind, _set_of(kind, restored))
     gone = fieldset.intersection(fieldset.difference(every, kept), of_last)
     pruned: Object = walk.remove(kind, merged, gone)
     return pruned
@@ -252,13 +304,11 @@ def _set_of(kind: Type, value: Any) -> FieldSet:
     return walk.fields_of(kind, value, lenient=True) if value else {}
 
 
-def _untypable(write: Write, config: Object, error: walk.Untypable) -> StatusError:
-    """A 500 without a reason. Kubernetes reports this mistake of the client as a server error."""
-    metadata = metadata_of(config)
+def _identity(write: Write, obj: Object) -> str:
+    metadata = metadata_of(obj)
     name = f"{metadata.get('namespace') or ''}/{metadata.get('name') or ''}"
     version = write.api_version if "/" in write.api_version else f"/{write.api_version}"
-    what = f"{name}; {version}, Kind={config.get('kind', '')}"
-    return errors.status(500, "", f"failed to create typed patch object ({what}): {error}")
+    return f"{name}; {version}, Kind={obj.get('kind', '')}"
 
 
 def _not_excused(write: Write, live: Object, lost: Conflicts) -> Conflicts:
@@ -273,7 +323,7 @@ def _not_excused(write: Write, live: Object, lost: Conflicts) -> Conflicts:
     try:
         applied = orjson.loads(text)
         own = walk.fields_of(write.kind, applied)
-    except (ValueError, walk.Untypable):
+    except (ValueError, typecheck.Untypable):
         return lost
     if not isinstance(applied, dict) or applied.get("apiVersion") != write.api_version:
         return lost

@@ -7,7 +7,7 @@ schema, the type is *deduced* from the value: maps are granular, lists are atomi
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
 
@@ -21,10 +21,12 @@ ABSENT: Any = object()
 @dataclass(frozen=True, slots=True)
 class Leaf:
     """A value with one owner: a scalar, or an atomic list, map or struct.
-    `shape` is the type that validation requires.
+    `shape` is the type that validation requires. `content` is checked too, if it is known: the type of
+    the list's items, or the Map.
     """
 
-    shape: str = "any"  # any, string, numeric, boolean, list, map
+    shape: str = "any"  # any, any scalar, string, numeric, boolean, list, map
+    content: Any = None
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -38,6 +40,7 @@ class Map:
     fields: Mapping[str, Any] = field(default_factory=dict)
     element: Any = None
     zero: Mapping[str, Any] = field(default_factory=dict)
+    keeps_null: bool = False  # in a custom resource, null and empty are two values
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,11 +50,15 @@ class Keyed:
     keys: tuple[str, ...]
     element: Any
     defaults: Mapping[str, Any] = field(default_factory=dict)
+    keeps_null: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Values:
     """A list of distinct scalars (`x-kubernetes-list-type: set`)."""
+
+    element: Any = Leaf()
+    keeps_null: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +76,7 @@ class Lazy:
 Type = Leaf | Map | Keyed | Values | Deduced | Lazy
 
 ANY, LIST, MAP, DEDUCED = Leaf(), Leaf("list"), Leaf("map"), Deduced()
-FREE = Map(element=DEDUCED)
+FREE = Map(element=DEDUCED, keeps_null=True)
 _SCALARS = {
     "string": Leaf("string"),
     "bytes": Leaf("string"),
@@ -103,10 +110,13 @@ def of_kind(group: str, version: str, kind: str) -> Type:
 
 def custom(schema: Mapping[str, Any] | None) -> Map:
     """The type of a custom resource, from the structural schema of its version. None: it has no schema."""
-    root = resolve(from_openapi(schema)) if schema else DEDUCED
-    declared, element = (root.fields, root.element) if isinstance(root, Map) else ({}, DEDUCED)
-    scalars = {"apiVersion": _SCALARS["string"], "kind": _SCALARS["string"]}
-    return Map({**declared, **scalars, "metadata": _definition(META)}, element)
+    root = from_openapi(schema) if schema else FREE
+    return _as_resource(root if isinstance(root, Map) else FREE)
+
+
+def _as_resource(kind: Map) -> Map:
+    envelope = {"apiVersion": _SCALARS["string"], "kind": _SCALARS["string"], "metadata": _definition(META)}
+    return replace(kind, fields={**kind.fields, **envelope})
 
 
 # -- from the schema table ----------------------------------------------------------------------------------
@@ -173,42 +183,49 @@ def _zeros(definition: Definition) -> dict[str, Any]:
 # -- from OpenAPI -------------------------------------------------------------------------------------------
 
 
-def from_openapi(schema: Mapping[str, Any]) -> Type:
-    """The type for a structural schema.
-    The `x-kubernetes-*` markers are those of CustomResourceDefinitions.
+def from_openapi(schema: Mapping[str, Any], preserves: bool = False) -> Type:
+    """The type for a structural schema (kube-openapi's `schemaconv`).
+
+    `preserves` is true anywhere below `x-kubernetes-preserve-unknown-fields`, even where pruning resumes.
     """
+    preserves = preserves or bool(schema.get("x-kubernetes-preserve-unknown-fields"))
     if schema.get("x-kubernetes-int-or-string"):
-        return ANY
-    if schema.get("x-kubernetes-embedded-resource"):
-        return custom({**schema, "x-kubernetes-embedded-resource": False})
+        return DEDUCED
     sort = schema.get("type")
     if sort == "array":
-        return _openapi_list(schema)
+        return _openapi_list(schema, preserves)
     if sort == "object" or "properties" in schema:
-        return _openapi_map(schema)
+        return _openapi_map(schema, preserves)
+    if sort == "string" and schema.get("format") not in (None, "", "byte"):
+        return Leaf("any scalar")
     shapes = {"string": "string", "integer": "numeric", "number": "numeric", "boolean": "boolean"}
-    if schema.get("nullable") or sort not in shapes:
-        return DEDUCED if schema.get("x-kubernetes-preserve-unknown-fields") else ANY
-    return Leaf(shapes[sort])
+    return Leaf(shapes[sort]) if sort in shapes else DEDUCED
 
 
-def _openapi_list(schema: Mapping[str, Any]) -> Type:
-    sort, items = schema.get("x-kubernetes-list-type"), schema.get("items") or {}
+def _openapi_list(schema: Mapping[str, Any], preserves: bool) -> Type:
+    sort = schema.get("x-kubernetes-list-type")
+    items = schema.get("items") or {}
+    element = from_openapi(items, preserves)
     if sort == "set":
-        return Values()
+        return Values(element, keeps_null=True)
     if sort != "map":
-        return LIST
+        return Leaf("list", element)
     keys = tuple(schema.get("x-kubernetes-list-map-keys") or ())
     properties = items.get("properties") or {}
     defaults = {name: properties[name]["default"] for name in keys if "default" in properties.get(name, {})}
-    return Keyed(keys, from_openapi(items), defaults)
+    return Keyed(keys, element, defaults, keeps_null=True)
 
 
-def _openapi_map(schema: Mapping[str, Any]) -> Type:
-    if schema.get("x-kubernetes-map-type") == "atomic":
-        return MAP
-    properties, extra = schema.get("properties") or {}, schema.get("additionalProperties")
-    element: Type | None = from_openapi(extra) if isinstance(extra, dict) and extra else None
-    if element is None and (schema.get("x-kubernetes-preserve-unknown-fields") or extra or not properties):
+def _openapi_map(schema: Mapping[str, Any], preserves: bool) -> Type:
+    properties = schema.get("properties") or {}
+    extra = schema.get("additionalProperties")
+    element: Type | None = None
+    if isinstance(extra, dict):
+        element = from_openapi(extra, preserves)
+    elif preserves or extra or not properties:
         element = DEDUCED
-    return Map({name: from_openapi(part) for name, part in properties.items()}, element)
+    fields = {name: from_openapi(part, preserves) for name, part in properties.items()}
+    kind = Map(fields, element, keeps_null=True)
+    if schema.get("x-kubernetes-embedded-resource"):
+        kind = _as_resource(kind)
+    return Leaf("map", kind) if schema.get("x-kubernetes-map-type") == "atomic" else kind

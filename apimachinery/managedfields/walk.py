@@ -12,13 +12,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import orjson
-
 from apimachinery.managedfields import fieldset
 from apimachinery.managedfields.fieldset import SELF, FieldSet
+from apimachinery.managedfields.typecheck import Untypable, check, element_of
 from apimachinery.managedfields.types import (
     ABSENT,
     ANY,
+    FREE,
     Deduced,
     Keyed,
     Lazy,
@@ -29,23 +29,6 @@ from apimachinery.managedfields.types import (
     of_value,
     resolve,
 )
-
-
-class Untypable(Exception):
-    """A value does not fit its type. `path` is its field path, as error messages show it."""
-
-    def __init__(self, why: str) -> None:
-        super().__init__(why)
-        self.why = why
-        self.path = ""
-
-    def below(self, element: str) -> Untypable:
-        """This error, with the path extended by one level."""
-        self.path = element + self.path
-        return self
-
-    def __str__(self) -> str:
-        return f"{self.path}: {self.why}" if self.path else self.why
 
 
 @dataclass(slots=True)
@@ -72,28 +55,6 @@ class Comparison:
 # -- items of lists -----------------------------------------------------------------------------------------
 
 
-def element_of(kind: Keyed | Values, item: Any) -> str:
-    """The path element of a list item. Raises Untypable if its keys are missing."""
-    if isinstance(kind, Values):
-        if isinstance(item, (dict, list)) or item is None:
-            raise Untypable("invalid set element: must be a scalar")
-        return fieldset.value(item)
-    if not isinstance(item, dict):
-        raise Untypable("associative list with keys may not have non-map elements")
-    found = {}
-    for name in kind.keys:
-        if name in item:
-            found[name] = item[name]
-        elif name in kind.defaults:
-            found[name] = kind.defaults[name]
-        else:
-            raise Untypable(
-                f'associative list with keys has an element that omits key field "{name}" '
-                "(and doesn't have default value)"
-            )
-    return fieldset.key(found)
-
-
 def indexed(kind: Keyed | Values, items: Sequence[Any]) -> dict[str, list[Any]]:
     """The items by element, in order.
     In a live list, an element may have several items, and items may lack their keys.
@@ -108,10 +69,6 @@ def indexed(kind: Keyed | Values, items: Sequence[Any]) -> dict[str, list[Any]]:
     return out
 
 
-def item_type(kind: Keyed | Values) -> Type:
-    return kind.element if isinstance(kind, Keyed) else ANY
-
-
 # -- the field set of a value -------------------------------------------------------------------------------
 
 
@@ -119,41 +76,29 @@ def fields_of(kind: Type, value: Any, *, lenient: bool = False) -> FieldSet:
     """The paths in a configuration. Raises Untypable if it does not fit the type.
     `lenient` is for live objects, which may have items without keys, or the same item twice.
     """
-    node = _node(kind, value, lenient)
+    if not lenient:
+        check(kind, value)
+    node = _node(kind, value)
     return fieldset.below(node) if node else {}
 
 
-def _node(kind: Type, value: Any, lenient: bool) -> FieldSet | None:
-    match kind:
-        case Lazy():
-            return _node(resolve(kind), value, lenient)
-        case Deduced():
-            return _node(of_value(value), value, lenient)
-        case Leaf():
-            if not lenient:
-                _check_shape(kind.shape, value)
-            return {}
-        case Map():
-            return _map_node(kind, value, lenient)
-        case _:
-            return _list_node(kind, value, lenient)
+def _node(kind: Type, value: Any) -> FieldSet | None:
+    if type(kind) is Leaf:  # `match` is slower
+        return {}
+    if type(kind) is Map:
+        return _map_node(kind, value) if isinstance(value, dict) else None
+    if type(kind) is Lazy:
+        return _node(kind.make(), value)
+    if isinstance(kind, (Keyed, Values)):
+        return _list_node(kind, value) if isinstance(value, list) else None
+    return _node(of_value(value), value)
 
 
-def _map_node(kind: Map, value: Any, lenient: bool) -> FieldSet | None:
-    if value is None:
-        return None
-    if not isinstance(value, dict):
-        raise Untypable(f"expected map, got {_shown(value)}")
+def _map_node(kind: Map, value: Mapping[str, Any]) -> FieldSet | None:
     out: FieldSet = {}
     for name, item in value.items():
         known = kind.fields.get(name)
-        inner = kind.element if known is None else known
-        if inner is None and not lenient:
-            raise Untypable("field not declared in schema").below("." + name)
-        try:
-            node = _node(inner or ANY, item, lenient)
-        except Untypable as error:
-            raise error.below("." + name) from None
+        node = _node(known or kind.element or ANY, item)
         if known is None or item is None or item == {}:
             node = fieldset.node_of(True, node or {})
         if node is not None:
@@ -161,54 +106,12 @@ def _map_node(kind: Map, value: Any, lenient: bool) -> FieldSet | None:
     return out or None
 
 
-def _list_node(kind: Keyed | Values, value: Any, lenient: bool) -> FieldSet | None:
-    if value is None:
-        return None
-    if not isinstance(value, list):
-        raise Untypable(f"expected list, got {_shown(value)}")
-    if not lenient:
-        _check_items(kind, value)
+def _list_node(kind: Keyed | Values, value: Sequence[Any]) -> FieldSet | None:
     out: FieldSet = {}
     for element, items in indexed(kind, value).items():
-        try:
-            node = _node(item_type(kind), items[0], lenient)
-        except Untypable as error:
-            raise error.below(fieldset.show((element,))) from None
+        node = _node(kind.element, items[0])
         out[element] = {SELF: {}, **node} if node else {}
     return out or None
-
-
-def _check_items(kind: Keyed | Values, value: Sequence[Any]) -> None:
-    seen = set()
-    for at, item in enumerate(value):
-        try:
-            element = element_of(kind, item)
-        except Untypable as error:
-            raise Untypable(f"element {at}: {error.why}") from None
-        if element in seen:
-            raise Untypable(f"duplicate entries for key {fieldset.show((element,))}")
-        seen.add(element)
-
-
-_SHAPES: Mapping[str, tuple[type, ...]] = {
-    "string": (str,),
-    "numeric": (int, float),
-    "boolean": (bool,),
-    "list": (list,),
-    "map": (dict,),
-}
-_EXPECTED = {"numeric": "numeric (int or float)"}
-
-
-def _check_shape(shape: str, value: Any) -> None:
-    if shape == "any" or value is None:
-        return
-    if not isinstance(value, _SHAPES[shape]) or (shape == "numeric" and isinstance(value, bool)):
-        raise Untypable(f"expected {_EXPECTED.get(shape, shape)}, got {_shown(value)}")
-
-
-def _shown(value: Any) -> str:
-    return f"&{{{value}}}" if isinstance(value, (str, int, float)) else orjson.dumps(value).decode()
 
 
 # -- comparison ---------------------------------------------------------------------------------------------
@@ -254,18 +157,22 @@ def _compare(kind: Type, old: Any, new: Any) -> Difference | None:
             return _compare_deduced(old, new)
         case Leaf():
             return None if same(old, new) else _CHANGED
+        case _ if kind.keeps_null and not old and not new:
+            return None if same(old, new) else _CHANGED
         case Map():
             return _compare_maps(
                 kind, old if isinstance(old, dict) else {}, new if isinstance(new, dict) else {}
             )
         case _:
-            return _compare_lists(kind, old or (), new or ())
+            return _compare_lists(
+                kind, old if isinstance(old, list) else (), new if isinstance(new, list) else ()
+            )
 
 
 def _compare_deduced(old: Any, new: Any) -> Difference | None:
+    if isinstance(old, dict | None) and isinstance(new, dict | None):
+        return _compare(FREE, old, new)
     before, after = of_value(old), of_value(new)
-    if isinstance(before, Map) and isinstance(after, Map):
-        return _compare_maps(before, old, new)
     if isinstance(before, Leaf) and isinstance(after, Leaf):
         return None if same(old, new) else _CHANGED
     # If a map becomes another type, or the reverse, all old paths are removed and all new ones added.
@@ -324,7 +231,7 @@ def _collected(parts: Parts) -> Difference | None:
 def _compare_lists(kind: Keyed | Values, old: Sequence[Any], new: Sequence[Any]) -> Difference | None:
     before, after = indexed(kind, old), indexed(kind, new)
     parts: Parts = ({}, {}, {})
-    inner = item_type(kind)
+    inner = kind.element
     for element, items in after.items():
         others = before.get(element)
         if others is None:
@@ -357,7 +264,7 @@ def _all(kind: Type, value: Any) -> FieldSet:
             }
             return {SELF: {}, **below}
         case Keyed() | Values() if isinstance(value, list) and value:
-            inner = item_type(kind)
+            inner = kind.element
             items = {element: _all(inner, found[0]) for element, found in indexed(kind, value).items()}
             return {SELF: {}, **items}
         case _:
@@ -388,8 +295,7 @@ def merge(kind: Type, live: Any, config: Any) -> Any:
         case Lazy():
             return merge(resolve(kind), live, config)
         case Deduced():
-            both = isinstance(live, dict) and isinstance(config, dict)
-            return merge(of_value(config), live, config) if both else config
+            return _merge_maps(FREE, live, config) if isinstance(config, dict | None) else config
         case Map():
             return _merge_maps(kind, live, config)
         case Keyed() | Values():
@@ -416,7 +322,7 @@ def _merge_lists(kind: Keyed | Values, live: Any, config: Any) -> Any:
     if not config:
         return live
     ours, theirs = indexed(kind, live), indexed(kind, config)
-    inner = item_type(kind)
+    inner = kind.element
     merged = {
         element: merge(inner, ours[element][0], items[0]) if element in ours else items[0]
         for element, items in theirs.items()
@@ -462,7 +368,7 @@ def _merged_order(live: list[str], config: list[str]) -> list[str]:
 
 
 def remove(kind: Type, value: Any, gone: FieldSet) -> Any:
-    """The value without these paths; None if a map or list becomes empty."""
+    """The value without these paths. A map or list that loses all its content stays, empty."""
     match kind:
         case Lazy():
             return remove(resolve(kind), value, gone)
@@ -472,27 +378,22 @@ def remove(kind: Type, value: Any, gone: FieldSet) -> Any:
             return _remove_fields(kind, value, gone)
         case Keyed() | Values() if isinstance(value, list):
             return _remove_items(kind, value, gone)
-        case Leaf(shape) if shape in ("list", "map"):
-            return None
+        case Leaf() if isinstance(value, (list, dict)):
+            return type(value)()  # an atomic value cannot lose only a part
         case _:
             return value
 
 
 def _remove_fields(kind: Map, value: Mapping[str, Any], gone: FieldSet) -> Any:
     out: dict[str, Any] = {}
-    emptied = False
     for name, item in value.items():
         node = gone.get("f:" + name)
         if node is None:
             out[name] = item
         elif not fieldset.is_member(node):
             inner = kind.fields.get(name, kind.element)
-            left = item if inner is None else remove(inner, item, node)
-            if left is None:
-                emptied = True  # the field is removed, but not its parent
-            else:
-                out[name] = left
-    return out if out or emptied else None
+            out[name] = item if inner is None else remove(inner, item, node)
+    return out
 
 
 def _remove_items(kind: Keyed | Values, value: Sequence[Any], gone: FieldSet) -> Any:
@@ -502,8 +403,8 @@ def _remove_items(kind: Keyed | Values, value: Sequence[Any], gone: FieldSet) ->
         if node is None:
             out += items
         elif not fieldset.is_member(node):
-            out += [remove(item_type(kind), item, node) for item in items]
-    return out or None
+            out += [remove(kind.element, item, node) for item in items]
+    return out
 
 
 # -- sets by type -------------------------------------------------------------------------------------------

@@ -19,6 +19,8 @@ def apply(original: Object, patch: Any) -> Object:
 
 
 def _merge(original: Any, patch: Any) -> Any:
+    if isinstance(patch, list) and not isinstance(original, dict):
+        return [_merge(None, item) for item in patch]  # unlike the RFC, Kubernetes drops null fields here too
     if not isinstance(patch, dict):
         return patch
     out = dict(original) if isinstance(original, dict) else {}

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from apimachinery import gotext
 from apimachinery.errors import StatusError, bad_request, status
 from apimachinery.objects import Object
 from apimachinery.patch import failed, rejected
@@ -174,22 +175,11 @@ def _key_of(item: Object, key: str) -> Any:
 
 
 def no_merge_key(item: Object, key: str) -> StatusError:
-    return failed(f"map: {go_map(item)} does not contain declared merge key: {key}")
+    return failed(f"map: {gotext.plain(item)} does not contain declared merge key: {key}")
 
 
 def _unknown(directive: Any, where: Object) -> StatusError:
-    return failed(f"unknown patch type: {directive} in map: {go_map(where)}")
-
-
-def go_map(value: Any) -> str:
-    """A value in the format of Go's `%+v`."""
-    if isinstance(value, dict):
-        return "map[" + " ".join(f"{name}:{go_map(value[name])}" for name in sorted(value)) + "]"
-    if isinstance(value, list):
-        return "[" + " ".join(map(go_map, value)) + "]"
-    if value is None:
-        return "<nil>"
-    return str(value).lower() if isinstance(value, bool) else str(value)
+    return failed(f"unknown patch type: {directive} in map: {gotext.plain(where)}")
 
 
 def _retain(out: Object, patch: Object) -> Object:
@@ -220,7 +210,8 @@ def _check_order(patch: list[Any], order: Any, identity: Identity) -> None:
     if not all(identity(item) in wanted for item in given):  # each search continues after the previous match
         name = ELEMENT_ORDER.rstrip("/")
         raise failed(
-            f"The order in patch list:\n{go_map(given)}\n doesn't match {name} list:\n{go_map(order)}\n"
+            f"The order in patch list:\n{gotext.plain(given)}\n"
+            f" doesn't match {name} list:\n{gotext.plain(order)}\n"
         )
 
 

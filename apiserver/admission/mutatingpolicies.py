@@ -13,7 +13,7 @@ from typing import Any
 
 from apimachinery import codec, errors
 from apimachinery.errors import StatusError
-from apimachinery.managedfields import atomic, walk
+from apimachinery.managedfields import atomic, typecheck, walk
 from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
 from apiserver.admission.bindings import BoundPolicies, Unconfigured
@@ -115,8 +115,8 @@ class MutatingAdmissionPolicy(BoundPolicies):
         if path := atomic.first(kind, config):
             raise Failed(f"error applying patch: may not mutate atomic arrays, maps or structs: {path}")
         try:
-            walk.fields_of(kind, config)
-        except walk.Untypable as error:
+            typecheck.check(kind, config)
+        except typecheck.Untypable as error:
             raise Failed(f"error applying patch: {error}") from None
         merged: Object = walk.merge(kind, seen.obj, config)
         return merged

@@ -6,23 +6,28 @@ Rules are compiled once for each CRD. `rules.py` checks them when the CRD is wri
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.extensions.declarations import Convert, converter
+from apiserver.extensions.celvalues import Convert, converter
+from apiserver.extensions.declarations import declared
 from apiserver.extensions.programs import compiled
+from apiserver.extensions.ratcheting import NEVER_RATCHETED, is_unchanged, old_items
 from apiserver.extensions.rules import field_path
-from apiserver.extensions.structural import EMBEDDED, MISSING, RULES, Schema, correlated
+from apiserver.extensions.structural import EMBEDDED, MISSING, RULES, Schema
 from componentbase.cel.runtime import LIMIT, Failed, Overspent, Program, Unusable, older
 from componentbase.cel.types import DYN
-from componentbase.cel.values import NOTHING, Optional
+from componentbase.cel.values import NOTHING, Malformed, Optional
 
 BUDGET = 10 * LIMIT  # the cost limit of all rules together, for one object
 MAX_MESSAGE = 5 * 1024
 _OUT_OF_BUDGET = "running out of cost budget, no further validation rules will be run"
+_NO_TYPE = "rule compiler initialization error: failed to convert to declType for CEL validation rules"
+_NO_OLD_SELF = Malformed("no such attribute(s): oldSelf")
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,48 +77,54 @@ class Rules:
     def __bool__(self) -> bool:
         return self._root is not None
 
-    def check(self, obj: Any, old: Any = MISSING, *, ratcheting: bool = True) -> Iterator[Cause]:
+    def check(
+        self, obj: Any, old: Any = MISSING, path: str = "", *, ratcheting: bool = True
+    ) -> Iterator[Cause]:
         """The errors of the rules for an object. `old` is the object that it replaces.
 
-        With `ratcheting`, unchanged values may violate rules.
+        With `ratcheting`, a rule that an unchanged value violates gives a `field.tolerated` cause.
         """
         if self._root is not None:
             run = _Run(ratcheting=ratcheting)
             with contextlib.suppress(_Stop):
-                run.visit(self._root, obj, old, "", unchanged=False)
+                run.visit(self._root, obj, old, path, None)
             yield from run.causes
 
 
-def compile_rules(schema: Schema, *, is_root: bool = True) -> Rules:
-    return Rules(_node(schema, is_root=is_root))
+def compile_rules(schema: Schema, *, is_root: bool = True, is_stored: bool = True) -> Rules:
+    """Only a stored schema may have rules that fail the type check: an earlier release accepted them."""
+    return Rules(_node(schema, is_stored, is_root=is_root))
 
 
-def _node(schema: Schema, *, is_root: bool = False) -> Node | None:
+def _node(schema: Schema, is_stored: bool, *, is_root: bool = False) -> Node | None:
     is_root = is_root or bool(schema.get(EMBEDDED))
-    properties = {
-        name: node for name, member in (schema.get("properties") or {}).items() if (node := _node(member))
-    }
+    properties = {}
+    for name, member in (schema.get("properties") or {}).items():
+        node = _node(member, is_stored)
+        if node is not None and (is_stored or declared(member) is not None):
+            properties[name] = node
     below = {
-        name: _node(schema[name]) if isinstance(schema.get(name), Mapping) else None
+        name: _node(schema[name], is_stored) if isinstance(schema.get(name), Mapping) else None
         for name in ("items", "additionalProperties")
     }
-    rules = tuple(_rules(schema, is_root=is_root)) if schema.get(RULES) else ()
+    rules = tuple(_rules(schema, is_stored, is_root=is_root)) if schema.get(RULES) else ()
     if not rules and not properties and not any(below.values()):
         return None
     convert = converter(schema, is_root=is_root) if rules else None
     return Node(schema, rules, convert, properties, below["items"], below["additionalProperties"])
 
 
-def _rules(schema: Schema, *, is_root: bool) -> Iterator[Rule]:
+def _rules(schema: Schema, is_stored: bool, *, is_root: bool) -> Iterator[Rule]:
     known, found = compiled(schema, is_root=is_root)
     for at, rule in enumerate(schema[RULES]):
-        text, program = rule.get("rule", ""), found[at].rule if known else Unusable("rules need a type")
-        if isinstance(program, Unusable):
+        text = rule.get("rule", "")
+        program = found[at].rule if known else Unusable()
+        if isinstance(program, Unusable) and is_stored:
             program = _older(text, program)
         if isinstance(program, Unusable):
-            yield Rule(text, None, broken=str(program))
+            yield Rule(text, None, broken=f"rule compile error: {program}" if known else _NO_TYPE)
             continue
-        message = found[at].message
+        message = found[at].message if known else None
         yield Rule(
             text,
             program,
@@ -141,6 +152,19 @@ def _field_path(rule: Mapping[str, Any], schema: Schema) -> str:
     return ""
 
 
+@dataclass
+class _Pair:
+    """A value and the stored one. They are compared only when a rule has failed."""
+
+    value: Any
+    old: Any
+    schema: Schema
+
+    @cached_property
+    def is_unchanged(self) -> bool:
+        return is_unchanged(self.value, self.old, self.schema)
+
+
 class _Run:
     """Runs all rules for one object, and counts their cost."""
 
@@ -149,20 +173,22 @@ class _Run:
         self._left = BUDGET
         self._ratcheting = ratcheting
 
-    def visit(self, node: Node, value: Any, old: Any, path: str, *, unchanged: bool) -> None:
+    def visit(self, node: Node, value: Any, old: Any, path: str, pair: _Pair | None) -> None:
         """Check a value and everything below it.
 
-        `unchanged`: the value or an object around it has not changed.
+        `pair` is that of the nearest value around it that has an old one. It decides about ratcheting for
+        a value that has none, such as an item of an atomic list.
         """
         if value is None:
             return
-        if old is not MISSING:
-            unchanged = self._ratcheting and old == value
+        if path in NEVER_RATCHETED:
+            pair = None
+        elif old is not MISSING and self._ratcheting:
+            pair = _Pair(value, old, node.schema)
         if node.rules:
-            self._run(node, value, old, path, unchanged=unchanged)
+            self._run(node, value, MISSING if old is None else old, path, pair)
         if isinstance(value, dict):
-            atomic = node.schema.get("x-kubernetes-map-type") == "atomic"
-            earlier = old if isinstance(old, dict) and not atomic else {}
+            earlier = old if isinstance(old, dict) else {}
             for name, item in value.items():
                 if name in node.properties:
                     where, below = (f"{path}.{name}" if path else name), node.properties[name]
@@ -170,31 +196,29 @@ class _Run:
                     where, below = f"{path}[{name}]", node.rest
                 else:
                     continue
-                self.visit(below, item, earlier.get(name, MISSING), where, unchanged=unchanged)
+                self.visit(below, item, earlier.get(name, MISSING), where, pair)
         elif isinstance(value, list) and node.items is not None:
-            find = correlated(old, node.schema) if isinstance(old, list) else None
-            for at, item in enumerate(value):
-                before = find(item) if find else None
-                found = MISSING if before is None else before
-                self.visit(node.items, item, found, f"{path}[{at}]", unchanged=unchanged)
+            for at, old_item in enumerate(old_items(value, old, node.schema)):
+                self.visit(node.items, value[at], old_item, f"{path}[{at}]", pair)
 
-    def _run(self, node: Node, value: Any, old: Any, path: str, *, unchanged: bool) -> None:
+    def _run(self, node: Node, value: Any, old: Any, path: str, pair: _Pair | None) -> None:
         kind, names = str(node.schema.get("type") or ""), _Names(node.convert, value, old)
         for rule in node.rules:
             if rule.program is None:
-                self._wrong(path, kind, f"rule compile error: {rule.broken}")
+                self._wrong(path, kind, rule.broken)
                 continue
             if rule.is_transition and old is MISSING and not rule.optional_old:
                 continue
-            found = self._evaluated(rule, names, path, kind)
-            if found is False and (rule.is_transition or not unchanged):
-                self.causes.append(self._cause(rule, names, value, path))
+            if self._is_violated(rule, names, path, kind):
+                cause = self._cause(rule, names, value, path)
+                is_ratcheted = not rule.is_transition and pair is not None and pair.is_unchanged
+                self.causes.append(field.tolerated(cause) if is_ratcheted else cause)
 
     def _wrong(self, path: str, kind: str, text: str) -> None:
         self.causes.append(field.invalid(path or "<nil>", kind, text))
 
-    def _evaluated(self, rule: Rule, names: _Names, path: str, kind: str) -> Any:
-        """The result of a rule; None if it returned an error, which is added to the causes."""
+    def _is_violated(self, rule: Rule, names: _Names, path: str, kind: str) -> bool:
+        """Run a rule. An error is no violation: it is added to the causes, and never ratcheted."""
         assert rule.program is not None
         try:
             found, cost = rule.program.run(names.of(rule), LIMIT)
@@ -210,16 +234,16 @@ class _Run:
                 )
                 message = f"'{error}': {why}: {rule.shown}"
             self._wrong(path, kind, message)
-            return None
+            return False
         self._left -= cost
         if self._left < 0:
             self._wrong(path, kind, f"validation failed due to {_OUT_OF_BUDGET}")
             raise _Stop
-        return found
+        return found is not True
 
     def _cause(self, rule: Rule, names: _Names, value: Any, path: str) -> Cause:
         text = self._message(rule, names) or rule.message.strip() or f"failed rule: {rule.text.strip()}"
-        joint = "." if path and rule.field_path and not rule.field_path.startswith("[") else ""
+        joint = "." if path and rule.field_path else ""
         where = f"{path}{joint}{rule.field_path}" or "<nil>"
         if rule.reason == "FieldValueForbidden":
             return field.forbidden(where, text)
@@ -246,27 +270,27 @@ class _Run:
 
 
 class _Names:
-    """The variables of a value's rules. They are converted when the first rule needs them."""
+    """The variables of a value's rules. Each is converted when the first rule needs it."""
 
     def __init__(self, convert: Convert | None, value: Any, old: Any) -> None:
-        self._convert: Callable[[Any], Any] = convert or (lambda given: given)
-        self._value, self._old = value, old
-        self._plain: dict[str, Any] | None = None
+        self._convert: Convert = convert or (lambda given: given)
+        self._value = value
+        self._old = old
+
+    @cached_property
+    def _self(self) -> Any:
+        return self._convert(self._value)
+
+    @cached_property
+    def _old_self(self) -> Any:
+        return self._convert(self._old)
 
     def of(self, rule: Rule) -> Mapping[str, Any]:
-        """The variables for one rule.
-
-        Raises Failed if the value cannot be converted, such as an impossible date.
-        """
-        if self._plain is None:
-            try:
-                plain = {"self": self._convert(self._value)}
-                if self._old is not MISSING:
-                    plain["oldSelf"] = self._convert(self._old)
-            except (ValueError, TypeError, AttributeError) as error:
-                raise Failed(str(error)) from None
-            self._plain = plain
+        """The variables for one rule."""
+        if self._old is MISSING or not (rule.is_transition or rule.message_program):
+            return {"self": self._self, "oldSelf": NOTHING if rule.optional_old else _NO_OLD_SELF}
         if not rule.optional_old:
-            return self._plain
-        old = self._plain.get("oldSelf", MISSING)
-        return {"self": self._plain["self"], "oldSelf": NOTHING if old is MISSING else Optional(old)}
+            return {"self": self._self, "oldSelf": self._old_self}
+        # cel-go unpacks an optional variable to plain JSON. An object or a list loses its schema by that.
+        old = self._old if isinstance(self._old, (dict, list)) else self._old_self
+        return {"self": self._self, "oldSelf": Optional(old)}

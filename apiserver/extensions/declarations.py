@@ -1,4 +1,4 @@
-"""Converts structural schemas to types for expressions, and values to these types. Pure.
+"""Converts structural schemas to types for expressions. Pure.
 
 This follows k8s.io/apiserver/pkg/cel/common. Each declaration also has the maximum size of its values, from
 the limits in the schema or the maximum size of a request.
@@ -6,16 +6,12 @@ the limits in the schema or the maximum size of a request.
 
 from __future__ import annotations
 
-import base64
-import binascii
-import datetime
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from apiserver.extensions.structural import EMBEDDED, INT_OR_STRING, Schema
-from componentbase.cel import formats, types, values
+from componentbase.cel import types
 from componentbase.cel.parser import KEYWORDS
 from componentbase.cel.types import Type
 
@@ -47,8 +43,10 @@ class Declared:
                 return None
             if name == "@keys" and at.type.kind == "map":
                 at = Declared(types.STRING, _TEXT)
+            elif name in ("@items", "@values"):
+                at = at.item
             else:
-                at = at.item if name in ("@items", "@values") else at.fields.get(name)
+                at = at.fields.get(name) or at.fields.get(f"__{name}__")
         return None if at is None else at.most
 
 
@@ -66,7 +64,8 @@ def escape(name: str) -> str | None:
 def declared(schema: Schema, *, is_root: bool = False, name: str = "object") -> Declared | None:
     """The declaration for a schema; None if it has no type, because expressions cannot use it then."""
     if schema.get(INT_OR_STRING):
-        return Declared(types.DYN, 1, REQUEST - 2)
+        characters = schema.get("maxLength")
+        return Declared(types.DYN, 1, REQUEST - 2 if characters is None else max(characters, 0) * 4)
     kind = schema.get("type")
     if kind == "array":
         return _array(schema, name)
@@ -159,87 +158,4 @@ _FORMATS = {
     "date": Declared(types.TIMESTAMP, 12, 12),
     "date-time": Declared(types.TIMESTAMP, 21, _TIMES),
     "duration": Declared(types.DURATION, 3, _TIMES),
-}
-
-
-# -- values -------------------------------------------------------------------------------------------------
-
-Convert = Callable[[Any], Any]
-
-
-def converter(schema: Schema, *, is_root: bool = False) -> Convert | None:
-    """The function that converts a JSON value for expressions; None if no conversion is needed."""
-    if schema.get(INT_OR_STRING):
-        return None
-    kind = schema.get("type")
-    if kind == "array":
-        return _convert_list(schema)
-    if kind == "object":
-        rest = schema.get("additionalProperties")
-        if isinstance(rest, Mapping) and not is_root:
-            return _convert_map(converter(rest, is_root=bool(rest.get(EMBEDDED))))
-        return _convert_object(schema, is_root=is_root)
-    if kind == "number":
-        return lambda value: float(value) if isinstance(value, int) else value
-    return _READERS.get(schema.get("format", "")) if kind == "string" else None
-
-
-def _convert_list(schema: Schema) -> Convert | None:
-    items = schema.get("items") or {}
-    convert = converter(items, is_root=bool(items.get(EMBEDDED)))
-    kind, keys = schema.get("x-kubernetes-list-type"), schema.get("x-kubernetes-list-map-keys") or ()
-    if kind == "set":
-        return lambda value: values.SetList(map(convert, value) if convert else value)
-    if kind == "map":
-        names = [escape(key) or key for key in keys]
-        return lambda value: values.MapList(map(convert, value) if convert else value, names)
-    if convert is None:
-        return None
-    return lambda value: [convert(item) for item in value]
-
-
-def _convert_map(convert: Convert | None) -> Convert | None:
-    if convert is None:
-        return None
-    return lambda value: {key: None if item is None else convert(item) for key, item in value.items()}
-
-
-def _convert_object(schema: Schema, *, is_root: bool) -> Convert | None:
-    """The function that converts an object. It removes fields that are null."""
-    properties = with_envelope(schema.get("properties") or {}) if is_root else schema.get("properties") or {}
-    changed = {
-        key: (escape(key) or key, converter(member, is_root=bool(member.get(EMBEDDED))))
-        for key, member in properties.items()
-    }
-    plain = all(name == key and convert is None for key, (name, convert) in changed.items())
-    if plain and not any(member.get("nullable") for member in properties.values()):
-        return None
-
-    def convert_object(value: Any) -> Any:
-        out = {}
-        for key, item in value.items():
-            if item is not None:
-                name, convert = changed.get(key, (key, None))
-                out[name] = convert(item) if convert else item
-        return out
-
-    return convert_object
-
-
-def _bytes(text: str) -> bytes:
-    try:
-        return base64.b64decode(text)
-    except binascii.Error as error:
-        raise ValueError(str(error)) from None
-
-
-def _date(text: str) -> values.Timestamp:
-    return values.parse_timestamp(f"{datetime.date.fromisoformat(text)}T00:00:00Z")
-
-
-_READERS: Mapping[str, Convert] = {
-    "byte": _bytes,
-    "date": _date,
-    "date-time": values.parse_timestamp,
-    "duration": formats.parse_duration,
 }

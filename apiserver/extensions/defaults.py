@@ -20,7 +20,7 @@ def causes(schema: Schema, path: str) -> Iterator[Cause]:
 def _causes(
     schema: Schema, path: str, *, is_root: bool = False, in_metadata: bool = False
 ) -> Iterator[Cause]:
-    """Defaults below `additionalProperties` are rejected elsewhere."""
+    """As in Kubernetes, defaults below `additionalProperties` are not checked."""
     is_resource = is_root or bool(schema.get(EMBEDDED))
     in_metadata = in_metadata and not is_resource
     if schema.get("default") is not None:
@@ -36,21 +36,14 @@ def _fits(schema: Schema, path: str, *, is_resource: bool, in_metadata: bool) ->
     given: Any = schema["default"]
     if not in_metadata:
         pruned = copy.deepcopy(given)
-        structural.prune(pruned, {**schema, EMBEDDED: is_resource}, envelope=is_resource)
+        structural.prune(pruned, schema, envelope=is_resource, keep_nulls=True)
         if pruned != given:
             yield field.invalid(path, given, "must not have unknown fields")
     wrong = list(embedded.resources(given, schema, path, is_root=is_resource))
     if not wrong:
-        wrong = [_placed(cause, path) for cause in validation.validate(given, schema)]
+        wrong = list(validation.validate_part(given, schema, path))
     if not wrong and not in_metadata:
-        rules = cel.compile_rules(schema, is_root=is_resource)
-        wrong = [_placed(cause, path) for cause in rules.check(given, given, ratcheting=False)]
+        # A default must pass both when an update keeps it, and when it is first set.
+        rules = cel.compile_rules(schema, is_root=is_resource, is_stored=False)
+        wrong = list(rules.check(given, given, path, ratcheting=False)) or list(rules.check(given, path=path))
     yield from wrong
-
-
-def _placed(cause: Cause, path: str) -> Cause:
-    """The cause with a field path that starts at the schema's root."""
-    if cause.field in ("", validation.NOWHERE):
-        return Cause(cause.reason, cause.message, path)
-    joint = "" if cause.field.startswith("[") else "."
-    return Cause(cause.reason, cause.message, f"{path}{joint}{cause.field}")

@@ -107,4 +107,4 @@ def _repeated(value: list[Any], schema: Schema, path: str) -> Iterator[Cause]:
         shown = orjson.dumps(item, option=orjson.OPT_SORT_KEYS)
         counts[shown] = counts.get(shown, 0) + 1
         if counts[shown] == 2:  # report each duplicate only once
-            yield field.duplicate(f"{path}[{at}]", item)
+            yield field.duplicate(f"{path}[{at}]", orjson.loads(shown))

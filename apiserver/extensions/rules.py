@@ -87,10 +87,10 @@ def _written(rule: Mapping[str, Any], schema: Schema, path: str) -> Iterator[Cau
     elif _BREAK.search(message.strip()):
         yield causes.invalid(f"{path}.message", message, "must not contain line breaks")
     elif _BREAK.search(text.strip()) and not message:
-        yield causes.required(f"{path}.message", "must be specified if rule contains line breaks")
+        yield causes.required(f"{path}.message", "message must be specified if rule contains line breaks")
     expression, where = rule.get("messageExpression") or "", rule.get("fieldPath") or ""
     if expression and not expression.strip():
-        yield causes.required(f"{path}.messageExpression", "must be non-empty if specified")
+        yield causes.required(f"{path}.messageExpression", "messageExpression must be non-empty if specified")
     if rule.get("reason") is not None and rule["reason"] not in REASONS:
         yield causes.not_supported(f"{path}.reason", rule["reason"], REASONS)
     if where and not where.strip():
@@ -142,7 +142,7 @@ class Place:
     """The position of a rule in a schema.
 
     `count` is the maximum number of values at this position in one object; None if it is unlimited.
-    `uncorrelated` is the path of the list or map whose items cannot be matched with old ones, so
+    `uncorrelated` is the path of the list whose items cannot be matched with old ones, so
     `oldSelf` is not available.
     """
 

@@ -126,7 +126,7 @@ def _inner(schema: Schema, path: str, within: _Within) -> Iterator[tuple[str, Sc
         inner = replace(below, no_default=within.no_default or why)
         yield f"{path}.additionalProperties", schema["additionalProperties"], inner
     for name, member in (schema.get("properties") or {}).items():
-        inner = _uncorrelated(below, path) if schema.get("x-kubernetes-map-type") == "atomic" else below
+        inner = below
         if (within.is_root or schema.get(EMBEDDED)) and name in _ENVELOPE:
             why = f"in top-level {name}" if within.is_root else within.no_default
             inner = replace(inner, in_metadata=True, no_default=why)
@@ -139,7 +139,7 @@ def _inner(schema: Schema, path: str, within: _Within) -> Iterator[tuple[str, Sc
 
 
 def _uncorrelated(within: _Within, path: str) -> _Within:
-    """Set the path of the list or map whose items have no old value. The outermost one stays."""
+    """Set the path of the list whose items have no old value. The outermost one stays."""
     if within.place is None or within.place.uncorrelated:
         return within
     return replace(within, place=replace(within.place, uncorrelated=path))

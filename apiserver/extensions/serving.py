@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, ClassVar
 
 import orjson
 
-from apimachinery import errors
+from apimachinery import errors, gotext
 from apimachinery.errors import Cause
 from apimachinery.field import invalid
 from apimachinery.objects import Object, dig
@@ -31,7 +31,13 @@ GROUP, RESOURCE = "apiextensions.k8s.io", "customresourcedefinitions"
 REMAINING_VERBS = ("delete", "deletecollection", "get", "list", "watch")
 ANYTHING: Schema = {"type": "object", structural.PRESERVE: True}
 # If one of these errors occurs, the validation rules are not run.
-_BLOCKING = ("FieldValueRequired", "FieldValueTooLong", "FieldValueTooMany", "FieldValueTypeInvalid")
+_BLOCKING = (
+    "FieldValueNotSupported",
+    "FieldValueRequired",
+    "FieldValueTooLong",
+    "FieldValueTooMany",
+    "FieldValueTypeInvalid",
+)
 _UNCHECKED = (
     "some validation rules were not checked because the object was invalid; correct the existing errors to "
     "complete validation"
@@ -42,7 +48,9 @@ _UNCHECKED = (
 class CustomKind(Kind):
     """A kind from a CustomResourceDefinition. `schema` is the structural schema of its version."""
 
+    is_custom: ClassVar[bool] = True
     schema: Schema = field(default_factory=dict)
+    schemas: Mapping[str, Schema] = field(default_factory=dict)  # those of all versions, by apiVersion
     served_verbs: tuple[str, ...] = ALL_VERBS  # those in discovery; all others are served as well
     deprecation: str = ""  # the warning for every request; "" if the version is not deprecated
 
@@ -108,6 +116,7 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         from_storage=_reader(api_version, {} if converter else schemas_of(crd), schema),
         converter=converter,
         schema=schema,
+        schemas=schemas_of(crd),
         stored_version=stored,
         deprecation=_deprecation(version, api_version, names["kind"]),
     )
@@ -169,22 +178,57 @@ def _scale(given: Mapping[str, Any] | None) -> Scale | None:
 # -- the strategy -------------------------------------------------------------------------------------------
 
 
+@dataclass(frozen=True, slots=True)
+class _Validator:
+    schema: Schema
+    rules: cel.Rules
+    scale: Scale | None
+
+    def validate(self, obj: Object, old: Any = structural.MISSING) -> list[Cause]:
+        causes = list(validation.validate(obj, self.schema, "", old))
+        if self.scale:
+            causes += _counted(obj, self.scale.spec_replicas, self.scale.status_replicas)
+        causes += embedded.resources(obj, self.schema)
+        return self._with_lists_and_rules(causes, obj, old)
+
+    def validate_status(self, obj: Object, old: Object) -> list[Cause]:
+        """The schema is checked only for the status, but the rules run for the whole object."""
+        causes: list[Cause] = []
+        schema = structural.schema_of_field(self.schema, "status")
+        if schema is not None and "status" in obj:
+            causes += validation.validate_part(obj["status"], schema, "status", old.get("status"))
+        if self.scale:
+            causes += _counted(obj, self.scale.status_replicas)
+        return self._with_lists_and_rules(causes, obj, old)
+
+    def _with_lists_and_rules(self, causes: list[Cause], obj: Object, old: Any) -> list[Cause]:
+        duplicates = list(embedded.repeated(obj, self.schema))
+        if duplicates and not any(embedded.repeated(old, self.schema)):
+            causes = [*causes, *duplicates]
+        if self.rules and any(cause.reason in _BLOCKING for cause in causes):
+            return [*causes, invalid("<nil>", None, _UNCHECKED)]
+        return [*causes, *self.rules.check(obj, old)]
+
+
+def _finalizer_warnings(obj: Object, old: Object | None) -> Iterator[str]:
+    """Built-in kinds refuse a finalizer without a domain. For custom resources it is only unwise."""
+    added = set(obj["metadata"].get("finalizers") or ())
+    if old is not None:
+        added -= set(old["metadata"].get("finalizers") or ())
+    for name in sorted(added - {"orphan", "foregroundDeletion", "kubernetes"}):
+        if "/" not in name:
+            with_path = " including a path (/)" if "." in name else ""
+            yield (
+                f'metadata.finalizers: "{name}": prefer a domain-qualified finalizer name{with_path} '
+                "to avoid accidental conflicts with other finalizer writers"
+            )
+
+
 def _strategy(
     schema: Schema, selectable: tuple[str, ...], scale: Scale | None, *, has_status: bool
 ) -> Strategy:
-    rules = cel.compile_rules(schema)
+    validator = _Validator(schema, cel.compile_rules(schema), scale)
     paths = {path.lstrip("."): simple_path(path) for path in selectable}
-
-    def validate(obj: Object, old: Any = structural.MISSING) -> Iterator[Cause]:
-        causes = [*validation.validate(obj, schema, "", old), *_counted(obj, scale)]
-        causes += embedded.resources(obj, schema)
-        if old is structural.MISSING or not any(embedded.repeated(old, schema)):
-            causes += embedded.repeated(obj, schema)
-        yield from causes
-        if rules and any(cause.reason in _BLOCKING for cause in causes):
-            yield invalid("<nil>", None, _UNCHECKED)
-        elif rules:
-            yield from rules.check(obj, old)
 
     def prepare_create(obj: Object) -> None:
         if has_status:
@@ -199,23 +243,24 @@ def _strategy(
         default=lambda obj: structural.default(obj, schema),
         prepare_create=prepare_create,
         prepare_update=prepare_update,
-        validate=validate,
-        validate_update=validate,
-        status_validate_update=validate,
+        validate=validator.validate,
+        validate_update=validator.validate,
+        status_validate_update=validator.validate_status,
+        warnings=_finalizer_warnings,
         fields=lambda obj: {name: scalar(dig(obj, *path)) for name, path in paths.items()},
         allow_unconditional_update=False,
     )
 
 
-def _counted(obj: Object, scale: Scale | None) -> Iterator[Cause]:
+def _counted(obj: Object, *paths: str) -> Iterator[Cause]:
     """The errors if the fields for the scale subresource are not valid numbers of replicas."""
-    for path in (scale.spec_replicas, scale.status_replicas) if scale else ():
+    for path in paths:
         found = dig(obj, *path.strip(".").split("."))
         if found is None:
             continue
         if not isinstance(found, int) or isinstance(found, bool):
-            kind = {str: "string", float: "float64", bool: "bool"}.get(type(found), "object")
-            why = f"{path} accessor error: {found} is of the type {kind}, expected int64"
+            kind = gotext.type_name(found)
+            why = f"{path} accessor error: {gotext.plain(found)} is of the type {kind}, expected int64"
             yield invalid(path, 0, why)
         elif found < 0:
             yield invalid(path, found, "should be a non-negative integer")

@@ -6,10 +6,8 @@ A schema is the plain dict under `openAPIV3Schema`. The functions here never cha
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
-
-import orjson
 
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
@@ -29,40 +27,58 @@ MISSING: Any = object()
 """Stands for the old value where there is none. None cannot, since a stored value may be null."""
 
 
+def schema_of_field(schema: Schema, name: str) -> Schema | None:
+    """The schema of an object's field or of a map's value; None if there is none."""
+    member = (schema.get("properties") or {}).get(name, schema.get("additionalProperties"))
+    return member if isinstance(member, dict) else None
+
+
 # -- pruning ------------------------------------------------------------------------------------------------
 
 
-def prune(obj: Any, schema: Schema, *, envelope: bool = True) -> list[str]:
-    """Remove unknown fields in place. Returns their paths.
+def prune(obj: Any, schema: Schema, *, envelope: bool = True, keep_nulls: bool = False) -> list[str]:
+    """Remove unknown fields in place, and return their paths.
 
-    With `envelope`, the object is a resource, whose apiVersion, kind and metadata need no schema.
+    Null fields go too, silently, unless they are nullable or a default will replace them. With `envelope`,
+    the object is a resource, whose apiVersion, kind and metadata need no schema.
     """
-    dropped: list[str] = []
-    _prune(obj, schema, "", dropped, envelope=envelope)
-    return dropped
+    pruning = _Pruning(keep_nulls)
+    pruning.visit(obj, {**schema, EMBEDDED: True} if envelope else schema, "")
+    return sorted(pruning.unknown)
 
 
-def _prune(value: Any, schema: Schema, path: str, dropped: list[str], *, envelope: bool = False) -> None:
-    if isinstance(value, list):
-        items = schema.get("items")
-        for at, item in enumerate(value):
-            _prune(item, items or {}, f"{path}[{at}]", dropped)
-    elif isinstance(value, dict):
-        embedded = bool(schema.get(EMBEDDED))
-        properties: Mapping[str, Schema] = schema.get("properties") or {}
-        rest = schema.get("additionalProperties")
-        for name in list(value):
+class _Pruning:
+    def __init__(self, keep_nulls: bool) -> None:
+        self.unknown: list[str] = []
+        self._keep_nulls = keep_nulls
+
+    def visit(self, value: Any, schema: Schema, path: str, preserves: bool = False) -> None:
+        """A list that preserves unknown fields hands that on to its items, by `preserves`."""
+        preserves = preserves or bool(schema.get(PRESERVE))
+        if isinstance(value, list):
+            for at, item in enumerate(value):
+                self.visit(item, schema.get("items") or {}, f"{path}[{at}]", preserves)
+        elif isinstance(value, dict):
+            self._visit_fields(value, schema, path, preserves)
+
+    def _visit_fields(self, value: Object, schema: Schema, path: str, preserves: bool) -> None:
+        for name, item in list(value.items()):
             where = f"{path}.{name}" if path else name
-            if (envelope or embedded) and name in ENVELOPE:
-                if embedded and name == "metadata" and path:
-                    _prune_metadata(value, where, dropped)
-            elif name in properties:
-                _prune(value[name], properties[name], where, dropped)
-            elif rest is not None:
-                _prune(value[name], rest if isinstance(rest, Mapping) else {}, where, dropped)
-            elif not schema.get(PRESERVE):
+            member = schema_of_field(schema, name)
+            if name in ENVELOPE and schema.get(EMBEDDED):
+                if name == "metadata" and path:
+                    _prune_metadata(value, where, self.unknown)
+            elif member is None and schema.get("additionalProperties") is None:
+                if not preserves:
+                    del value[name]
+                    self.unknown.append(where)
+            elif isinstance(item, (dict, list)):
+                self.visit(item, member or {}, where)
+            elif item is None and member is not None and self._drops_null(member):
                 del value[name]
-                dropped.append(where)
+
+    def _drops_null(self, schema: Schema) -> bool:
+        return not self._keep_nulls and not schema.get("nullable") and schema.get("default") is None
 
 
 def _prune_metadata(value: Object, path: str, dropped: list[str]) -> None:
@@ -78,45 +94,32 @@ def _prune_metadata(value: Object, path: str, dropped: list[str]) -> None:
 _UNKNOWN = 'unknown field "'
 
 
-# -- old and new items --------------------------------------------------------------------------------------
-
-
-def correlated(old: list[Any], schema: Schema) -> Callable[[Any], Any] | None:
-    """A function that finds the old item for a new one; None if the items have no keys."""
-    keys = schema.get("x-kubernetes-list-map-keys") or ()
-    if schema.get("x-kubernetes-list-type") != "map" or not keys:
-        return None
-
-    def key(item: Any) -> bytes:
-        named = {name: item.get(name) for name in keys} if isinstance(item, dict) else None
-        return orjson.dumps(named, option=orjson.OPT_SORT_KEYS)
-
-    known = {key(item): item for item in old}
-    return lambda item: known.get(key(item))
-
-
 # -- defaulting ---------------------------------------------------------------------------------------------
 
 
 def default(value: Any, schema: Schema) -> None:
     """Set missing fields to their defaults, in place. A null counts as missing if it is not allowed."""
-    if isinstance(value, list):
-        for item in value:
-            default(item, schema.get("items") or {})
+    if isinstance(value, list) and schema.get("items"):
+        for at in range(len(value)):
+            _default_entry(value, at, schema["items"])
     elif isinstance(value, dict):
         properties: Mapping[str, Schema] = schema.get("properties") or {}
         for name, member in properties.items():
-            if name in value and value[name] is None and not member.get("nullable"):
-                del value[name]
-            if name not in value and "default" in member:
+            if name not in value and member.get("default") is not None:
                 value[name] = copy.deepcopy(member["default"])
             if name in value:
-                default(value[name], member)
+                _default_entry(value, name, member)
         rest = schema.get("additionalProperties")
-        if isinstance(rest, Mapping):
-            for name, item in value.items():
-                if name not in properties:
-                    default(item, rest)
+        if isinstance(rest, dict):
+            for name in value.keys() - properties.keys():
+                _default_entry(value, name, rest)
+
+
+def _default_entry(container: Any, key: str | int, schema: Schema) -> None:
+    if container[key] is None and not schema.get("nullable"):
+        container[key] = copy.deepcopy(schema.get("default"))
+    if isinstance(container[key], (dict, list)):
+        default(container[key], schema)
 
 
 def subschemas(schema: Schema) -> Iterator[Schema]:

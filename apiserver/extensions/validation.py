@@ -14,11 +14,13 @@ import orjson
 
 from apimachinery import field as causes
 from apimachinery.errors import Cause
-from apiserver.extensions.structural import INT_OR_STRING, MISSING, Schema, correlated
+from apiserver.extensions.ratcheting import NEVER_RATCHETED, is_unchanged, old_items
+from apiserver.extensions.structural import INT_OR_STRING, MISSING, Schema
 from componentbase.cel import formats, regex
 
 NOWHERE = "<nil>"  # the field in errors of allOf, anyOf, oneOf and not
 _FLOAT32 = 3.4028234663852886e38
+_NUMBER_FORMATS = {"integer": ("int32", "int64"), "number": ("float", "double")}
 
 
 @dataclass(slots=True)
@@ -40,7 +42,24 @@ def validate(value: Any, schema: Schema, path: str = "", old: Any = MISSING) -> 
     """The errors of a value. `old` is the stored value at the same place, if there is one."""
     result = Result()
     _validate(value, schema, path, old, result)
-    yield from result.causes
+    yield from dict.fromkeys(result.causes)
+
+
+def validate_part(value: Any, schema: Schema, path: str, old: Any = MISSING) -> Iterator[Cause]:
+    """The errors of a status or a default alone. Their fields start with `path`, but not their messages."""
+    for cause in validate(value, schema, "", old):
+        where = path if cause.field in ("", NOWHERE) else f"{path}.{cause.field.removeprefix('.')}"
+        yield Cause(cause.reason, cause.message, where)
+
+
+def format_of(schema: Schema) -> str:
+    """The format of a schema; "" if it is unknown for the schema's type, and so ignored."""
+    name: str = schema.get("format") or ""
+    if not name:
+        return ""
+    if schema.get(INT_OR_STRING) or schema.get("type") in (None, "", "string"):
+        return name if formats.check_for(name) else ""
+    return name if name in _NUMBER_FORMATS.get(schema["type"], ()) else ""
 
 
 def sort_of(value: Any) -> str:
@@ -60,26 +79,26 @@ _SORTS = {
 
 
 def _validate(value: Any, schema: Schema, path: str, old: Any, result: Result) -> None:
-    if old is not MISSING and value == old:
-        return
-    if value is None:
-        if schema.get("type") and not schema.get("nullable"):
-            result.causes.append(_mistyped(path, str(schema["type"]), "null"))
+    if old is not MISSING and is_unchanged(value, old, schema):
         return
     kind = sort_of(value)
     if kind == "integer" and not -(1 << 63) <= value < 1 << 63:
         kind, value = "number", float(value)  # the same as in Kubernetes' JSON decoder
-    result.checks += 3
     _type(value, kind, schema, path, result)
-    if "allOf" in schema or "anyOf" in schema or "oneOf" in schema or "not" in schema:
-        _junctors(value, schema, path, result)
-    _BY_KIND[kind](value, schema, path, old, result)
-    if schema.get("enum") and not any(_same(value, item) for item in schema["enum"]):
+    if value is not None:
+        result.checks += 3
+        if "allOf" in schema or "anyOf" in schema or "oneOf" in schema or "not" in schema:
+            _junctors(value, schema, path, result)
+        _BY_KIND[kind](value, schema, path, old, result)
+    if schema.get("enum") and not any(_is_choice(value, choice) for choice in schema["enum"]):
         result.causes.append(causes.not_supported(path, value, map(_plain, schema["enum"])))
 
 
-def _same(value: Any, other: Any) -> bool:
-    return bool(value == other) and isinstance(value, bool) is isinstance(other, bool)
+def _is_choice(value: Any, choice: Any) -> bool:
+    """Kubernetes first converts the value to the type of the choice. So null never matches, and 1.5 is 1."""
+    if type(value) is float and type(choice) is int:
+        return int(value) == choice
+    return value is not None and value == choice and isinstance(value, bool) is isinstance(choice, bool)
 
 
 def _plain(value: Any) -> str:
@@ -88,13 +107,25 @@ def _plain(value: Any) -> str:
 
 def _type(value: Any, kind: str, schema: Schema, path: str, result: Result) -> None:
     wanted = ("integer", "string") if schema.get(INT_OR_STRING) else (schema.get("type") or kind,)
-    fits = kind in wanted or ("number" in wanted and kind == "integer")
-    if not fits and "integer" in wanted and kind == "number":
-        fits = value.is_integer() and abs(value) < 1 << 53
-    if not fits and schema.get("format") and kind in ("string", "array") and wanted == ("string",):
-        return  # formats apply only to strings, and nothing checks lists
-    if not fits:
+    if kind in wanted or (kind == "null" and schema.get("nullable")):
+        return
+    if kind == "integer" and "number" in wanted:
+        return
+    if kind == "number" and "integer" in wanted and _is_whole(value):
+        return
+    format_name = format_of(schema)
+    if format_name and kind == "array" and wanted == ("string",):
+        return  # Kubernetes takes it for the bytes of a string
+    if format_name and kind not in ("string", "array", "null"):
+        own_format = {"integer": "int64", "number": "float64"}.get(kind, "")
+        result.causes.append(_mistyped(path, format_name, own_format))
+    else:
         result.causes.append(_mistyped(path, ",".join(wanted), kind))
+
+
+def _is_whole(number: float) -> bool:
+    """True for an integer, but for errors of rounding."""
+    return abs(number) < 1 << 53 and math.isclose(number, round(number), rel_tol=1e-9)
 
 
 def _mistyped(path: str, wanted: str, found: str) -> Cause:
@@ -123,7 +154,7 @@ def _string(value: str, schema: Schema, path: str, old: Any, result: Result) -> 
         result.causes.append(_bad(path, value, f"should be at least {least} chars long"))
     elif pattern and not regex.matches(value, pattern):
         result.causes.append(_bad(path, value, f"should match '{pattern}'"))
-    known = formats.check_for(schema["format"]) if schema.get("format") else None
+    known = formats.check_for(schema["format"]) if format_of(schema) else None
     if known is not None:
         result.checks += 1
         if not known(value):
@@ -134,34 +165,46 @@ def _string(value: str, schema: Schema, path: str, old: Any, result: Result) -> 
 
 def _number(value: float, schema: Schema, path: str, old: Any, result: Result) -> None:
     result.checks += 2
-    if not _in_range(value, schema):
-        format_name = f"with format {schema['format']}" if schema.get("format") else "(default format)"
-        text = f"Checked value must be of type {schema.get('type', '')} {format_name} in {path}"
-        result.causes.append(_unplaced(text))
-    if (factor := schema.get("multipleOf")) and not _is_multiple(value, factor):
-        result.causes.append(_bad(path, value, f"should be a multiple of {_plain(factor)}"))
-    for name, sign, words in (("maximum", 1, "less"), ("minimum", -1, "greater")):
-        limit, is_open = schema.get(name), schema.get(f"exclusive{name.title()}")
-        if limit is None or (value - limit) * sign < 0 or (value == limit and not is_open):
+    _check_range(value, "Checked", schema, path, result)
+    if schema.get("multipleOf") is not None:
+        factor = _operand(schema["multipleOf"], value, "MultipleOf", schema, path, result)
+        if factor <= 0:
+            text = f"factor MultipleOf declared for {path} must be positive: {causes.show(factor)}"
+            result.causes.append(causes.invalid(path or NOWHERE, factor, text))
+        elif not _is_multiple(value, factor):
+            result.causes.append(_bad(path, value, f"should be a multiple of {causes.show(factor)}"))
+    for name, sign, words in (("minimum", -1, "greater"), ("maximum", 1, "less")):
+        if schema.get(name) is None:
             continue
-        text = f"should be {words} than {'' if is_open else 'or equal to '}{_plain(limit)}"
-        result.causes.append(_bad(path, value, text))
+        limit = _operand(schema[name], value, f"{name.title()} boundary", schema, path, result)
+        is_open = schema.get(f"exclusive{name.title()}")
+        if (value - limit) * sign > 0 or (value == limit and is_open):
+            text = f"should be {words} than {'' if is_open else 'or equal to '}{causes.show(limit)}"
+            result.causes.append(_bad(path, value, text))
 
 
-def _in_range(value: float, schema: Schema) -> bool:
-    """True if the number is in the range of its type and format."""
-    format_name = schema.get("format")
+def _operand(number: float, value: float, what: str, schema: Schema, path: str, result: Result) -> float:
+    """A number of the schema, in the type of the value. For an integer, Kubernetes cuts off the fraction."""
+    is_in_range = _check_range(number, what, schema, path, result)
+    return int(number) if is_in_range and isinstance(value, int) else float(number)
+
+
+def _check_range(number: float, what: str, schema: Schema, path: str, result: Result) -> bool:
+    """True if the number is in the range of the schema's type and format. Adds an error if not."""
+    format_name = format_of(schema)
     if schema.get("type") == "integer":
         bits = 31 if format_name == "int32" else 63
-        return (isinstance(value, int) or value.is_integer()) and -(1 << bits) <= value < 1 << bits
-    return format_name not in ("float", "float32") or abs(value) <= _FLOAT32
+        is_in_range = number == int(number) and -(1 << bits) <= number < 1 << bits
+    else:
+        is_in_range = format_name != "float" or abs(number) <= _FLOAT32
+    if not is_in_range:
+        detail = f"with format {format_name}" if format_name else "(default format)"
+        result.causes.append(_unplaced(f"{what} value must be of type {schema['type']} {detail} in {path}"))
+    return is_in_range
 
 
 def _is_multiple(value: float, factor: float) -> bool:
-    if isinstance(value, int) and isinstance(factor, int):
-        return value % factor == 0
-    quotient = value / factor
-    return math.isfinite(quotient) and quotient == round(quotient)
+    return value % factor == 0 if isinstance(factor, int) else _is_whole(value / factor)
 
 
 def _boolean(value: bool, schema: Schema, path: str, old: Any, result: Result) -> None:
@@ -175,10 +218,8 @@ def _array(value: list[Any], schema: Schema, path: str, old: Any, result: Result
     result.checks += 2
     items = schema.get("items")
     if items:
-        before = correlated(old, schema) if isinstance(old, list) else None
-        for at, item in enumerate(value):
-            earlier = before(item) if before else None
-            _validate(item, items, f"{path}[{at}]", MISSING if earlier is None else earlier, result)
+        for at, old_item in enumerate(old_items(value, old, schema)):
+            _validate(value[at], items, f"{path}[{at}]", old_item, result)
     if (least := schema.get("minItems")) is not None and len(value) < least:
         result.causes.append(_bad(path, len(value), f"should have at least {least} items"))
     if (most := schema.get("maxItems")) is not None and len(value) > most:
@@ -189,19 +230,18 @@ def _object(value: dict[str, Any], schema: Schema, path: str, old: Any, result: 
     result.checks += 1
     if (least := schema.get("minProperties")) is not None and len(value) < least:
         result.causes.append(_bad(path, len(value), f"should have at least {least} properties"))
-        return
     if (most := schema.get("maxProperties")) is not None and len(value) > most:
         result.causes.append(causes.too_many(path, len(value), most))
-        return
     properties, rest = schema.get("properties") or {}, schema.get("additionalProperties")
-    earlier = old if isinstance(old, dict) and schema.get("x-kubernetes-map-type") != "atomic" else {}
+    earlier = old if isinstance(old, dict) else {}
     for name, item in value.items():
         below = properties.get(name, rest)
         if isinstance(below, Mapping):
-            where = f"{path}.{name}" if path else name
-            _validate(item, below, where, earlier.get(name, MISSING), result)
+            where = f"{path}.{name}" if path or name not in properties else name
+            old_item = MISSING if where in NEVER_RATCHETED else earlier.get(name, MISSING)
+            _validate(item, below, where, old_item, result)
         elif rest is False and name not in properties:
-            result.causes.append(_bad(path, "", f"is a forbidden property: {name}"))
+            result.causes.append(causes.invalid(path, name, f"{path}.{name} in body is a forbidden property"))
     for name in schema.get("required") or ():
         if name not in value:
             result.causes.append(causes.required(f"{path}.{name}" if path else name))

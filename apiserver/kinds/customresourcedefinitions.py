@@ -17,8 +17,8 @@ from apimachinery.table import CREATED_AT
 from apiserver.extensions import conditions, schemas, structural
 from apiserver.extensions.conversion import REVIEWS
 from apiserver.extensions.rules import field_path
+from apiserver.extensions.validation import format_of
 from apiserver.kinds.webhookclientconfig import client_config
-from componentbase.cel import formats
 
 SCOPES = ("Cluster", "Namespaced")
 CONVERSIONS = ("None", "Webhook")
@@ -355,7 +355,7 @@ def _odd_formats(crd: Object) -> list[str]:
     for version in spec_of(crd).get("versions") or ():
         for schema in structural.subschemas(_schema_of(version) or {}):
             name = schema.get("format")
-            if name and schema.get("type") == "string" and formats.check_for(name) is None:
+            if name and not format_of(schema):
                 found[name] = None
     return list(found)
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from apimachinery import errors, objects
+from apimachinery import errors, field, objects
 from apimachinery.api import ObjectMeta
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
@@ -78,6 +78,14 @@ def validate_update(call: Call, new: Object, old: Object) -> list[Cause]:
     elif call.subresource not in CHECKED_BY_HANDLER:
         causes += strategy.validate_update(new, old)
     return causes
+
+
+def warn_of_tolerated(call: Call, causes: list[Cause]) -> list[Cause]:
+    """Send the faults that the stored object had already as warnings. Returns the others."""
+    if not causes:
+        return causes
+    call.warn([cause.message for cause in causes if cause.reason == field.TOLERATED])
+    return [cause for cause in causes if cause.reason != field.TOLERATED]
 
 
 def find_update_warnings(call: Call, new: Object, old: Object) -> Iterable[str]:

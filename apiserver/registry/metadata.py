@@ -156,9 +156,10 @@ def own_status(kind: Kind, new: Object, old: Object, subresource: str) -> None:
         for name in [name for name in new if name not in ("metadata", "status")]:
             del new[name]
         new.update({name: value for name, value in old.items() if name not in ("metadata", "status")})
-        if hasattr(kind, "schema"):  # a custom resource: only the status changes
+        if kind.is_custom:  # only the status changes
             own = {name: value for name, value in metadata(new).items() if name in _WITH_STATUS}
             new["metadata"] = {**old["metadata"], **own}
+            _keep_or_drop(new["metadata"], own, "managedFields")
         _keep_or_drop(metadata(new), old["metadata"], "ownerReferences")
     elif not subresource:
         _keep_or_drop(new, old, "status")

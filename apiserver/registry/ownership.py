@@ -20,6 +20,7 @@ Schema = Mapping[str, Any]
 
 STATUS: FieldSet = {"f:status": {}}
 SPEC: FieldSet = {"f:spec": {}}
+METADATA: FieldSet = {"f:metadata": {}}
 
 
 class Ownership:
@@ -31,8 +32,9 @@ class Ownership:
         self._custom: dict[tuple[str, str, str], tuple[Schema, types.Type]] = {}
 
     def type_of(self, kind: Kind) -> types.Type:
-        schema: Schema | None = getattr(kind, "schema", None)
-        key = (kind.group, kind.version, kind.kind)
+        return self._type((kind.group, kind.version, kind.kind), getattr(kind, "schema", None))
+
+    def _type(self, key: tuple[str, str, str], schema: Schema | None) -> types.Type:
         if schema is None:
             return types.of_kind(*key)
         known = self._custom.get(key)
@@ -63,13 +65,14 @@ class Ownership:
             writer.subresource,
             _ignored(kind, writer.subresource),
             lambda version: self._version(kind, version),
+            may_misfit=kind.is_custom,
+            converts_exactly=kind.is_custom and kind.converter is None,
         )
 
     def _version(self, kind: Kind, version: str) -> tuple[types.Type, Callable[[Object], Object]] | None:
         """The type of another version, and the conversion to it. None if the version cannot be converted."""
         group, _, number = version.rpartition("/")
-        custom = self._custom.get((group, number, kind.kind))
-        other = custom[1] if custom else types.of_kind(group, number, kind.kind)
+        other = self._type((group, number, kind.kind), getattr(kind, "schemas", {}).get(version))
         if kind.to_storage is not None and group != kind.group:
             return other, kind.to_storage
         return (other, lambda obj: obj) if group == kind.group else None
@@ -80,5 +83,5 @@ def _ignored(kind: Kind, subresource: str) -> FieldSet | None:
     if kind.resource == "certificatesigningrequests" and not subresource:
         return {**SPEC, **STATUS}  # clients do not own the request or its status
     if subresource in ("status", "approval"):
-        return SPEC
+        return {**SPEC, **METADATA} if kind.is_custom else SPEC
     return STATUS if "status" in kind.subresources and not subresource else None

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import orjson
 
-from apimachinery import codec, errors, field
+from apimachinery import codec, errors, field, gotext
 from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
 from apimachinery.patch import merge, strategic
@@ -46,7 +46,7 @@ class Patch:
         """A 422: the patched object does not fit its kind.
         As in Kubernetes, the message shows a strategic patch itself, and for other types the patched object.
         """
-        shown = orjson.dumps(made).decode() if self.strategic is None else strategic.go_map(self.strategic)
+        shown = orjson.dumps(made).decode() if self.strategic is None else gotext.plain(self.strategic)
         detail = why.partition(" cannot be handled as a ")[2].partition(": ")[2]
         return errors.invalid("", "", "", [field.invalid("patch", shown, detail if STRICT in why else why)])
 

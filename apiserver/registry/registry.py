@@ -307,9 +307,7 @@ class Registry:
             traceannotations.keep_stored(new, old)
         if call.subresource == "status":
             call.sent = {**new, "metadata": dict(new["metadata"])}
-        metadata.own_status(kind, new, old, call.subresource)
-        kind.strategy.default(new)
-        call.obj = self.ownership.track(call, new, old, self.settings.now())
+        call.obj = self._default_and_track(call, new, old)
         call.old = old
         await self._admission_for(call).mutate(call)
         new = call.obj
@@ -324,10 +322,26 @@ class Registry:
                 await reservation.rollback()
             raise
 
+    def _default_and_track(self, call: Call, new: Object, old: Object) -> Object:
+        """The new state with defaults and managedFields, and without the part that this write cannot change.
+
+        Upstream resets that part last. The order shows only to managers of another version of a custom
+        resource. Built-in kinds reset it first, so that a write of the status does not compare the spec.
+        """
+        kind = call.kind
+        if not kind.is_custom:
+            metadata.own_status(kind, new, old, call.subresource)
+        kind.strategy.default(new)
+        new = self.ownership.track(call, new, old, self.settings.now())
+        if kind.is_custom:
+            metadata.own_status(kind, new, old, call.subresource)
+        return new
+
     async def _validate_next_state(self, call: Call, new: Object, old: Object) -> Object:
         """Apply the kind's rules and validating admission. Returns the object as it is to be stored."""
         kindrules.prepare_update(call, new, old, self.settings.now())
         causes = await with_timeout(lambda: kindrules.validate_update(call, new, old))
+        causes = kindrules.warn_of_tolerated(call, causes)
         if causes:
             raise errors.invalid(call.kind.group, call.kind.kind, call.name, causes)
         call.warn(kindrules.find_update_warnings(call, new, old))
@@ -520,7 +534,7 @@ async def _decode_observed(kind: Kind, stored: Stored | None) -> _Observed:
 
 
 async def _convert_back(kind: Kind, written: Object, stored: Stored) -> Object:
-    """The written object as the next read will return it. A conversion webhook may have dropped fields."""
-    if kind.converter is None or kind.api_version == kind.converter.storage_version:
+    """The written object as the next read will return it: that converts and defaults a custom resource."""
+    if not kind.is_custom:
         return written
     return await decode_converted(kind, stored.value, stored.revision)

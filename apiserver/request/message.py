@@ -229,7 +229,7 @@ def warning_header(text: str) -> bytes:
         .replace("\\", "\\\\")
         .replace('"', '\\"')
     )
-    return f'299 - "{clean}"'.encode("ascii", "replace")
+    return f'299 - "{clean}"'.encode()
 
 
 WARNINGS, WARNING = 4096, 256

@@ -21,7 +21,7 @@ from apimachinery.managedfields.manager import metadata_of
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind
-from apiserver.extensions.decoding import prune_unknown
+from apiserver.extensions.decoding import prune_applied, prune_unknown
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry import patching
 from apiserver.registry.call import Call
@@ -72,7 +72,9 @@ def patch_object(patch: patching.Patch, stored: Object, kind: Kind, call: Call) 
         raise patch.misfit(patched, str(error.status["message"])) from error
 
 
-def fit_to_schema(sent: Object, kind: Kind, call: Call, duplicates: negotiate.Duplicates = ()) -> Object:
+def fit_to_schema(
+    sent: Object, kind: Kind, call: Call, duplicates: negotiate.Duplicates = (), *, is_applied: bool = False
+) -> Object:
     """Check the types of an object's fields, and return it without the unknown ones. Raises 400."""
     _check_type_matches_url(sent, kind)
     strictness = call.options.field_validation
@@ -82,7 +84,7 @@ def fit_to_schema(sent: Object, kind: Kind, call: Call, duplicates: negotiate.Du
     if metadata_of(sent).get("managedFields") == []:
         obj["metadata"]["managedFields"] = [{}]
     if isinstance(kind, CustomKind):
-        obj = prune_unknown(obj, kind, strictness, call.warnings)
+        obj = prune_applied(obj, kind) if is_applied else prune_unknown(obj, kind, strictness, call.warnings)
     # The first copy puts these two fields in front. The second sets them, if the client left them empty.
     type_fields = {"kind": kind.kind, "apiVersion": kind.api_version}
     return {**type_fields, **obj, **type_fields}

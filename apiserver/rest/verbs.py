@@ -162,7 +162,7 @@ class Verbs:
                 _refuse_creation_with_uid(kind, configuration, call.name)
             now = self.registry.settings.now()
             merged = ownership.apply(kind, writer, stored, configuration, now, force=call.options.force)
-            checked = bodies.fit_to_schema(merged, kind, call)
+            checked = bodies.fit_to_schema(merged, kind, call, is_applied=True)
             metadata.check_name(checked, call.name)
             return checked
 

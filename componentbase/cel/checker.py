@@ -116,8 +116,7 @@ class _Checker:
             node.name = found
             return found.type
         operand = self.visit(node.operand)
-        node.field = self._spelled(operand, node.field)
-        found_type = self._field(operand, node.field, node.at)
+        found_type = self._field(operand, self._spelled(operand, node.field), node.at)
         return BOOL if node.test else found_type
 
     def _spelled(self, operand: Type, name: str) -> str:
@@ -149,8 +148,7 @@ class _Checker:
             operand, name = self.visit(node.arguments[0]), node.arguments[1]
             assert isinstance(name, Literal)
             self.visit(name)
-            name.value = self._spelled(operand, name.value)
-            found = self._field(operand, name.value, node.at)
+            found = self._field(operand, self._spelled(operand, name.value), node.at)
             return found if found == ERROR else types.optional(_unwrapped(found))
         given = [self.visit(argument) for argument in node.arguments]
         if node.target is not None:

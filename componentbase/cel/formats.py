@@ -20,7 +20,6 @@ HOST = (
     r"^([a-zA-Z0-9\p{S}\p{L}]((-?[a-zA-Z0-9\p{S}\p{L}]{0,62})?)|([a-zA-Z0-9\p{S}\p{L}]"
     r"(([a-zA-Z0-9-\p{S}\p{L}]{0,61}[a-zA-Z0-9\p{S}\p{L}])?)(\.)){1,}([a-zA-Z\p{L}]){2,63})$"
 )
-UUID = r"(?i)(^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$)|(^[0-9a-f]{32}$)"
 TIME = r"(?i)^([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|([+-][0-9]{2}:[0-9]{2}))$"
 _BYTE = "(0|[1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-5])"
 _CARD = (
@@ -109,7 +108,7 @@ def _is_ip(sign: str) -> Check:
 def _is_cidr(text: str) -> bool:
     network, slash, bits = text.partition("/")
     read = _reads(lambda given: ipaddress.ip_interface(given))
-    return bool(slash) and bits.isdigit() and read(f"{_without_zeros(network)}/{bits}")
+    return bool(slash) and "%" not in text and bits.isdigit() and read(f"{_without_zeros(network)}/{bits}")
 
 
 def _is_mac(text: str) -> bool:
@@ -118,7 +117,7 @@ def _is_mac(text: str) -> bool:
 
 def _is_host(text: str) -> bool:
     short = all(len(label) <= 63 for label in text.split("."))
-    return short and len(text) < 255 and regex.matches(text, HOST)
+    return short and len(text) <= 255 and regex.matches(text, HOST)
 
 
 def _is_email(text: str) -> bool:
@@ -148,9 +147,9 @@ def _is_card(text: str) -> bool:
 
 
 def _uuid(version: str, variant: str) -> Check:
-    parts = f"[0-9a-f]{{4}}-{version}[0-9a-f]{{3}}-{variant}[0-9a-f]{{3}}"
-    dashed = f"(^[0-9a-f]{{8}}-{parts}-[0-9a-f]{{12}}$)"
-    return _matches(f"(?i){dashed}|(^[0-9a-f]{{12}}{version}[0-9a-f]{{3}}{variant}[0-9a-f]{{15}}$)")
+    digit = "[0-9a-f]"
+    groups = (digit * 8, digit * 4, version + digit * 3, variant + digit * 3, digit * 12)
+    return _matches(f"(?i)^{'-?'.join(groups)}$")
 
 
 FORMATS: Mapping[str, Check] = {
@@ -176,7 +175,7 @@ FORMATS: Mapping[str, Check] = {
     "rgbcolor": _matches(rf"^rgb\(\s*{_BYTE}\s*,\s*{_BYTE}\s*,\s*{_BYTE}\s*\)$"),
     "ssn": _matches(r"^[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}$"),
     "uri": _reads(urls.parse_request),
-    "uuid": _matches(UUID),
+    "uuid": _uuid("[0-9a-f]", "[0-9a-f]"),
     "uuid3": _uuid("3", "[0-9a-f]"),
     "uuid4": _uuid("4", "[89ab]"),
     "uuid5": _uuid("5", "[89ab]"),

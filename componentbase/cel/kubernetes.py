@@ -6,6 +6,7 @@ They are quantities, versions, IP addresses, networks, URLs and formats.
 from __future__ import annotations
 
 import ipaddress
+import math
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -97,13 +98,20 @@ def _as_integer(one: Amount) -> int:
     return int(one.held.amount)
 
 
+def _as_float(one: Amount) -> float:
+    try:
+        return float(one.held.amount)
+    except OverflowError:
+        return math.inf if one.held.amount > 0 else -math.inf
+
+
 def _quantities() -> Iterator[Overload]:
     yield Overload("quantity", (STRING,), QUANTITY, _amount, price=once)
     yield Overload("isQuantity", (STRING,), BOOL, _holds(_amount), price=once)
     # Kubernetes declares this as a function, not as a member.
     yield Overload("sign", (QUANTITY,), INT, lambda one: _order(one.held.amount, 0))
     yield from _compared(QUANTITY, lambda one: one.held.amount)
-    yield Overload("asApproximateFloat", (QUANTITY,), DOUBLE, lambda one: float(one.held.amount), member=True)
+    yield Overload("asApproximateFloat", (QUANTITY,), DOUBLE, _as_float, member=True)
     yield Overload("asInteger", (QUANTITY,), INT, _as_integer, member=True)
     yield Overload("isInteger", (QUANTITY,), BOOL, _is_whole, member=True)
     for name, sign in (("add", 1), ("sub", -1)):
@@ -138,6 +146,8 @@ def _version(text: str, normalize: bool = False) -> Version:
     if found is None:
         raise Failed(f'invalid semantic version "{text}"')
     parts = found[4].split(".") if found[4] else []
+    if any(part.isdigit() and len(part) > 20 for part in (found[1], found[2], found[3], *parts)):
+        raise Failed(f'invalid semantic version "{text}": value out of range')
     before = tuple((0, int(part), "") if part.isdigit() else (1, 0, part) for part in parts)
     return Version(int(found[1]), int(found[2]), int(found[3]), before or _RELEASE)
 

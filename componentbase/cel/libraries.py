@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from componentbase.cel import kubernetes, lists, literals, operators, standard, texts, types
-from componentbase.cel.functions import Functions, Overload, grouped
+from componentbase.cel.functions import Failed, Functions, Overload, grouped
 from componentbase.cel.timeouts import on_loop
 from componentbase.cel.types import BOOL, STRING, Type
 
@@ -20,12 +20,20 @@ Decide = Callable[[Mapping[str, str]], tuple[bool, str]]
 AUTHORIZER: Mapping[str, Any] = {CHECK: "me"}
 CHECK_COST = 350_000  # the cost limit of an expression is 1,000,000, so it can check twice
 
-_PREFIX = "kubernetes.authorization."
-AUTHORIZERS, PATHS = Type("object", f"{_PREFIX}Authorizer"), Type("object", f"{_PREFIX}PathCheck")
-GROUPS, RESOURCES = Type("object", f"{_PREFIX}GroupCheck"), Type("object", f"{_PREFIX}ResourceCheck")
-DECISIONS = Type("object", f"{_PREFIX}Decision")
+AUTHORIZATION = "kubernetes.authorization."
+AUTHORIZERS, PATHS = Type("object", f"{AUTHORIZATION}Authorizer"), Type("object", f"{AUTHORIZATION}PathCheck")
+GROUPS, RESOURCES = (
+    Type("object", f"{AUTHORIZATION}GroupCheck"),
+    Type("object", f"{AUTHORIZATION}ResourceCheck"),
+)
+DECISIONS = Type("object", f"{AUTHORIZATION}Decision")
 
 _deciding: ContextVar[Decide | None] = ContextVar("deciding", default=None)
+
+
+def mark_of(kind: Type) -> str:
+    """The key that each value of one of these types has."""
+    return DECIDED if kind == DECISIONS else CHECK
 
 
 @contextlib.contextmanager
@@ -72,7 +80,7 @@ def _as_service_account(check: Mapping[str, Any], namespace: str, name: str) -> 
 def _check(check: Mapping[str, Any], verb: str) -> Mapping[str, Any]:
     decide = _deciding.get()
     if decide is None:
-        raise ValueError("no authorizer")
+        raise Failed("no authorizer")
     allowed, reason = on_loop(lambda: decide({**check, "verb": verb}))
     return {DECIDED: allowed, "reason": reason}
 

@@ -161,7 +161,7 @@ def _pairwise(items: list[Any]) -> float:
 def _cel() -> Iterator[Overload]:
     many, loose = list_of(A), list_of(DYN)
     once = _cost(lambda given: len(given[0]))
-    deep = _cost(lambda given: len(given[0]) * given[1])
+    deep = _cost(lambda given: len(given[0]) * int(given[1]))
     yield Overload("flatten", (list_of(many),), many, _flatten, member=True, price=once)
     yield Overload("flatten", (loose, INT), loose, _flatten, member=True, price=deep)
     between = _cost(lambda given: given[2] - given[1])

@@ -10,6 +10,7 @@ from typing import Any
 
 from componentbase.cel.frame import CHECK, COST, Frame, Run, check_limits
 from componentbase.cel.functions import Failed
+from componentbase.cel.operators import kind_of
 
 # The cost of each iteration in cel-go, besides the test. There, loops consist of calls.
 _STEPS = {"all": 3, "exists": 4, "exists_one": 1, "map": 12, "transformMap": 3, "transformMapEntry": 2}
@@ -40,7 +41,7 @@ def _held(over: Run) -> Items:
     def items(frame: Frame) -> Iterable[Any]:
         held = over(frame)
         if not isinstance(held, (list, dict)):
-            raise Failed("no such overload")
+            raise Failed(f"got 'types.{kind_of(held).kind.title()}', expected iterable type")
         return held
 
     return items
@@ -139,6 +140,8 @@ def _mapped(items: Items, place: int, cost: int, test: Run | None, made: Run | N
         out: dict[Any, Any] = {}
         for key, _ in passing(frame):
             found = made(frame)
+            if whole and not isinstance(found, dict):
+                raise Failed("no such overload")
             for name, value in found.items() if whole else ((key, found),):
                 if name in out:
                     raise Failed(f"insert failed: key {name} already exists")

@@ -134,17 +134,16 @@ def negate(one: Any) -> Any:
 def index(held: Any, key: Any) -> Any:
     """`held[key]`. An integer key matches keys of all number types."""
     if isinstance(held, dict):
-        try:
-            return held[key]
-        except KeyError:
-            raise Failed(f"no such key: {key}") from None
+        if not within(key, held):
+            raise Failed(f"no such key: {key}")
+        return held[key]
     if isinstance(held, list):
         at = int(key) if type(key) in (int, Uint) or (type(key) is float and key.is_integer()) else None
         if at is None:
             raise Failed(f"unsupported index type '{kind_of(key)}' in list")
         if not 0 <= at < len(held):
             raise Failed(f"index out of bounds: {at}")
-        return held[at]
+        return values.readable(held[at])
     if type(held) is Optional:
         return optional_index(held, key)
     raise Failed("no such overload")
@@ -166,7 +165,10 @@ def optional_index(held: Any, key: Any) -> Optional:
 
 def within(wanted: Any, held: Any) -> bool:
     if isinstance(held, dict):
-        return not isinstance(wanted, (list, dict)) and wanted in held
+        if isinstance(wanted, (list, dict)) or wanted not in held:
+            return False
+        values.readable(held[wanted])
+        return True
     if isinstance(held, list):
         return values.contains(held, wanted)
     return bool(_refuse())
@@ -268,7 +270,7 @@ def _special(*_: Any) -> Any:
 
 def overloads() -> Iterator[Overload]:
     yield Overload("_==_", (A, A), BOOL, values.equal, price=_shorter)
-    yield Overload("_!=_", (A, A), BOOL, lambda one, other: not values.equal(one, other), price=_shorter)
+    yield Overload("_!=_", (A, A), BOOL, values.unequal, price=_shorter)
     yield from _ordered("_<_", lambda order: order < 0)
     yield from _ordered("_<=_", lambda order: order <= 0)
     yield from _ordered("_>_", lambda order: order > 0)

@@ -12,14 +12,16 @@ from typing import Any
 
 from componentbase.cel import operators, types, values
 from componentbase.cel.frame import COST, FIRST, Frame, Run, pay
-from componentbase.cel.functions import Failed, Overload, Price
+from componentbase.cel.functions import Failed, Overload
+from componentbase.cel.libraries import AUTHORIZATION, mark_of
 from componentbase.cel.loops import looped
 from componentbase.cel.syntax import Bind, Call, Entry, ListOf, Literal, Loop, Made, MapOf, Name, Node, Select
 from componentbase.cel.types import Type
-from componentbase.cel.values import NOTHING, Optional
+from componentbase.cel.values import NOTHING, Malformed, Optional
 
 _LIST, _MAP, _OBJECT = 10, 30, 40  # the costs of creating a list, a map and an object
 _SIMPLE = frozenset(("bool", "string", "bytes", "int", "uint", "duration", "timestamp"))
+_OF_WRONG_TYPES = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 
 
 class Planner:
@@ -57,7 +59,10 @@ class Planner:
 
         def run(frame: Frame) -> Any:
             frame[COST] += 1
-            return frame[place]
+            value = frame[place]
+            if type(value) is Malformed:
+                raise Failed(value.why)
+            return value
 
         return run
 
@@ -72,9 +77,12 @@ class Planner:
             held = operand(frame)
             frame[COST] += 1
             try:
-                return held[field]
+                value = held[field]
             except (KeyError, TypeError):
                 return _selected(held, field)
+            if type(value) is Malformed:
+                raise Failed(value.why)
+            return value
 
         return run
 
@@ -91,13 +99,24 @@ class Planner:
             return _compared(given[0], given[1], equal=node.function == "_==_", text=text)
         takes_all = all(one.kind == "param" for one in node.overloads[0].arguments)
         if len(node.overloads) == 1 and (takes_all or not any(map(_is_vague, kinds))):
-            return _called(node.overloads[0].run, node.overloads[0].price, given)
+            return _called(node.overloads[0], given)
         return _dispatched(node.overloads, given)
 
     # -- lists, maps and objects ----------------------------------------------------------------------------
 
     def _entries(self, entries: Iterable[Entry]) -> list[tuple[Run, bool]]:
-        return [(self.plan(entry.value), entry.optional) for entry in entries]
+        return [(self._entry(entry), entry.optional) for entry in entries]
+
+    def _entry(self, entry: Entry) -> Run:
+        planned = self.plan(entry.value)
+
+        def run_optional(frame: Frame) -> Any:
+            value = planned(frame)
+            if type(value) is not Optional:
+                raise Failed("cannot initialize optional entry from non-optional value")
+            return value
+
+        return run_optional if entry.optional else planned
 
     def _list(self, node: ListOf) -> Run:
         items = self._entries(node.items)
@@ -187,9 +206,14 @@ def _present(value: Any, optional: bool) -> Any:
 def _selected(held: Any, field: str) -> Any:
     if isinstance(held, Optional):
         return _field_of(held, field)
-    if isinstance(held, dict):
-        raise Failed(f"no such key: {field}")
-    raise Failed("no such overload")
+    _refuse_list(held)
+    raise Failed(f"no such key: {field}")
+
+
+def _refuse_list(held: Any) -> None:
+    """To ask a list for a field is an error. Null and the scalars merely have none."""
+    if isinstance(held, list):
+        raise Failed("unsupported index type 'string' in list")
 
 
 def _field_of(held: Any, field: str) -> Optional:
@@ -198,9 +222,7 @@ def _field_of(held: Any, field: str) -> Optional:
         if not held.present:
             return held
         held = held.value
-    if not isinstance(held, dict):
-        raise Failed("no such overload")
-    if field not in held:
+    if not _has(held, field):
         return NOTHING
     found = held[field]
     return found if isinstance(found, Optional) else Optional(found)
@@ -210,8 +232,9 @@ def _has(held: Any, field: str) -> bool:
     if isinstance(held, Optional):
         return _field_of(held, field).present
     if not isinstance(held, dict):
-        raise Failed("no such overload")
-    return field in held
+        _refuse_list(held)
+        return False
+    return operators.within(field, held)
 
 
 def _optional_select(operand: Run, field: Run) -> Run:
@@ -305,29 +328,54 @@ def _compared(left: Run, right: Run, *, equal: bool, text: bool) -> Run:
 
     def run_text(frame: Frame) -> bool:
         one, other = left(frame), right(frame)
-        frame[COST] += (min(len(one), len(other)) + 9) // 10
+        try:
+            frame[COST] += (min(len(one), len(other)) + 9) // 10
+        except TypeError:  # a nullable string is null
+            frame[COST] += 1
         return (one == other) is equal
 
     return run_text if text else run
 
 
-def _called(function: Callable[..., Any], price: Price | None, given: Sequence[Run]) -> Run:
+def _called(overload: Overload, given: Sequence[Run]) -> Run:
+    """A call whose overload the type checker has chosen.
+
+    A value may still have another type than it was declared with: it is null, or older than its schema. To
+    look at each would be slow, so we do it when Python objects. If the values are right, the bug is ours.
+    """
+    function = overload.run
+    price = overload.price
     if price is None and len(given) == 2:
         first, second = given
 
         def quick(frame: Frame) -> Any:
             one, other = first(frame), second(frame)
             frame[COST] += 1
-            return function(one, other)
+            try:
+                return function(one, other)
+            except _OF_WRONG_TYPES:
+                _check_arguments(overload, (one, other))
+                raise
 
         return quick
 
     def run(frame: Frame) -> Any:
         found = tuple([each(frame) for each in given])
-        pay(frame, price(found) if price else 1)
-        return function(*found)
+        if None in found:  # some functions would accept it
+            _check_arguments(overload, found)
+        try:
+            pay(frame, price(found) if price else 1)
+            return function(*found)
+        except _OF_WRONG_TYPES:
+            _check_arguments(overload, found)
+            raise
 
     return run
+
+
+def _check_arguments(overload: Overload, arguments: Sequence[Any]) -> None:
+    if not all(map(_accepts, overload.arguments, arguments)):
+        raise Failed("no such overload")
 
 
 def _is_vague(one: Type) -> bool:
@@ -354,7 +402,8 @@ def _accepts(wanted: Type, value: Any) -> bool:
         return True
     given = operators.kind_of(value)
     if given.kind == "dyn" or wanted.kind != given.kind or given.name != wanted.name:
-        return wanted.kind == "object" and given.kind == "map"
+        # The authorizer's objects are plain dicts, with a mark.
+        return wanted.name.startswith(AUTHORIZATION) and given.kind == "map" and mark_of(wanted) in value
     if given.kind == "list" and wanted.parameters[0].kind != "param":
         return all(_accepts(wanted.parameters[0], item) for item in value)
     return True

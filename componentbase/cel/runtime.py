@@ -50,7 +50,10 @@ class Program:
         self._size = planner.size
 
     def run(self, given: Mapping[str, Any], limit: int = LIMIT) -> tuple[Any, int]:
-        """Run the expression. Returns its value and its cost. Raises Failed."""
+        """Run the expression. Returns its value and its cost.
+
+        Raises Failed. Any other exception is a bug of ours, and must not look like a fault of the expression.
+        """
         frame: list[Any] = [0, 0, limit, *(None for _ in range(FIRST, self._size))]
         for at, name in enumerate(self._variables, FIRST):
             frame[at] = _given(given, name)
@@ -61,8 +64,6 @@ class Program:
             raise Overspent("operation cancelled: actual cost limit exceeded") from None
         except OutOfTime:
             raise Overspent("operation cancelled: time limit exceeded") from None
-        except (ArithmeticError, TypeError, ValueError) as error:
-            raise Failed(f"no such overload: {error}") from None
         except RecursionError:
             raise Failed("the expression is nested too deeply") from None
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import datetime
 import zoneinfo
 from collections.abc import Callable, Iterator
-from decimal import Decimal
 from typing import Any
 
+from apimachinery.gotext import number_text
 from componentbase.cel import regex, types, values
 from componentbase.cel.functions import Failed, Overload, Price
 from componentbase.cel.operators import PATTERN_STEP, kind_of, step, unsigned, whole
@@ -45,21 +45,6 @@ def to_text(value: Any) -> str:
         except UnicodeDecodeError:
             raise Failed("invalid UTF-8 in bytes, cannot convert to string") from None
     return str(value)
-
-
-def number_text(value: float) -> str:
-    """The shortest text for a number, in the format of Go's %g."""
-    if value != value:
-        return "NaN"
-    if value in (float("inf"), float("-inf")):
-        return "+Inf" if value > 0 else "-Inf"
-    sign, digits, exponent = Decimal(repr(value)).normalize().as_tuple()
-    power = int(exponent) + len(digits) - 1 if value else 0
-    if -4 <= power < 6:
-        return format(Decimal(repr(value)).normalize(), "f") if value else ("-0" if sign else "0")
-    text = "".join(map(str, digits))
-    fraction = f".{text[1:]}" if len(text) > 1 else ""
-    return f"{'-' if sign else ''}{text[0]}{fraction}e{'-' if power < 0 else '+'}{abs(power):02}"
 
 
 def _to_int(value: Any) -> int:
@@ -116,7 +101,9 @@ def _to_timestamp(value: Any) -> Timestamp:
     if isinstance(value, Timestamp):
         return value
     try:
-        return values.parse_timestamp(value) if isinstance(value, str) else values.timestamp(value * SECOND)
+        return (
+            values.parse_timestamp(value) if isinstance(value, str) else values.timestamp(int(value) * SECOND)
+        )
     except ValueError:
         return Timestamp(_cannot(value, TIMESTAMP))
 
@@ -188,7 +175,7 @@ def _zone(name: str) -> datetime.tzinfo:
             return zoneinfo.ZoneInfo(name)
         offset = int(hours) * 60 + (-int(minutes) if hours.startswith("-") else int(minutes))
         return datetime.timezone(datetime.timedelta(minutes=offset))
-    except (ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
+    except (ValueError, OverflowError, OSError, zoneinfo.ZoneInfoNotFoundError):
         raise Failed(f"unknown time zone {name}") from None
 
 
@@ -234,7 +221,7 @@ def _times() -> Iterator[Overload]:
 def _value(held: Optional) -> Any:
     if not held.present:
         raise Failed("optional.none() dereference")
-    return held.value
+    return values.readable(held.value)
 
 
 def _if_not_zero(value: Any) -> Optional:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from apimachinery.gotext import number_text
 from componentbase.cel import regex, types, values
 from componentbase.cel.functions import Failed, Overload
 from componentbase.cel.operators import kind_of, step
-from componentbase.cel.standard import number_text, pattern_cost, to_text
+from componentbase.cel.standard import pattern_cost, to_text
 from componentbase.cel.types import DYN, INT, STRING
 from componentbase.cel.values import Duration, Timestamp
 
@@ -146,7 +147,7 @@ def _format(text: str, given: list[Any]) -> str:
         digits = 6
         if text[end : end + 1] == ".":
             stop = end + 1
-            while text[stop : stop + 1].isdigit():
+            while "0" <= text[stop : stop + 1] <= "9" and stop - end < 20:
                 stop += 1
             digits, end = int(text[end + 1 : stop] or 0), stop
         clause = text[end : end + 1]

@@ -63,8 +63,44 @@ class Optional:
 NOTHING = Optional(present=False)
 
 
+class Malformed:
+    """Stands for a value that does not fit its schema. To read it is an error."""
+
+    __slots__ = ("why",)
+
+    def __init__(self, why: str) -> None:
+        self.why = why
+
+
+def readable(value: Any) -> Any:
+    """The value itself. Raises Failed if it is malformed."""
+    if type(value) is Malformed:
+        raise Failed(value.why)
+    return value
+
+
 class SetList(list[Any]):
-    """A list with the type `set`: the order of its items does not matter."""
+    """A list with the type `set`: the order of its items does not matter.
+
+    Kubernetes looks for a converted item among the `written` ones. So it finds no date, and no 1.0 for a 1.
+    """
+
+    def __init__(self, items: Iterable[Any], written: Sequence[Any] | None = None) -> None:
+        super().__init__(items)
+        self._written = written
+
+    def lacking(self, items: list[Any]) -> list[Any]:
+        """The items that this set does not have."""
+        known = {(type(item) is float, identity(item)) for item in self._written or self}
+        return [item for item in items if (type(item) is float, identity(item)) not in known]
+
+
+class NullableList(list[Any]):
+    """A list whose schema allows null items."""
+
+
+class NullableMap(dict[str, Any]):
+    """A map whose schema allows null values."""
 
 
 class MapList(list[Any]):
@@ -74,8 +110,30 @@ class MapList(list[Any]):
         super().__init__(items)
         self.keys = tuple(keys)
 
-    def identity(self, item: Mapping[str, Any]) -> tuple[Any, ...]:
-        return tuple(item.get(key) for key in self.keys)
+    def identity(self, item: Any) -> Any:
+        return identity([item.get(key) for key in self.keys] if isinstance(item, dict) else item)
+
+
+class Fields(dict[str, Any]):
+    """An object with a schema. `escaped` has the names of fields by their identifiers, such as `a__dash__b`.
+
+    Null fields are absent, but `{"a": null}` does not equal `{}`: `nulls` counts them.
+    """
+
+    __slots__ = ("escaped", "has_unknown", "nulls")
+
+    def __init__(self, escaped: Mapping[str, str], *, has_unknown: bool) -> None:
+        self.escaped = escaped
+        self.has_unknown = has_unknown
+        self.nulls = 0
+
+    def __contains__(self, name: Any) -> bool:
+        return super().__contains__(self.escaped.get(name, name))
+
+    def __missing__(self, name: str) -> Any:
+        if name not in self:
+            raise KeyError(name)
+        return self[self.escaped[name]]
 
 
 class Object(dict[str, Any]):
@@ -140,7 +198,10 @@ def duration(nanoseconds: int) -> Duration:
 
 
 def date_of(moment: Timestamp, zone: datetime.tzinfo) -> datetime.datetime:
-    return (_EPOCH + datetime.timedelta(microseconds=int(moment) // 1000)).astimezone(zone)
+    try:
+        return (_EPOCH + datetime.timedelta(microseconds=int(moment) // 1000)).astimezone(zone)
+    except OverflowError:
+        raise Failed("timestamp overflow") from None
 
 
 # -- equality and order -------------------------------------------------------------------------------------
@@ -157,25 +218,51 @@ def equal(one: Any, other: Any) -> bool:
     if isinstance(one, list):
         return isinstance(other, list) and len(one) == len(other) and _same_items(one, other)
     if isinstance(one, dict):
-        return (
-            isinstance(other, dict)
-            and len(one) == len(other)
-            and all(key in other and equal(value, other[key]) for key, value in one.items())
-        )
+        return isinstance(other, dict) and len(one) == len(other) and _same_fields(one, other)
     if kind is Optional:
         if wanted is not Optional or one.present != other.present:
             return False
         return not one.present or equal(one.value, other.value)
+    if kind is Malformed:
+        raise Failed(one.why)
     return kind is wanted and bool(one == other)
+
+
+def unequal(one: Any, other: Any) -> bool:
+    """In cel-go, `!=` is true whenever `==` is not, even if that fails on a malformed part."""
+    try:
+        return not equal(one, other)
+    except Failed:
+        return True
+
+
+def _same_fields(one: dict[Any, Any], other: dict[Any, Any]) -> bool:
+    if type(one) is Fields and one.nulls != getattr(other, "nulls", 0):
+        return False
+    is_equal = _equal_nullable if type(one) is NullableMap else equal
+    if not all(key in other and is_equal(value, other[key]) for key, value in one.items()):
+        return False
+    if type(one) is Fields and one.has_unknown and type(other) is not Fields:
+        raise Failed(
+            "no such overload"
+        )  # Kubernetes compares unknown fields only if both sides have a schema
+    return True
 
 
 def _same_items(one: list[Any], other: list[Any]) -> bool:
     if isinstance(one, SetList):
-        return {*map(identity, other)} <= {*map(identity, one)}
+        return not one.lacking(other)
     if isinstance(one, MapList):
         known = {one.identity(item): item for item in one}
         return all(equal(known.get(one.identity(item), NOTHING), item) for item in other)
-    return all(map(equal, one, other))
+    return all(map(_equal_nullable if type(one) is NullableList else equal, one, other))
+
+
+def _equal_nullable(one: Any, other: Any) -> bool:
+    """Inside of a value with a schema, Kubernetes cannot compare a list or an object with null."""
+    if other is None and isinstance(one, (list, dict)):
+        raise Failed("no such overload")
+    return equal(one, other)
 
 
 def contains(items: list[Any], wanted: Any) -> bool:
@@ -187,8 +274,7 @@ def contains(items: list[Any], wanted: Any) -> bool:
 def joined(one: list[Any], other: list[Any]) -> list[Any]:
     """`one + other`. A set adds only new items. In a list of type `map`, later items replace earlier ones."""
     if isinstance(one, SetList):
-        known = {*map(identity, one)}
-        return SetList([*one, *(item for item in other if identity(item) not in known)])
+        return SetList([*one, *one.lacking(other)])
     if isinstance(one, MapList):
         merged = {one.identity(item): item for item in one}
         merged.update({one.identity(item): item for item in other})

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from apimachinery.managedfields import types, walk
+from apimachinery.managedfields.typecheck import Untypable
 from apimachinery.managedfields.types import Map, Type
-from apimachinery.managedfields.walk import Untypable
 from apimachinery.schema.table import load
 
 POD = types.of_kind("", "v1", "Pod")
@@ -91,19 +91,18 @@ def test_without_a_schema_maps_are_granular_and_lists_atomic() -> None:
     ("spec", "message"),
     [
         ({"colour": 1}, ".spec.colour: field not declared in schema"),
-        ({"size": "x"}, ".spec.size: expected numeric (int or float), got &{x}"),
-        ({"size": True}, ".spec.size: expected numeric (int or float), got &{True}"),
+        ({"size": "x"}, ".spec.size: expected numeric (int or float), got string"),
+        ({"size": True}, ".spec.size: expected numeric (int or float), got bool"),
         ({"tags": "x"}, ".spec.tags: expected list, got &{x}"),
-        ({"counts": [1]}, ".spec.counts: expected map, got [1]"),
+        ({"counts": [1]}, ".spec.counts: expected map, got &{[1]}"),
         ({"tags": ["a", "a"]}, '.spec.tags: duplicate entries for key [="a"]'),
         (
-            {"parts": [{"n": 1}]},
-            '.spec.parts: element 0: associative list with keys has an element that omits key field "name" '
-            "(and doesn't have default value)",
+            {"parts": [None]},
+            ".spec.parts: element 0: associative list with keys may not have a null element",
         ),
         (
             {"parts": [{"name": "a", "n": "x"}]},
-            '.spec.parts[name="a",side="left"].n: expected numeric (int or float), got &{x}',
+            '.spec.parts[name="a",side="left"].n: expected numeric (int or float), got string',
         ),
     ],
 )
@@ -279,7 +278,7 @@ def test_the_order_of_merged_items_is_the_configurations(live: str, config: str,
     [
         ({"size": 1, "plain": ["a"]}, {"f:size": {}}, {"plain": ["a"]}),
         ({"counts": {"a": 1, "b": 1}}, {"f:counts": {"f:a": {}}}, {"counts": {"b": 1}}),
-        ({"counts": {"a": 1}}, {"f:counts": {"f:a": {}}}, {}),
+        ({"counts": {"a": 1}}, {"f:counts": {"f:a": {}}}, {"counts": {}}),
         ({"tags": ["a", "b"]}, {"f:tags": {'v:"a"': {}}}, {"tags": ["b"]}),
         (
             {"parts": [{"name": "a", "n": 1}, {"name": "b"}]},

@@ -68,6 +68,7 @@ def test_nulls_are_dropped_or_defaulted_unless_nullable() -> None:
         }
     }
     value: Object = {"a": None, "b": None, "c": None}
+    structural.prune(value, schema)
     structural.default(value, schema)
     assert value == {"a": "x", "b": None}
 

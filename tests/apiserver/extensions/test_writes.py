@@ -1,0 +1,54 @@
+"""Writes of custom resources. `tests/real/test_crds.py` sends the same examples to the real server."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from apimachinery.objects import Object
+from componentbase.cel import values
+from tests.apiserver.harness import Harness, run
+from tests.real.crds import cases
+from tests.real.crds.examples import EXAMPLES, INT, create, example, rule
+from tests.real.crds.responses import comparable
+
+
+@pytest.fixture(scope="module")
+def responses() -> dict[str, list[Object]]:
+    played = {}
+
+    async def play_all(api: Harness) -> None:
+        for name, row in EXAMPLES.items():
+            played[name] = await cases.play(api.client, row.case)
+
+    run(play_all)
+    return played
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_example(name: str, responses: dict[str, list[Object]]) -> None:
+    case, code, expected = EXAMPLES[name]
+    *earlier, last = map(comparable, responses[name])
+    assert [response["code"] < 300 for response in earlier] == [True] * len(case["steps"]), responses[name]
+    assert last["code"] == code, last
+    if isinstance(expected, str):
+        assert expected in "\n".join([*last.get("causes", ()), *last["warnings"]])
+    else:
+        assert {part: last.get(part) for part in expected} == expected
+
+
+@pytest.mark.parametrize("bug", [TypeError, ValueError, AttributeError])
+def test_a_bug_of_ours_is_a_logged_500(
+    bug: type[Exception], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    def compare(*_: Any) -> int:
+        raise bug("planted")
+
+    async def play(api: Harness) -> None:
+        case, code, _ = example(INT | rule("self > 0"), create(1), 500, {})
+        assert (await cases.play(api.client, case))[-1]["code"] == code
+
+    monkeypatch.setattr(values, "compare", compare)
+    run(play)
+    assert f"{bug.__name__}: planted" in caplog.text
