@@ -25,7 +25,7 @@ from bench.cluster import costs, edits, soak, startup, starved
 from bench.etcd import compare, turns
 from bench.nodes import dns, kubelets, parts, proxy
 from bench.scale import growth, hollow
-from bench.scheduling import control, controllers, podturns, scheduler
+from bench.scheduling import control, controllers, podturns, scheduler, tracing
 from deploy.system import packages
 from tests.programs import pins
 
@@ -43,6 +43,7 @@ MEASUREMENTS: dict[str, Callable[[], object]] = {
     "dns": dns.main,
     "store": compare.main,
     "testing": testing.main,
+    "tracing": tracing.main,
 }
 WITH_ARGUMENTS = {
     "real": real.main,

@@ -185,6 +185,8 @@ class Topology:
     shares: tuple[Share, ...] = ()
     local_registry: int | None = None  # its port at localhost
     control_plane: str = CONTROL_PLANES[0]  # pid 1 runs the controllers' daemons, or kubelets do
+    tracing: bool = False
+    tracing_endpoint: str = ""  # without one, each host has a collector of ours
     left_out: frozenset[str] = frozenset()  # the fields of `addons` that are false
 
     @property
@@ -495,6 +497,8 @@ def _topology(given: Fields, base: Path) -> Topology:
         shares=_shares(given["shares"], hosts, base),
         local_registry=_local_registry(given["localRegistry"], name, on_machines=bool(balancer.machine)),
         control_plane=given["controlPlane"],
+        tracing=given["tracing"],
+        tracing_endpoint=given["tracingEndpoint"],
         left_out=frozenset(name for name, wanted in given["addons"].items() if not wanted),
     )
     if not network.has_proxy and any(topology.change_of(host, "kubeproxy").exec for host in hosts):

@@ -90,6 +90,8 @@ RULES: Mapping[str, Rule] = {
         },
     ),
     "controlPlane": Rule(Needs.RESTART, lambda topology, host: topology.control_plane),
+    "tracing": Rule(Needs.RESTART, lambda topology, host: "on" if topology.tracing else "off"),
+    "tracingEndpoint": Rule(Needs.RESTART, lambda topology, host: topology.tracing_endpoint or None),
     "localRegistry": Rule(Needs.UP),
     "registries": Rule(Needs.UP),
     "shares": Rule(Needs.RESTART, _shares),

@@ -60,6 +60,7 @@ REGISTRY = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?")
 MIRROR = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?(/[A-Za-z0-9._/-]*)?")
 # The login of a machine: ssh://USER@ADDRESS:PORT. User and port may be absent. None begins like an option.
 MACHINE = re.compile(r"ssh://(?:(\w[\w.-]*)@)?(\w[\w.-]*)(?::([0-9]{1,5}))?", re.ASCII)
+ENDPOINT = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*:[0-9]{1,5}")
 FLAG_NAME = re.compile(r"-{0,2}\w[\w.-]*", re.ASCII)
 
 
@@ -226,6 +227,11 @@ TOPOLOGY = Record(
           meaning="[More runtimes](nodes.md#other-runtimes). Each gets a handler and a RuntimeClass."),
     Field("controlPlane", Choice(CONTROL_PLANES), CONTROL_PLANES[0],
           meaning="`pods` runs the daemons of the controllers as static pods, as kubeadm does."),
+    Field("tracing", Switch(), False,
+          meaning="[Trace](observability.md#traces) each write of a user through all daemons."),
+    Field("tracingEndpoint", Text("host:port", ENDPOINT), "", optional=True,
+          usually="a collector on each host",
+          meaning="Your own receiver of OTLP over gRPC, as the hosts reach it. It needs `tracing`."),
     Field("localRegistry", Parsed("auto, none, or a port from 1024 to 65535", _registry_port), "auto",
           meaning="The port of the cluster's own registry. `auto` is 5000 for `lab`, and none on machines."),
     Field("registries", MapOf(REGISTRY_WAY, Text("a host, with its port if it has one", REGISTRY), "HOST"),

@@ -21,7 +21,12 @@ NOT_NEEDED = {"pytest", "kopf"}  # the user brings these: one loads our plugin, 
 OPTIONAL = {"sniffio"}  # a library imports these, and does not declare them
 NAMESPACES = {
     "google": ["protobuf"],
-    "opentelemetry": ["opentelemetry-api", "opentelemetry-exporter-otlp-proto-grpc", "opentelemetry-sdk"],
+    "opentelemetry": [
+        "opentelemetry-api",
+        "opentelemetry-exporter-otlp-proto-grpc",
+        "opentelemetry-proto",
+        "opentelemetry-sdk",
+    ],
 }
 IMPORT = re.compile(
     r"^ *(?:import (\w+)[\w.]*(?: as \w+)?(?: +#.*)?$|from (\w+)[\w.]* import )", re.MULTILINE

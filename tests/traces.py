@@ -45,12 +45,12 @@ class Receiver(trace_service_pb2_grpc.TraceServiceServicer):
 
 
 @contextlib.contextmanager
-def receiving() -> Iterator[Receiver]:
+def receiving(host: str = "127.0.0.1", port: int = 0) -> Iterator[Receiver]:
     receiver = Receiver()
     with ThreadPoolExecutor(1) as pool:
         server = grpc.server(pool)
         trace_service_pb2_grpc.add_TraceServiceServicer_to_server(receiver, server)
-        receiver.endpoint = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
+        receiver.endpoint = f"{host}:{server.add_insecure_port(f'{host}:{port}')}"
         server.start()
         try:
             yield receiver

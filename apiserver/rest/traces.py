@@ -38,6 +38,8 @@ class Trace:
                 span.set(**{"http.response.status_code": refusal.code})
                 raise
             span.set(**{"http.response.status_code": request.status})
+            if request.named and not request.info.name:  # the path of a POST lacks it
+                span.set(key=request.named)
 
     def _open_span(self, request: Request) -> tracing.Span:
         name = _span_name(request.method, request.info)

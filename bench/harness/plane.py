@@ -187,7 +187,7 @@ def _names(port: int) -> ClusterNames:
     )
 
 
-def _start_etcd(plane: Plane) -> list[str]:
+def _start_etcd(plane: Plane, flags: Mapping[str, str]) -> list[str]:
     clients = [f"https://127.0.0.1:{free_port()}" for _ in range(MEMBERS)]
     peers = [f"https://127.0.0.1:{free_port()}" for _ in range(MEMBERS)]
     for number in range(MEMBERS):
@@ -212,6 +212,7 @@ def _start_etcd(plane: Plane) -> list[str]:
                 "peer-key-file": str(own / "etcd-peer-key.pem"),
                 "peer-trusted-ca-file": authority,
                 "peer-client-cert-auth": "true",
+                **flags,
             },
         )
     return clients
@@ -274,17 +275,18 @@ def running(
     apiserver: Mapping[str, str] | None = None,
     python: str = sys.executable,
     real: Iterable[str] = (),
+    etcd: Mapping[str, str] | None = None,
 ) -> Iterator[Plane]:
     """A plane with etcd and an apiserver that is ready. All its processes stop with the context.
 
-    `apiserver` are additional flags of the apiserver.
+    `apiserver` and `etcd` are additional flags of those daemons.
     """
     with tempfile.TemporaryDirectory(prefix="hardway-bench-") as folder:
         directory, port = Path(folder), free_port()
         inventory = generate(directory, _names(port))
         plane = Plane(directory, inventory, port, frozenset(sampled), tree, python, frozenset(real))
         try:
-            _start_apiserver(plane, _start_etcd(plane), apiserver or {})
+            _start_apiserver(plane, _start_etcd(plane, etcd or {}), apiserver or {})
             asyncio.run(_ready(plane))
             yield plane
         finally:

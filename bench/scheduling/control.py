@@ -55,7 +55,7 @@ class Side:
             yield running
 
 
-async def _scale(client: RestClient, name: str, replicas: int) -> float:
+async def scale(client: RestClient, name: str, replicas: int) -> float:
     """Create a Deployment, and return the seconds until all its pods exist and have a node."""
     since = (await client.list(PODS, "default", limit=1))["metadata"]["resourceVersion"]
     labels = {"app": name}
@@ -71,10 +71,10 @@ async def _deploy(running: plane.Plane, side: Side) -> Figures:
         running.start_scheduler(leader_elect="false", **side.flags)
         running.start_controllers(leader_elect="false", node_monitor_grace_period="1h", **side.flags)
         await binding.make_nodes(client, DEPLOYMENT_NODES)
-        await _scale(client, "first", 1)  # both daemons work now
+        await scale(client, "first", 1)  # both daemons work now
         await asyncio.sleep(1)
         before = running.cpu()
-        seconds = await _scale(client, "many", SIZE)
+        seconds = await scale(client, "many", SIZE)
         spent = sum(running.cpu()[name] - before[name] for name in DAEMONS)
     return {f"a Deployment has {SIZE:,} bound pods, s": seconds, "  CPU of both daemons, s": spent}
 

@@ -13,6 +13,7 @@ from contextvars import ContextVar
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any
 
+from apimachinery.errors import StatusError
 from componentbase.tracing.config import MILLION, Config
 
 if TYPE_CHECKING:
@@ -61,8 +62,11 @@ class _Sampled(Span):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, stack: TracebackType | None
     ) -> None:
-        if isinstance(error, Exception):
-            self.fail(type(error).__name__)  # its message may quote a Secret
+        # Never the message of an error, which may quote a Secret.
+        if isinstance(error, StatusError):
+            self.fail(error.reason or str(error.code))
+        elif isinstance(error, Exception):
+            self.fail(type(error).__name__)
         self._recording.end()
         # A task that was started in the block has inherited this span, and may live for days.
         self.traceparent = ""

@@ -71,15 +71,22 @@ def find(named: Path | None, name: str | None, root: Path) -> Path:
 
 
 def settle_up(
-    named: Path | None, name: str | None, root: Path, controllers: int | None, workers: int | None
+    named: Path | None,
+    name: str | None,
+    root: Path,
+    controllers: int | None,
+    workers: int | None,
+    tracing: bool | None = None,
 ) -> Path:
-    """The topology file for `up`, after changing the cluster's size if asked.
+    """The topology file for `up`, after changing the cluster's size and its tracing if asked.
 
     Raises TopologyError, and Busy if another command changes the cluster.
     """
     if named is not None:
         if controllers is not None or workers is not None:
             raise TopologyError(f"--controllers, --workers: the topology {named} lists its hosts itself")
+        if tracing is not None:
+            raise TopologyError(f"--tracing: set the field `tracing` in the topology {named}")
         return find(named, name, root)
     kept = root / KEPT
     before = read(kept if kept.exists() else DEFAULT)
@@ -87,6 +94,8 @@ def settle_up(
         folder.examine(root)  # a user's own folder may have such an entry, and is no cluster at all
         _refuse_foreign(before, name, root)
     wanted = sizes.sized(sizes.named(before, name or before["name"]), controllers, workers)
+    if tracing is not None:
+        wanted["tracing"] = tracing
     if wanted == before:
         return kept if kept.exists() else DEFAULT
     # Without root, the lock is inside the cluster, where the whole command runs again.

@@ -34,7 +34,7 @@ DAEMONS_PACKAGES = (
     *("apiserver", "cloudcontroller", "etcdlite", "metricsserver", "scheduler"),
 )
 DAEMONS_MODULES = (
-    *("apiserver.app", "cloudcontroller.app", "controllers.addons.app"),
+    *("apiserver.app", "cloudcontroller.app", "componentbase.tracing.sdk", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
     # The apiserver imports these at their first use. grpcio has 19 MB, and only an external signer needs it.
     *("componentbase.streams.websocket", "nacl.secret"),

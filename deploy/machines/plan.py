@@ -68,6 +68,7 @@ PORTS: Mapping[str, tuple[int, ...]] = {
     "kubelet": (wellknown.KUBELET_HEALTH_PORT, wellknown.KUBELET_PORT),
     "kubeproxy": (wellknown.PROXY_METRICS_PORT, wellknown.PROXY_HEALTH_PORT),
     "haproxy": (API_PORT,),
+    "tracecollector": (wellknown.OTLP_PORT,),
     "joining": (JOIN_PORT,),
 }
 # The daemons that only machines have, with the descriptions of their services.

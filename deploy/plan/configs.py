@@ -23,7 +23,9 @@ from deploy.plan.units import (
     PKI,
     ROUTER_NETNS,
     TLS_SUITES,
+    TRACING_CONFIG,
     etcd_servers,
+    tracing_endpoint,
 )
 from deploy.topology import Handler, Host, Topology
 from deploy.topologyfields import PROXY_MODES
@@ -293,6 +295,7 @@ def kubelet_config(topology: Topology, machine: Machine, role: str = "worker", *
             ),
             **({"registerWithTaints": [CONTROL_PLANE_TAINT]} if role == "controller" else {}),
             **(_for_the_real_kubelet(machine) if real else {}),
+            **({"tracing": {"endpoint": tracing_endpoint(topology)}} if topology.tracing else {}),
             **topology.kubelet,
         }
     )
@@ -374,6 +377,16 @@ def cloud_config(topology: Topology) -> str:
     return _yaml(document)
 
 
+def tracing_config(topology: Topology) -> str:
+    """It has no sampling rate: only the writes of users begin traces, so a cluster at rest has none."""
+    document = {
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "TracingConfiguration",
+        "endpoint": tracing_endpoint(topology),
+    }
+    return yaml.safe_dump(document, sort_keys=False)
+
+
 def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: str = "/") -> dict[str, str]:
     """Every rendered file of `host`. `cgroup_root` is the parent group of its pods."""
     files = {
@@ -388,6 +401,8 @@ def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: 
         files[f"{ETC}/scheduler-config.yaml"] = scheduler_config()
         files[AUDIT_POLICY] = audit_policy()
         files[CLOUD_CONFIG] = cloud_config(topology)
+        if topology.tracing:
+            files[TRACING_CONFIG] = tracing_config(topology)
     if topology.runs_pods(host):
         real = topology.change_of(host, "kubelet").exec is not None
         files[f"{ETC}/kubelet-config.yaml"] = kubelet_config(topology, machine, host.role, real=real)

@@ -50,7 +50,7 @@ ENCRYPTION = Step(
     makes=Part.ENCRYPTION,
     files=("/etc/kubernetes/encryption-config.yaml",),
 )
-ETCD = Step(lab=6, name="etcd", units=("etcdlite",))
+ETCD = Step(lab=6, name="etcd", units=("etcdlite", "tracecollector"))
 CONTROL_PLANE = Step(
     lab=7,
     name="control plane",
@@ -58,6 +58,7 @@ CONTROL_PLANE = Step(
         "/etc/kubernetes/audit-policy.yaml",
         "/etc/kubernetes/scheduler-config.yaml",
         "/etc/kubernetes/cloud-config.yaml",
+        "/etc/kubernetes/tracing-config.yaml",
         "/etc/haproxy/haproxy.cfg",
     ),
     units=("apiserver", "controllers", "scheduler", "cloudcontroller", "haproxy"),

@@ -28,6 +28,7 @@ AUDIT_POLICY = f"{ETC}/audit-policy.yaml"
 # These run with `--v=2`, which shows what they decide and is quiet at rest.
 DECIDING = frozenset({"apiserver", "controllers", "scheduler", "cloudcontroller", "kubelet", "kubeproxy"})
 TRACE_COLLECTOR = "tracecollector"
+TRACING_CONFIG = f"{ETC}/tracing-config.yaml"
 ETCDCTL = (
     *("env", "ETCDCTL_API=3", "etcdctl", f"--endpoints=https://127.0.0.1:{wellknown.ETCD_PORT}"),
     "--cacert=/etc/etcd/ca.pem",
@@ -299,10 +300,38 @@ def _haproxy(topology: Topology, host: Host) -> Unit:
     return Unit(name="haproxy", program="haproxy", arguments=("-db", "-f", "/etc/haproxy/haproxy.cfg"))
 
 
+def _trace_collector(topology: Topology, host: Host) -> Unit:
+    return Unit(name=TRACE_COLLECTOR, package="deploy.tracecollector")
+
+
+def tracing_endpoint(topology: Topology) -> str:
+    return topology.tracing_endpoint or f"127.0.0.1:{wellknown.OTLP_PORT}"
+
+
+def _tracing_flags(topology: Topology, host: Host, unit: str) -> dict[str, str]:
+    """The kubelet has a field instead. A real daemon in the place of ours gets only the flags that it has."""
+    if not topology.tracing:
+        return {}
+    config = {"tracing-config-file": TRACING_CONFIG}
+    if topology.change_of(host, unit).exec is not None:
+        return config if unit == "apiserver" else {}  # etcd's flags differ in each version
+    by_unit = {
+        "etcdlite": {
+            "enable-distributed-tracing": "true",
+            "distributed-tracing-address": tracing_endpoint(topology),
+        },
+        "apiserver": {**config, "trace-objects": "true"},
+        "controllers": config,
+        "scheduler": config,
+    }
+    return by_unit.get(unit, {})
+
+
 def _observed(topology: Topology, host: Host, unit: Unit) -> Unit:
-    """The unit with the flags for its log."""
+    """The unit with the flags for its log and its traces."""
     verbosity = {"v": "2"} if unit.name in DECIDING else {}
-    return replace(unit, flags={**verbosity, **unit.flags})
+    flags = {**verbosity, **unit.flags, **_tracing_flags(topology, host, unit.name)}
+    return replace(unit, flags=flags)
 
 
 def _override(unit: Unit, override: UnitOverride) -> Unit:
@@ -322,6 +351,8 @@ def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
     if not topology.network.is_overlay:
         absent.add("overlay")
     names = UNITS["worker" if topology.runs_pods(host) else host.role]
+    if topology.tracing and not topology.tracing_endpoint and host.role in ("controller", "worker"):
+        names = (TRACE_COLLECTOR, *names)
     return tuple(name for name in names if name not in absent)
 
 
@@ -361,6 +392,7 @@ def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: st
         "kubeproxy": _kubeproxy,
         "overlay": _overlay,
         "haproxy": _haproxy,
+        TRACE_COLLECTOR: _trace_collector,
     }
     planned = (_observed(topology, host, builders[name](topology, host)) for name in names)
     return tuple(_override(unit, topology.change_of(host, unit.name)) for unit in planned)

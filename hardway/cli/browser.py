@@ -9,8 +9,13 @@ from pathlib import Path
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.gateway import urls
 from deploy.machines import nodeports
+from deploy.machines.remote import Machine
 from hardway.chaos.cluster import Cluster
+from hardway.cli import output
 from hardway.cli.context import Context
+from hardway.console.faults import FaultInjector
+from hardway.console.watcher import Watcher
+from hardway.observe.traces import Traces
 
 
 def open_options(parser: argparse.ArgumentParser) -> None:
@@ -70,23 +75,38 @@ def _why_not_open(context: Context, service: str) -> str:
 
 def console_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--port", type=int, default=8443, help="port of 127.0.0.1; 0: any (%(default)s)")
+    parser.add_argument(
+        "--prometheus", type=Path, metavar="FILE", help="write a configuration that scrapes all daemons"
+    )
 
 
 def console(context: Context) -> int:
-    from hardway.console import command
     from hardway.console.localfaults import LocalFaults
     from hardway.console.localhosts import LocalHosts
 
     topology = context.topology
     faults = LocalFaults(Cluster(topology, context.state, context.arguments.topology))
     watcher = LocalHosts(topology, context.state)
-    return command.console(topology, context.admin_kubeconfig, watcher, faults, context.arguments.port)
+    return _serve_console(context, watcher, faults)
 
 
 def console_on_machines(context: Context) -> int:
-    from hardway.console import command
     from hardway.console.remote import MachineFaults, MachineHosts
 
     topology = context.topology
     watcher, faults = MachineHosts(topology), MachineFaults(topology)
-    return command.console(topology, context.admin_kubeconfig, watcher, faults, context.arguments.port)
+    return _serve_console(context, watcher, faults)
+
+
+def _serve_console(context: Context, watcher: Watcher, faults: FaultInjector) -> int:
+    from hardway.console import command
+
+    subject = command.Subject(
+        topology=context.topology,
+        admin=context.admin_kubeconfig,
+        watcher=watcher,
+        injector=faults,
+        traces=Traces(context.topology, context.state, output.warn),
+        access=Machine if context.topology.on_machines else context.control,
+    )
+    return command.console(subject, context.arguments.port, context.arguments.prometheus)

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import sys
 from collections.abc import Iterable
 
 from componentbase.log import one_line
 from deploy.plan.units import TRACE_COLLECTOR
 from deploy.topology import Host
-from hardway.cli import hosts
+from hardway.cli import hosts, output
 from hardway.cli.context import Context
 from hardway.cli.why import KINDS, UNITS
 from hardway.observe import logfiles, mergedlogs
@@ -39,7 +38,7 @@ def logs(context: Context) -> int:
     if not context.state.root.exists():
         raise ValueError("there is no cluster yet: `hardway up` makes it")
     wanted = _filter(arguments.object) if arguments.object else None
-    merged = mergedlogs.MergedLogs(chosen, wanted, lambda text: print(f"warning: {text}", file=sys.stderr))
+    merged = mergedlogs.MergedLogs(chosen, wanted, output.warn)
     width = max(len(f"{logs.host.name}/{unit}") for logs in chosen for unit in logs.paths)
     _print(merged.past(arguments.lines), width)
     if arguments.follow:

@@ -22,7 +22,8 @@ def _topology_file(command: Command, arguments: argparse.Namespace, root: Path) 
     given = None if arguments.topology is None else Path(arguments.topology)
     is_refused = command.name == "restore" and restore.has_cluster(root)  # so its size must stay
     if command.creates and not is_refused:
-        return clusters.settle_up(given, arguments.name, root, arguments.controllers, arguments.workers)
+        size = (arguments.controllers, arguments.workers)
+        return clusters.settle_up(given, arguments.name, root, *size, getattr(arguments, "tracing", None))
     return clusters.find(given, arguments.name, root)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import re
+import sys
 from collections.abc import Iterable, Sequence
 
 import yaml
@@ -34,6 +35,10 @@ def show(arguments: argparse.Namespace, text: str, data: object) -> None:
         print(yaml.safe_dump(data, sort_keys=False), end="")
     else:
         print(text)
+
+
+def warn(text: str) -> None:
+    print(f"warning: {text}", file=sys.stderr)
 
 
 def records(header: Sequence[str], rows: Iterable[Sequence[str]]) -> list[dict[str, object]]:

@@ -50,6 +50,11 @@ def up_options(parser: argparse.ArgumentParser) -> None:
     )
     for role in ("controllers", "workers"):
         parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: unchanged; 3 if new)")
+    parser.add_argument(
+        "--tracing",
+        action=argparse.BooleanOptionalAction,
+        help="trace each write of a user, for `story` and the console (default: unchanged; off if new)",
+    )
 
 
 def up(context: Context) -> int:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from apimachinery import objects as o
+from componentbase.tracing.objects import last_write
 from deploy import systemd
 from deploy.access.api import Api, Unreachable
 from deploy.access.host import HostAccess
@@ -17,6 +18,8 @@ from deploy.machines.remote import Machine
 from deploy.machines.ssh import MachineError
 from hardway.cli import checks, hosts, output
 from hardway.cli.context import Context
+from hardway.observe import waterfall
+from hardway.observe.traces import TRACE_ID, Traces
 from hardway.status.report import WORKS, Inspector
 from hardway.why import components, rules, scheduling
 from hardway.why import story as stories
@@ -181,5 +184,23 @@ def story(context: Context) -> int:
     with _reader(context) as reader:
         obj, _ = reader.find(context.arguments.object, context.arguments.namespace)
         moments, notes = reader.ask(lambda cluster: (stories.tell(cluster, obj), cluster.notes))
-    output.show(context.arguments, render_story(moments, notes), [each.data() for each in moments])
+    text = render_story(moments, notes)
+    if context.topology.tracing and context.arguments.output == "text":
+        text += "\n\n" + _last_trace(context, obj)
+    output.show(context.arguments, text, [each.data() for each in moments])
     return 0
+
+
+def _last_trace(context: Context, obj: o.Object) -> str:
+    """The waterfall of the last trace that has changed the object."""
+    traceparent, _ = last_write(obj)
+    trace_id = TRACE_ID.search(traceparent)
+    if trace_id is None:
+        return "No traced write has changed this object."
+    traces = Traces(context.topology, context.state, output.warn)
+    if not traces.are_collected:
+        return f"Trace {trace_id[0]} was sent to {context.topology.tracing_endpoint}."
+    spans = traces.spans_of(trace_id[0])
+    if not spans:
+        return f"Trace {trace_id[0]} has no spans. They take a second to arrive, and old ones are removed."
+    return waterfall.render(waterfall.lay_out(spans))

@@ -3,43 +3,60 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
+from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import tasks
 from componentbase.accounts import Accounts
 from componentbase.http import server as http
 from componentbase.portguard import Guard
+from deploy.access.host import HostAccess
 from deploy.gateway import router
-from deploy.topology import Topology
+from deploy.topology import Host, Topology
+from hardway.console import prometheus
 from hardway.console.faults import FaultInjector
 from hardway.console.server import Console
 from hardway.console.sources import Sources
 from hardway.console.watcher import Watcher
+from hardway.observe.traces import Traces
 from hardway.webui.server import Relay, run
 from kubeclient import transport
 from kubeclient.rest import RestClient
 
 
-def console(topology: Topology, admin: Path, watcher: Watcher, injector: FaultInjector, port: int) -> int:
-    """Serve until SIGINT or SIGTERM. `admin` is the administrator's kubeconfig.
+@dataclass(frozen=True, kw_only=True)
+class Subject:
+    """The cluster that the console shows, and the ways to it. `admin` is the administrator's kubeconfig."""
 
-    Raises OSError if the port is taken or there is no cluster yet.
-    """
-    admin.stat()
-    return tasks.run(lambda: _serve(topology, admin, watcher, injector, port))
+    topology: Topology
+    admin: Path
+    watcher: Watcher
+    injector: FaultInjector
+    traces: Traces
+    access: Callable[[Host], HostAccess]
 
 
-async def _serve(
-    topology: Topology, admin: Path, watcher: Watcher, injector: FaultInjector, port: int
-) -> None:
+def console(subject: Subject, port: int, prometheus_file: Path | None) -> int:
+    """Serve until SIGINT or SIGTERM. Raises OSError if the port is taken or there is no cluster yet."""
+    subject.admin.stat()
+    return tasks.run(lambda: _serve(subject, port, prometheus_file))
+
+
+async def _serve(subject: Subject, port: int, prometheus_file: Path | None) -> None:
+    admin = subject.admin
     listening = http.listen("127.0.0.1", port)
     port = int(listening.getsockname()[1])
+    if prometheus_file is not None:
+        await asyncio.to_thread(prometheus.write_configuration, prometheus_file, port)
     async with RestClient.from_kubeconfig(admin, user_agent="hardway-console") as client:
-        sources = Sources(topology, watcher, client, injector)
+        sources = Sources(subject.topology, subject.watcher, client, subject.injector)
+        scrapes = prometheus.Scrapes(subject.topology, subject.access, admin, client)
         asking, owners = router.owners(os.environ)
         guard = Guard(Accounts(asking), owners)
-        page = Console(sources, injector, guard)
+        page = Console(sources, subject.injector, subject.traces, guard, scrapes.routes)
 
         def objects(found: int) -> Relay:
             page.objects = f"http://127.0.0.1:{found}/"
@@ -51,4 +68,5 @@ async def _serve(
         async with asyncio.TaskGroup() as group:
             group.create_task(sources.run(), name="sources")
             group.create_task(run("127.0.0.1", 0, objects), name="objects")
-            await http.serve(page.app, sock=listening, on_listening=announce)
+            with contextlib.closing(scrapes):
+                await http.serve(page.app, sock=listening, on_listening=announce)

@@ -7,7 +7,8 @@ every request passes `componentbase.portguard`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import asdict
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Protocol
@@ -22,6 +23,8 @@ from starlette.types import Receive, Scope, Send
 from componentbase import portguard
 from hardway.console.faults import FaultInjector, Refused
 from hardway.console.sources import Picture
+from hardway.observe import waterfall
+from hardway.observe.traces import Traces
 
 PAGE = Path(__file__).parent / "page"
 FILES = {
@@ -58,16 +61,27 @@ class Malformed(Exception):
 class Console:
     """The web application of the console."""
 
-    def __init__(self, sources: Shown, injector: FaultInjector, guard: portguard.Guard) -> None:
+    def __init__(
+        self,
+        sources: Shown,
+        injector: FaultInjector,
+        traces: Traces,
+        guard: portguard.Guard,
+        more_routes: Sequence[Route] = (),
+    ) -> None:
         self._sources, self._injector, self._guard = sources, injector, guard
+        self._traces = traces
         self.objects = "/"
         """The address of the page of the cluster's objects, once it has one."""
         self._routes = Starlette(
             routes=[
                 Route("/stream", self._stream),
                 Route("/objects", self._objects),
+                Route("/traces", self._list_traces),
+                Route("/traces/{trace}", self._show_trace),
                 Route("/faults", self._inject, methods=["POST"]),
                 Route("/faults/{identifier}", self._undo, methods=["DELETE"]),
+                *more_routes,
                 Route("/{file:path}", self._file),
             ]
         )
@@ -95,6 +109,20 @@ class Console:
         return StreamingResponse(
             changes(self._sources.picture), media_type="text/event-stream", headers=HEADERS
         )
+
+    async def _list_traces(self, request: Request) -> Response:
+        roots = await asyncio.to_thread(self._traces.latest_roots)
+        listed = [
+            {"trace": root.trace, "start": root.start, "label": waterfall.label(root)} for root in roots
+        ]
+        return JSONResponse({"collected": self._traces.are_collected, "traces": listed}, headers=HEADERS)
+
+    async def _show_trace(self, request: Request) -> Response:
+        spans = await asyncio.to_thread(self._traces.spans_of, request.path_params["trace"])
+        if not spans:
+            return _problem(HTTPStatus.NOT_FOUND, "no span of this trace is left")
+        laid_out = await asyncio.to_thread(waterfall.lay_out, spans)
+        return JSONResponse(asdict(laid_out), headers=HEADERS)
 
     async def _inject(self, request: Request) -> Response:
         try:

@@ -259,3 +259,10 @@ def test_a_context_with_old_certificates_is_named(
     assert "hardway-lab" in (advice := said("pki", "generate")) and "`hardway kubeconfig --merge`" in advice
     said("kubeconfig", "--merge")
     assert "--merge" not in said("pki", "generate")
+
+
+def test_tracing_stays_as_the_last_up_has_set_it(tmp_path: Path) -> None:
+    def is_traced(switch: bool | None) -> bool:
+        return load(clusters.settle_up(None, None, tmp_path, None, None, switch)).tracing
+
+    assert [is_traced(switch) for switch in (None, True, None, False)] == [False, True, True, False]

@@ -47,6 +47,8 @@ CHANGES: dict[str, tuple[str, object, Needs]] = {
     "hosts[].podCIDR": ("hosts/0/podCIDR", "10.200.9.0/24", NEW),
     "hosts[].units.UNIT.exec": ("hosts/0/units/kubelet/exec", "/opt/kubelet", RESTART),
     "hosts[].units.UNIT.flags": ("hosts/0/units/kubelet/flags/v", 4, RESTART),
+    "tracing": ("tracing", True, RESTART),
+    "tracingEndpoint": ("tracingEndpoint", "10.240.0.1:4317", RESTART),
     "network.router": ("network/router", "10.240.0.2/24", RESTART),
     "network.pods": ("network/pods", "10.244.0.0/16", NEW),
     "network.nodeMaskSize": ("network/nodeMaskSize", 25, NEW),

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
+import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -46,6 +48,21 @@ class Cluster:
         return run(
             [*self.front, sys.executable, "-m", "hardway", *where, *arguments], timeout=timeout, code=code
         )
+
+    @contextlib.contextmanager
+    def console(self, *options: str) -> Iterator[str]:
+        """The address of the page. `hardway console` is started as by a user, and stopped with Ctrl-C."""
+        where = ["--topology", str(self.topology), "--state", str(self.state)]
+        command = [sys.executable, "-m", "hardway", *where, "console", "--port", "0", *options]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            assert process.stdout is not None
+            try:
+                address = re.search(r"http://\S+", process.stdout.readline())
+                assert address is not None, "the console did not say where it is"
+                yield address.group()
+            finally:
+                process.send_signal(signal.SIGINT)
+                assert process.wait(60) == 0
 
     def on_host(self, host: str, *command: str, timeout: float = 60, code: int | None = 0) -> str:
         """Run a command on a host as `hardway exec` does, but without its start, which takes a second."""

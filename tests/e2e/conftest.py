@@ -1,14 +1,14 @@
 """The cluster of the end-to-end tests, made with the command that users type.
 
 Files share one cluster, in any order. A file that breaks it is marked `own_cluster`, and gets a new one.
-`own_cluster(hosts=...)` gives it only some of the hosts.
+`own_cluster(hosts=...)` gives it only some of the hosts. Other keywords are fields of its topology.
 """
 
 from __future__ import annotations
 
 import contextlib
 import tempfile
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 import pytest
@@ -31,7 +31,7 @@ DEBUG = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v":
 
 
 @contextlib.contextmanager
-def _running(hosts: Collection[str]) -> Iterator[Cluster]:
+def _running(hosts: Collection[str], fields: Mapping[str, object]) -> Iterator[Cluster]:
     """These hosts of the cluster, or all. Name, state and port are its own, so other clusters can run."""
     with tempfile.TemporaryDirectory(prefix="hardway-e2e-") as folder:
         document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
@@ -41,7 +41,7 @@ def _running(hosts: Collection[str]) -> Iterator[Cluster]:
         document["units"] = DEBUG
         document["hosts"] = [host for host in document["hosts"] if not hosts or host["name"] in hosts]
         topology = Path(folder) / "e2e.yaml"
-        topology.write_text(yaml.safe_dump(document))
+        topology.write_text(yaml.safe_dump({**document, **fields}))
         made = Cluster(topology, Path(folder) / "state")
         try:
             print(made.hardway("up", timeout=300))
@@ -59,8 +59,8 @@ class Clusters:
         self._stack = contextlib.ExitStack()
         self._cluster: Cluster | None = None
 
-    def current(self, hosts: Collection[str] = ()) -> Cluster:
-        self._cluster = self._cluster or self._stack.enter_context(_running(hosts))
+    def current(self, hosts: Collection[str] = (), **fields: object) -> Cluster:
+        self._cluster = self._cluster or self._stack.enter_context(_running(hosts, fields))
         return self._cluster
 
     def close(self) -> None:
@@ -87,4 +87,4 @@ def cluster(request: pytest.FixtureRequest, _clusters: Clusters) -> Iterator[Clu
         return
     _clusters.close()
     with contextlib.closing(_clusters):
-        yield _clusters.current(own.kwargs.get("hosts", ()))
+        yield _clusters.current(**own.kwargs)

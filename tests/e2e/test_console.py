@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import re
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -20,19 +18,8 @@ LEADER = '[data-role="leader"]'
 
 @pytest.fixture(scope="module")
 def address(cluster: Cluster) -> Iterator[str]:
-    """The address of the page. `hardway console` is started as by a user, and stopped with Ctrl-C."""
-    where = ["--topology", str(cluster.topology), "--state", str(cluster.state)]
-    command = [sys.executable, "-m", "hardway", *where, "console", "--port", "0"]
-    process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
-    assert process.stdout is not None
-    try:
-        found = re.search(r"http://\S+", process.stdout.readline())
-        assert found is not None, "the console did not say where it is"
-        yield found.group()
-    finally:
-        process.send_signal(2)
-        assert process.wait(60) == 0
-        process.stdout.close()
+    with cluster.console() as address:
+        yield address
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-// The page draws the data of the server. Its only own state is the choice of colours and of a fault.
+// The page draws the data of the server. Its only own state is the choice of colours, of a fault and of a trace.
 
 const LANES = ["faults", "leader", "etcd", "api", "hosts", "nodes"];
 const picture = {};
@@ -219,6 +219,62 @@ function drawRate(rates, x, top, height) {
 const said = (spans, now) => "Time line. " + spans.slice(-12)
   .map((span) => `${span.text}, ${span.end === null ? "since" : ""} ${Math.round(now - span.start)} seconds ago`).join("; ");
 
+// ---- traces ------------------------------------------------------------------------------------
+
+const milliseconds = (seconds) => (seconds * 1000).toFixed(1);
+
+function drawTraceRow(row, total) {
+  const label = element("td", {}, row.error ? `failed (${row.error}): ${row.label}` : row.label);
+  label.style.paddingLeft = `${0.5 + 0.8 * row.depth}rem`;
+  const bar = element("div", { class: "bar" });
+  bar.style.marginLeft = `${(100 * row.offset) / total}%`;
+  bar.style.width = `${(100 * row.seconds) / total}%`;
+  const details = Object.entries({ host: row.host, ...row.attributes }).map(([name, value]) => `${name}: ${value}`);
+  const drawn = element(
+    "tr", { "data-daemon": row.daemon, title: details.join("\n") },
+    element("td", {}, row.daemon), label,
+    element("td", {}, milliseconds(row.offset)), element("td", {}, milliseconds(row.seconds)),
+    element("td", {}, bar), element("td", {}, row.source),
+  );
+  drawn.classList.toggle("first", row.depth === 0);
+  drawn.classList.toggle("failed", Boolean(row.error));
+  return drawn;
+}
+
+async function readTraces(path) {
+  const response = await fetch(path);
+  const body = await response.json();
+  if (!response.ok) throw new Error(body.error);
+  return body;
+}
+
+function showNoTrace(reason) {
+  at("trace-summary").textContent = reason;
+  at("waterfall").hidden = true;
+}
+
+async function showChosenTrace() {
+  const waterfall = await readTraces(`traces/${encodeURIComponent(at("trace").value)}`);
+  if (waterfall.trace !== at("trace").value) return; // the user has chosen another meanwhile
+  const rest = waterfall.left_out ? ` ${waterfall.left_out} later spans are left out.` : "";
+  at("trace-summary").textContent = `Trace ${waterfall.trace} took ${milliseconds(waterfall.seconds)} ms.${rest}`;
+  at("spans").replaceChildren(...waterfall.rows.map((row) => drawTraceRow(row, waterfall.seconds)));
+  at("waterfall").hidden = false;
+}
+
+// Traces are read on request and not streamed: a waterfall must stand still while it is read.
+async function showLatestTrace() {
+  const { collected, traces } = await readTraces("traces");
+  at("traces").hidden = !collected;
+  if (!collected) return showNoTrace("This cluster collects no traces. Start it with: hardway up --tracing");
+  if (!traces.length) return showNoTrace("No trace yet. Change an object with kubectl.");
+  const title = (root) => `${new Date(root.start * 1000).toLocaleTimeString()} ${root.label}`;
+  at("trace").replaceChildren(...traces.map((root) => element("option", { value: root.trace }, title(root))));
+  return showChosenTrace();
+}
+
+const reportTraceError = (error) => showNoTrace(error.message);
+
 // ---- reading the stream ------------------------------------------------------------------------
 
 let leader = "";
@@ -274,6 +330,12 @@ at("break").addEventListener("submit", (event) => {
   event.preventDefault();
   inject(at("fault").value, at("target").value, at("seconds").disabled ? 0 : Number(at("seconds").value), settings());
 });
+at("trace").addEventListener("change", () => showChosenTrace().catch(reportTraceError));
+at("traces").addEventListener("submit", (event) => {
+  event.preventDefault();
+  showLatestTrace().catch(reportTraceError);
+});
+showLatestTrace().catch(reportTraceError);
 const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
 colours(localStorage.getItem("theme") ?? preferred);
 follow();

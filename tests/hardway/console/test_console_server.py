@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, cast
 
 import httpx
@@ -13,9 +14,13 @@ import pytest
 
 from componentbase.accounts import Accounts, Client
 from componentbase.portguard import Guard
+from deploy.plan.state import State
+from deploy.topology import TOPOLOGIES, load
+from hardway.console import prometheus
 from hardway.console.faults import Refused
 from hardway.console.server import Console, changes
 from hardway.console.sources import Picture
+from hardway.observe.traces import Traces
 
 PORT, OWNER = 8443, 1000
 HERE = f"http://127.0.0.1:{PORT}"
@@ -62,7 +67,8 @@ class Kernel:
 def ask(
     fake: Fake, method: str, path: str, *, user: int = OWNER, base: str = HERE, **more: Any
 ) -> httpx.Response:
-    console = Console(fake, fake, Guard(cast(Accounts, Kernel(user)), {OWNER}))
+    no_traces = Traces(load(TOPOLOGIES / "lab.yaml"), State("lab", Path("/nonexistent")), pytest.fail)
+    console = Console(fake, fake, no_traces, Guard(cast(Accounts, Kernel(user)), {OWNER}))
 
     async def asked() -> httpx.Response:
         transport = httpx.ASGITransport(console.app)
@@ -180,3 +186,19 @@ def test_a_quiet_stream_says_that_it_lives(monkeypatch: pytest.MonkeyPatch) -> N
         return await anext(changes(picture))
 
     assert asyncio.run(read()).startswith(b":")
+
+
+def test_a_cluster_without_tracing_has_no_traces() -> None:
+    assert ask(Fake(), "GET", "/traces").json() == {"collected": False, "traces": []}
+    assert ask(Fake(), "GET", "/traces/.*").status_code == 404
+
+
+def test_a_file_of_prometheus_is_never_overwritten(tmp_path: Path) -> None:
+    file = tmp_path / "prometheus.yml"
+    prometheus.write_configuration(file, 8443)
+    edited = file.read_text() + "# mine\n"
+    file.write_text(edited)
+    prometheus.write_configuration(file, 8443)
+    with pytest.raises(FileExistsError, match="name a new file"):
+        prometheus.write_configuration(file, 8444)
+    assert file.read_text() == edited

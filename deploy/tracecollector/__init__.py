@@ -1,0 +1,1 @@
+"""The collector of spans on each host of a cluster with `tracing: true`."""

@@ -1,0 +1,5 @@
+import sys
+
+from deploy.tracecollector.app import main
+
+sys.exit(main(sys.argv[1:]))

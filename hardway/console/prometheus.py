@@ -1,0 +1,160 @@
+"""`hardway console --prometheus FILE`: lets a Prometheus on this machine scrape every daemon.
+
+Most daemons serve metrics only on the loopback of their host, and to a client with a certificate. The console
+has both, so it passes each scrape on. The configuration thus holds no key, and a partition of the cluster
+does not blind Prometheus. Jobs and labels are those that the mixins of etcd, Kubernetes and CoreDNS expect.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import http.client
+import ssl
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from http import HTTPStatus
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import quote
+
+import yaml
+from starlette.requests import Request
+from starlette.responses import JSONResponse, PlainTextResponse, Response
+from starlette.routing import Route
+
+from apimachinery import objects as o
+from apimachinery.errors import StatusError
+from componentbase import wellknown
+from deploy.access import probes
+from deploy.access.api import tls_context
+from deploy.access.control import HostDown
+from deploy.access.host import HostAccess
+from deploy.system import invoker
+from deploy.topology import Host, Topology
+from hardway.observe import logfiles
+from kubeclient.http1.message import ConnectionFailed
+from kubeclient.resources import PODS
+from kubeclient.rest import RestClient
+from pki import kubeconfig
+
+TIMEOUT = 10.0  # Prometheus' own limit for a scrape
+DNS_NAMESPACE = "kube-system"
+DNS_METRICS_PORT = 9153
+HEADERS = {"Content-Type": "text/plain; version=0.0.4", "X-Content-Type-Options": "nosniff"}
+
+
+class Job(NamedTuple):
+    unit: str
+    port: int
+    has_tls: bool = True
+    path: str = "/metrics"
+
+
+JOBS = {
+    "etcd": Job("etcdlite", wellknown.ETCD_METRICS_PORT, has_tls=False),
+    "kube-apiserver": Job("apiserver", wellknown.API_PORT),
+    "kube-controller-manager": Job("controllers", wellknown.CONTROLLER_MANAGER_PORT),
+    "cloud-controller-manager": Job("cloudcontroller", wellknown.CLOUD_CONTROLLER_PORT),
+    "kube-scheduler": Job("scheduler", wellknown.SCHEDULER_PORT),
+    "kubelet": Job("kubelet", wellknown.KUBELET_PORT),
+    "cadvisor": Job("kubelet", wellknown.KUBELET_PORT, path="/metrics/cadvisor"),
+    "kube-proxy": Job("kubeproxy", wellknown.PROXY_METRICS_PORT, has_tls=False),
+}
+
+
+def write_configuration(file: Path, port: int) -> None:
+    """Make the file. One that names this console stays, with the user's edits. Raises OSError."""
+    discovery = f"http://127.0.0.1:{port}/targets"
+    if file.exists():
+        if discovery not in file.read_text(errors="replace"):
+            raise FileExistsError(f"{file} exists, and is not for this console: name a new file")
+        return
+    # Two lists, because Prometheus keeps the last pods while the API is down, and must still get the hosts.
+    sources = [{"url": f"{discovery}/{part}", "refresh_interval": "15s"} for part in ("hosts", "dns")]
+    document = {
+        "global": {"scrape_interval": "15s", "evaluation_interval": "15s"},
+        "rule_files": ["rules/*.yaml"],
+        "scrape_configs": [{"job_name": "hardway", "http_sd_configs": sources}],
+    }
+    with file.open("x") as new:
+        yaml.safe_dump(document, new, sort_keys=False)
+    invoker.give_to_sudoer(file)
+
+
+class Scrapes:
+    """The routes for Prometheus: its discovery over HTTP, and the metrics of each target."""
+
+    def __init__(
+        self, topology: Topology, access: Callable[[Host], HostAccess], admin: Path, client: RestClient
+    ) -> None:
+        self._cluster = topology.name
+        self._client = client
+        self._targets = {
+            (host.name, name): access(host)
+            for host in topology.hosts
+            for name, job in JOBS.items()
+            if job.unit in logfiles.units_of(topology, host)
+        }
+        # Some daemons make a new certificate at each start. The host's loopback identifies them instead.
+        self._tls = tls_context(kubeconfig.load(admin))
+        self._tls.check_hostname = False
+        self._tls.verify_mode = ssl.CERT_NONE
+        # A thread for each target, so that daemons that hang cannot make the others look down.
+        self._threads = ThreadPoolExecutor(len(self._targets), thread_name_prefix="scrape")
+        self.routes = [
+            Route("/targets/hosts", self._list_daemons),
+            Route("/targets/dns", self._list_dns_pods),
+            Route("/metrics/{pod}/kube-dns", self._scrape_dns_pod),
+            Route("/metrics/{host}/{job}", self._scrape_daemon),
+        ]
+
+    def close(self) -> None:
+        self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def _target(self, request: Request, instance: str, job: str) -> dict[str, object]:
+        labels = {"cluster": self._cluster, "job": job, "instance": instance}
+        if job == "cadvisor":  # the rules join the containers of a node by this label
+            labels["node"] = instance
+        labels["__metrics_path__"] = f"/metrics/{instance}/{job}"
+        return {"targets": [request.url.netloc], "labels": labels}
+
+    async def _list_daemons(self, request: Request) -> Response:
+        return JSONResponse([self._target(request, host, job) for host, job in self._targets])
+
+    async def _list_dns_pods(self, request: Request) -> Response:
+        try:
+            pods = await self._client.list(PODS, DNS_NAMESPACE, label_selector="k8s-app=kube-dns")
+        except (StatusError, ConnectionFailed) as error:
+            return _unreachable(error)
+        running = [pod for pod in pods["items"] if o.status(pod).get("phase") == "Running"]
+        return JSONResponse([self._target(request, o.name(pod), "kube-dns") for pod in running])
+
+    async def _scrape_dns_pod(self, request: Request) -> Response:
+        pod = quote(request.path_params["pod"], safe="")
+        path = f"{PODS.path(DNS_NAMESPACE)}/{pod}:{DNS_METRICS_PORT}/proxy/metrics"
+        try:
+            response = await self._client.raw("GET", path)
+        except ConnectionFailed as error:
+            return _unreachable(error)
+        return Response(response.content, response.status, HEADERS)
+
+    async def _scrape_daemon(self, request: Request) -> Response:
+        job = request.path_params["job"]
+        host = self._targets.get((request.path_params["host"], job))
+        if host is None:
+            return PlainTextResponse("no such target\n", HTTPStatus.NOT_FOUND)
+        loop = asyncio.get_running_loop()
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                status, body = await loop.run_in_executor(self._threads, self._get, host, JOBS[job])
+        except (HostDown, OSError, http.client.HTTPException) as error:
+            return _unreachable(error)
+        return Response(body, status, HEADERS)
+
+    def _get(self, host: HostAccess, job: Job) -> tuple[int, bytes]:
+        with host.dial(job.port, TIMEOUT) as connection:
+            return probes.get(connection, "127.0.0.1", job.path, self._tls if job.has_tls else None)
+
+
+def _unreachable(error: Exception) -> Response:
+    return Response(f"{type(error).__name__}: {error}\n", HTTPStatus.BAD_GATEWAY, HEADERS)

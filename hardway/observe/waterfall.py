@@ -1,0 +1,141 @@
+"""Lays the spans of one trace out as a waterfall: a row for each, with a bar on a common time axis. Pure.
+
+A trace is a tree, but 30 levels deep, since each write causes the next. So only a call is indented below
+its caller. A reaction to a watch event begins a new block, and the blocks are in the order of time.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from componentbase.log import one_line
+from deploy.tracecollector.spans import Span
+
+MAX_ROWS = 500
+BAR_WIDTH = 30
+LABEL_WIDTH = 60
+WATCH = "watch "  # the names of the informers' spans begin so
+SUBJECTS = ("container", "image", "key", "pod", "volume")  # attributes that say what a step worked on
+
+
+@dataclass(frozen=True)
+class Row:
+    """One span. `offset` is the seconds since the trace began."""
+
+    label: str
+    daemon: str
+    host: str
+    depth: int
+    offset: float
+    seconds: float
+    source: str
+    error: str
+    attributes: Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class Waterfall:
+    """`left_out` counts the rows after the first MAX_ROWS."""
+
+    trace: str
+    seconds: float
+    rows: list[Row]
+    left_out: int
+
+
+def lay_out(spans: Sequence[Span]) -> Waterfall:
+    """The waterfall of at least one span. A span whose parent is lost begins a block."""
+    by_id = {span.id: span for span in sorted(spans, key=lambda span: span.start)}
+    calls: dict[str, list[Span]] = defaultdict(list)
+    first_of_blocks = []
+    for span in _without_bystanders(list(by_id.values())):
+        parent = by_id.get(span.parent)
+        if parent is not None and _is_call(parent, span):
+            calls[parent.id].append(span)
+        else:
+            first_of_blocks.append(span)
+    begin = min(span.start for span in spans)
+    end = max(span.start + span.seconds for span in spans)
+    rows = [row for first in first_of_blocks for row in _block(first, calls, begin)]
+    return Waterfall(spans[0].trace, end - begin, rows[:MAX_ROWS], max(len(rows) - MAX_ROWS, 0))
+
+
+def _without_bystanders(spans: list[Span]) -> list[Span]:
+    """Leave out the daemons that have only seen events, such as a scheduler that does not lead."""
+    active = {(span.daemon, span.host) for span in spans if not span.name.startswith(WATCH)}
+    return [span for span in spans if (span.daemon, span.host) in active]
+
+
+def _is_call(parent: Span, child: Span) -> bool:
+    return child.is_request or (parent.daemon, parent.host) == (child.daemon, child.host)
+
+
+def _block(first: Span, calls: Mapping[str, list[Span]], begin: float) -> Iterator[Row]:
+    pending = [(first, 0)]
+    while pending:
+        span, depth = pending.pop()
+        yield Row(
+            label=label(span),
+            daemon=span.daemon,
+            host=span.host,
+            depth=depth,
+            offset=span.start - begin,
+            seconds=span.seconds,
+            source=_source(span),
+            error=_error(span),
+            attributes=span.attributes,
+        )
+        pending += [(call, depth + 1) for call in reversed(calls.get(span.id, []))]
+
+
+def label(span: Span) -> str:
+    """The span's name, with what it worked on. A request's path loses its group and namespace."""
+    attributes = span.attributes
+    name = span.name
+    if "url.path" in attributes and "http.request.method" in attributes:
+        _, _, in_namespace = attributes["url.path"].partition("/namespaces/")
+        path = in_namespace.partition("/")[2] or attributes["url.path"]
+        name = f"{attributes['http.request.method']} {path}"
+    subject = next((attributes[key] for key in SUBJECTS if key in attributes), "")
+    return f"{name} {subject}".rstrip()
+
+
+def _source(span: Span) -> str:
+    function = span.attributes.get("code.function.name", "").rpartition(".<locals>.")[2]
+    return f"{span.attributes.get('code.file.path', '')} {function}".strip()
+
+
+def _error(span: Span) -> str:
+    return span.error and span.attributes.get("http.response.status_code", span.error)
+
+
+def render(waterfall: Waterfall) -> str:
+    """The waterfall for a terminal."""
+    daemon_width = max((len(row.daemon) for row in waterfall.rows), default=0)
+    lines = [
+        f"Trace {waterfall.trace} took {waterfall.seconds * 1000:.0f} ms.",
+        f"{'AT ms':>8} {'TOOK ms':>8}  {'':{BAR_WIDTH}}  {'DAEMON':{daemon_width}}  "
+        f"{'SPAN':{LABEL_WIDTH}}  SOURCE",
+    ]
+    for row in waterfall.rows:
+        failure = f"FAILED ({row.error}) " if row.error else ""
+        text = "  " * row.depth + failure + row.label
+        if len(text) > LABEL_WIDTH:
+            text = text[: LABEL_WIDTH - 3] + "..."
+        lines.append(
+            f"{row.offset * 1000:8.1f} {row.seconds * 1000:8.1f} |{_bar(row, waterfall.seconds)}| "
+            f"{row.daemon:{daemon_width}}  {text:{LABEL_WIDTH}}  {row.source}"
+        )
+    if waterfall.left_out:
+        lines.append(f"{waterfall.left_out} later spans are left out.")
+    return "\n".join(one_line(line.rstrip()) for line in lines)
+
+
+def _bar(row: Row, total: float) -> str:
+    """Even the shortest span gets one character, which shows when it happened."""
+    per_second = BAR_WIDTH / total if total else 0.0
+    first = min(int(row.offset * per_second), BAR_WIDTH - 1)
+    length = max(round(row.seconds * per_second), 1)
+    return (" " * first + "=" * length).ljust(BAR_WIDTH)[:BAR_WIDTH]
