@@ -1,7 +1,8 @@
-"""`python -m bench costs [REVISION]`: the default cluster's CPU to start, idle CPU and memory, by daemon.
+"""`python -m bench costs [real | REVISION]`: the default cluster's CPU to start, idle CPU and memory.
 
 With a revision, its cluster and that of this checkout start in turns, `BENCH_CYCLES` times (3). They rest
 side by side, since the speed of a machine changes within minutes. The table has the medians.
+`real` is the same topology with the real daemons in the place of ours.
 """
 
 from __future__ import annotations
@@ -17,12 +18,17 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from bench.etcd.turns import source
 from bench.harness.processes import cpu_seconds, pss
 from deploy import ROOT
+from deploy.bringup import clusters
+from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.system import cgroups
+from deploy.systemd import REAL_NAMES
+from tests.programs import pins
 
 CYCLES = int(os.environ.get("BENCH_CYCLES", "3"))
 SETTLE, IDLE = 20.0, 60.0
@@ -30,6 +36,21 @@ START, REST, MEMORY = "CPU to start, s", "idle CPU, % of a core", "memory (PSS),
 DIGITS = {START: 2, REST: 2, MEMORY: 0}
 COMMAND, ALL = "the command `up`", "all"
 MIB = 1024 * 1024
+
+REAL_PROGRAMS = {  # by the unit that each replaces, as tests/programs/pins.py names them
+    "etcdlite": "etcd>=3.5",
+    "apiserver": "kube-apiserver",
+    "controllers": "kube-controller-manager",
+    "scheduler": "kube-scheduler",
+    "kubelet": "kubelet",
+    "kubeproxy": "kube-proxy",
+}
+
+
+class Side(NamedTuple):
+    tree: Path
+    is_real: bool = False
+
 
 Costs = dict[str, dict[str, float]]  # by measure and daemon
 
@@ -52,23 +73,36 @@ def _run(tree: Path, module: str, *arguments: str) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
+def _with_real_daemons(name: str) -> sizes.Document:
+    units = {}
+    for unit, need in REAL_PROGRAMS.items():
+        folder = pins.path_entry(need)
+        if folder is None:
+            raise SystemExit(f"bench costs: {need} is missing; run `make programs`")
+        units[unit] = {"exec": str(folder / REAL_NAMES.get(unit, unit))}
+    return {**sizes.named(clusters.read(clusters.DEFAULT), name), "units": units}
+
+
 @contextlib.contextmanager
-def _started(tree: Path, name: str) -> Iterator[tuple[State, Costs]]:
+def _started(side: Side, name: str) -> Iterator[tuple[State, Costs]]:
     """A new cluster, and what its start has cost."""
+    tree = side.tree
     _run(tree, "deploy.images.stock")  # as `make` does; an environment has the stock of only one tree
     with tempfile.TemporaryDirectory(prefix="hardway-bench-") as folder:
         state = State(name, Path(folder) / name)
         hardway = ("hardway", "--name", name, "--state", str(state.root))
+        if side.is_real:
+            clusters.write(state.root, _with_real_daemons(name))
         try:
             yield state, {START: {COMMAND: _run(tree, *hardway, "up"), **_by_daemon(state, cpu_seconds)}}
         finally:
             _run(tree, *hardway, "clean")
 
 
-def measure(trees: Sequence[Path]) -> list[Costs]:
-    """Start a cluster from each source tree, and leave them alone."""
+def measure(compared: Sequence[Side]) -> list[Costs]:
+    """Start a cluster for each side, and leave them alone."""
     with contextlib.ExitStack() as stack:
-        sides = [stack.enter_context(_started(tree, f"costs-{at}")) for at, tree in enumerate(trees)]
+        sides = [stack.enter_context(_started(side, f"costs-{at}")) for at, side in enumerate(compared)]
         time.sleep(SETTLE)
         firsts = [_by_daemon(state, cpu_seconds) for state, _ in sides]
         time.sleep(IDLE)
@@ -102,14 +136,18 @@ def table(sides: Sequence[Sequence[Costs]]) -> Iterator[str]:
 
 def main(arguments: Sequence[str]) -> int:
     with contextlib.ExitStack() as stack:
-        trees = [*(stack.enter_context(source(revision)) for revision in arguments[:1]), ROOT]
-        for tree in trees:
-            with _started(tree, "costs-0"):  # the first start compiles the sources
+        sides = [Side(ROOT)]
+        if arguments and arguments[0] == "real":
+            sides.insert(0, Side(ROOT, is_real=True))
+        elif arguments:
+            sides.insert(0, Side(stack.enter_context(source(arguments[0]))))
+        for side in sides:
+            with _started(side, "costs-0"):  # the first start compiles the sources
                 pass
-        turns: dict[Path, list[Costs]] = {tree: [] for tree in trees}
+        turns: dict[Side, list[Costs]] = {side: [] for side in sides}
         for _ in range(CYCLES):
-            for tree, costs in zip(trees, measure(trees), strict=True):
-                turns[tree].append(costs)
-            trees.reverse()
+            for side, costs in zip(sides, measure(sides), strict=True):
+                turns[side].append(costs)
+            sides.reverse()
     print("\n".join(table(list(turns.values()))))
     return 0
