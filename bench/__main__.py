@@ -5,8 +5,8 @@
 `etcd`. `python -m bench apiturns REVISION` compares the API, and `podturns` scheduler and controllers.
 `python -m bench control [REVISION]` compares those two with the real ones.
 `python -m bench scale` grows a cluster to 5,000 nodes, and checks Kubernetes' objectives for latency.
-`python -m bench costs [REVISION]` measures what a cluster costs at rest, and `starved` how it recovers.
 `python -m bench edits [REVISION]` measures the time from an edit to its effect, and compares `up`.
+`python -m bench costs [real | REVISION]` measures a cluster's costs at rest, and `starved` how it recovers.
 `python -m bench soak MINUTES` watches the memory of all daemons for a long time.
 
 When it is interrupted or terminated, a measurement stops the processes that it has started.
