@@ -1,8 +1,8 @@
 """`hardway why <pod>`: the latest decisions, with every node's filter result and score per plugin.
 
 Explaining every node costs several times as much as the decision. So it is done with each decision only in
-clusters up to `EAGER_NODES`. In larger ones it is done on request, with the present state of the cluster. The
-response shows which of the two applies.
+clusters up to `EAGER_NODES`, and not for every pod of a burst. Otherwise it is done on request, with the
+present state of the cluster. The response shows which of the two applies.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apimachinery.objects import Object
+from kubeclient.ratelimit import TokenBucket
 from scheduler.columns import Columns
 from scheduler.core import explain
 from scheduler.framework import Explanation, Nominated, Profile
@@ -19,6 +20,8 @@ from scheduler.podinfo import PodInfo
 
 MAX_DECISIONS = 256
 EAGER_NODES = 100
+EAGER_BURST = 50
+EAGER_PER_SECOND = 5.0
 
 
 class _First:
@@ -46,13 +49,15 @@ class Archive:
     def __init__(self, limit: int = MAX_DECISIONS) -> None:
         self._records: OrderedDict[str, Record] = OrderedDict()
         self._limit = limit
+        self._eager_budget = TokenBucket(EAGER_PER_SECOND, EAGER_BURST)
 
     def remember(
         self, profile: Profile, info: PodInfo, nodes: Columns, nominated: Nominated, when: float, backlog: int
     ) -> None:
         """Record the decision that is about to be made. `backlog` more pods wait for theirs."""
         record = Record(profile, info, when)
-        if nodes.node_count <= EAGER_NODES and backlog < self._limit:  # or they push this record out
+        will_stay = backlog < self._limit  # or the waiting pods push this record out
+        if nodes.node_count <= EAGER_NODES and will_stay and self._eager_budget.try_take(when):
             record.explanation = explain(profile, info, nodes, _First(), nominated=nominated)[1]
         self._records[info.key] = record
         self._records.move_to_end(info.key)

@@ -19,7 +19,7 @@ from scheduler import explain
 from scheduler.columns import Columns
 from scheduler.config import default_profile
 from scheduler.core import decide
-from scheduler.explain import Archive, render
+from scheduler.explain import EAGER_BURST, Archive, render
 from scheduler.podinfo import compile_pod
 from scheduler.serving import Debug
 from tests.kubeclient.scripted import Scripted, json
@@ -172,3 +172,11 @@ def test_the_response_as_json() -> None:
     status, body = get(f"{WHY}?format=json", "good", (WHY,))
     assert status == 200
     assert orjson.loads(body)["node"] == "good"
+
+
+def test_the_later_pods_of_a_burst_are_explained_on_request() -> None:
+    archive, columns = Archive(), Columns()
+    for number in range(EAGER_BURST + 1):
+        decided(archive, columns, f"p{number}")
+    last_two = (archive.why(f"default/p{number}", columns, ()) for number in (EAGER_BURST - 1, EAGER_BURST))
+    assert [document["evaluated"] for document in last_two if document] == ["at the decision", "now"]
