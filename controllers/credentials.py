@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from controllers.runtime import gather_limited
 from kubeclient.http1.message import NotSent, Request, Response, Transport
-from kubeclient.http1.pool import LIMIT
+from kubeclient.http1.pool import LIMIT, take_slot
 from kubeclient.resources import SERVICEACCOUNTS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import Target, open_transport, target_of
@@ -107,14 +107,23 @@ class AccountToken:
 
 @dataclass(frozen=True)
 class AsAccount:
-    """A transport that adds an account's token to each request."""
+    """A transport that adds an account's token to each request, and keeps it to its share of connections.
+
+    Without that limit, a burst of 250 new pods would open as many connections. A TLS handshake costs both
+    ends more than the request that it is for.
+    """
 
     inner: Transport
     token: AccountToken
+    slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(LIMIT))
 
     async def send(self, request: Request) -> Response:
         request.headers = [*request.headers, (b"Authorization", f"Bearer {await self.token.get()}".encode())]
-        return await self.inner.send(request)
+        await take_slot(self.slots, request.timeout)
+        try:
+            return await self.inner.send(request)
+        finally:
+            self.slots.release()
 
     async def aclose(self) -> None:
         await self.inner.aclose()

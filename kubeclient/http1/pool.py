@@ -90,6 +90,18 @@ async def _open_socket(host: str, port: int) -> socket.socket:
     raise failure
 
 
+async def take_slot(slots: asyncio.Semaphore, seconds: float) -> None:
+    """Wait until one more request may be in progress. Raises NotSent."""
+    if not slots.locked():
+        await slots.acquire()  # at once, so it needs no timer
+        return
+    try:
+        async with asyncio.timeout(seconds):
+            await slots.acquire()
+    except TimeoutError:
+        raise NotSent(f"no free connection within {seconds:g}s") from None
+
+
 class Pool:
     """A Transport over HTTP/1.1 to `server`, an http or https URL. Raises ValueError for any other URL.
 
@@ -121,22 +133,12 @@ class Pool:
         data = request.encode()
         if request.stream:
             return await self._stream(request, data)
-        if not self._slots.locked():
-            await self._slots.acquire()
-        else:
-            await self._wait_for_slot(request.timeout)
+        await take_slot(self._slots, request.timeout)
         try:
             _, response = await self._attempt(request, data)
             return response
         finally:
             self._slots.release()
-
-    async def _wait_for_slot(self, seconds: float) -> None:
-        try:
-            async with asyncio.timeout(seconds):
-                await self._slots.acquire()
-        except TimeoutError:
-            raise NotSent(f"no free connection within {seconds:g}s") from None
 
     async def _stream(self, request: Request, data: bytes) -> Response:
         connection, response = await self._attempt(request, data)

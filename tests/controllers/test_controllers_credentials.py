@@ -7,14 +7,14 @@ import json
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from apimachinery import errors
 from apimachinery import objects as o
 from componentbase.clock import FakeClock
-from controllers.credentials import LIFETIME, AccountToken, open_clients
+from controllers.credentials import LIFETIME, AccountToken, AsAccount, open_clients
 from kubeclient.http1.message import NotSent, Request, Response
 from kubeclient.http1.pool import LIMIT
 from kubeclient.transport import Target
@@ -113,3 +113,19 @@ def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path
     asyncio.run(scenario())
     assert tokens == [b"Bearer token-1", b"Bearer token-2"]
     assert limits == [2 * LIMIT]
+
+
+def test_a_burst_of_one_account_keeps_to_its_share_of_connections() -> None:
+    in_progress = [0]
+
+    async def send(request: Request) -> None:
+        in_progress.append(in_progress[-1] + 1)
+        await asyncio.sleep(0)
+        in_progress.append(in_progress[-1] - 1)
+
+    async def burst() -> None:
+        account = AsAccount(Mock(send=send), AsyncMock())
+        await asyncio.gather(*(account.send(Request("POST", b"/", [], b"", 30.0)) for _ in range(100)))
+
+    asyncio.run(burst())
+    assert (max(in_progress), len(in_progress)) == (LIMIT, 201)
