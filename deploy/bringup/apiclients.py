@@ -13,7 +13,9 @@ from deploy.access.control import Control, HostDown, Refused
 from deploy.plan.units import Unit
 
 STARTED = "clients of the API started"
-SERVERS = frozenset({"etcdlite", "apiserver", "haproxy", "containerd"})  # all other units need the API
+SERVERS = frozenset(
+    {"tracecollector", "etcdlite", "apiserver", "haproxy", "containerd"}
+)  # all other units need the API
 
 
 def hold(units: Iterable[Unit]) -> tuple[Unit, ...]:

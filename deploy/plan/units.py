@@ -352,7 +352,7 @@ def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
         absent.add("overlay")
     names = UNITS["worker" if topology.runs_pods(host) else host.role]
     if topology.tracing and not topology.tracing_endpoint and host.role in ("controller", "worker"):
-        names = (TRACE_COLLECTOR, *names)
+        names = (*names, TRACE_COLLECTOR)
     return tuple(name for name in names if name not in absent)
 
 

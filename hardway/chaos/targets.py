@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
+from deploy.plan.units import TRACE_COLLECTOR
 from deploy.topologyfields import UNITS
 
 
@@ -115,7 +116,7 @@ def split(spec: str) -> tuple[str, str | None]:
     who, slash, unit = spec.partition("/")
     if not who or (slash and not unit):
         raise TargetError(f"{spec!r} is not <host> or <host>/<unit>")
-    known = sorted({name for names in UNITS.values() for name in names})
+    known = sorted({name for names in UNITS.values() for name in names} | {TRACE_COLLECTOR})
     if unit and unit not in known:
         raise TargetError(f"no unit is called {unit!r} (there are {', '.join(known)})")
     return who, unit or None
