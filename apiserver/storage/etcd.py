@@ -104,7 +104,7 @@ class EtcdStore:
         if not response.kvs or response.kvs[0].mod_revision != revision:
             return False
         # Administrators rotate an encryption key by writing each Secret back unchanged. That must be a write.
-        return not self._transformer_of(key).is_stale(bytes(response.kvs[0].value))
+        return not self._transformer_of(key).is_stale(key, bytes(response.kvs[0].value))
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
         first_key = (start or prefix).encode()

@@ -12,7 +12,7 @@ import contextlib
 import logging
 from typing import Final
 
-from apiserver.storage.interface import PREFIX, KeyExists, RevisionMismatch, StorageError, Store
+from apiserver.storage.interface import PREFIX, KeyExists, RevisionMismatch, StorageError, Store, Undecodable
 from componentbase.backoff import Backoff
 
 logger = logging.getLogger("apiserver.storage")
@@ -27,6 +27,9 @@ async def copy_all(store: Store) -> None:
         try:
             for old, new in PREFIXES.items():
                 await _copy(store, PREFIX + old, PREFIX + new)
+            return
+        except Undecodable as error:  # waiting brings no key, and all other objects must be served
+            logger.error("cannot copy an object to its new key", extra={"err": str(error)})
             return
         except StorageError as error:
             logger.warning("cannot use etcd, trying again", extra={"err": str(error)})

@@ -125,9 +125,17 @@ class Transformer:
             return plain
         return self.writer.prefix + self.writer.seal(plain, key.encode())
 
-    def is_stale(self, value: bytes) -> bool:
+    def is_stale(self, key: str, value: bytes) -> bool:
         """True if a new value would be encrypted in another way than this one."""
-        return value.startswith(MARK) if self.writer is None else not value.startswith(self.writer.prefix)
+        if self.writer is None:
+            return value.startswith(MARK)
+        if not value.startswith(self.writer.prefix):
+            return True
+        try:
+            self.writer.open(value[len(self.writer.prefix) :], key.encode())
+        except (ValueError, InvalidTag):
+            return True  # an older key has the same name
+        return False
 
     def from_storage(self, key: str, value: bytes) -> bytes:
         """The decrypted value. Raises Undecodable if no configured provider can read it."""

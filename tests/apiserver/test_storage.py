@@ -322,10 +322,10 @@ def test_values_are_sealed_under_the_named_key(kind: str) -> None:
         other.from_storage(KEY, b"{}")
     rotated = configuration(provider(kind, "k2"), provider(kind)).of("secrets")
     assert rotated.from_storage(KEY, sealed) == b"plain" and b":k2:" in rotated.to_storage(KEY, b"x")
-    assert rotated.is_stale(sealed) and not rotated.is_stale(rotated.to_storage(KEY, b"x"))
-    assert sealing.is_stale(b"{}") and not sealing.is_stale(sealed)
+    assert rotated.is_stale(KEY, sealed) and not rotated.is_stale(KEY, rotated.to_storage(KEY, b"x"))
+    assert sealing.is_stale(KEY, b"{}") and not sealing.is_stale(KEY, sealed)
     left = configuration({"identity": {}}, provider(kind)).of("secrets")
-    assert left.is_stale(sealed) and not left.is_stale(b"{}")
+    assert left.is_stale(KEY, sealed) and not left.is_stale(KEY, b"{}")
 
 
 def test_an_update_that_changes_nothing_rewrites_what_an_older_key_wrote(etcd: str) -> None:

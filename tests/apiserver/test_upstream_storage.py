@@ -19,6 +19,7 @@ from apiserver.kinds import SCHEME
 from apiserver.request import protobuf
 from apiserver.storage import codec, renamed, transform
 from apiserver.storage.entries import decode_stored
+from apiserver.storage.interface import Stored, Undecodable
 from tests.apiserver.memory import MemoryStore
 
 KINDS = {kind.kind: kind for kind in SCHEME if kind.version == "v1"}
@@ -106,3 +107,34 @@ def test_ingress_classes_get_the_key_of_kubernetes() -> None:
     assert asyncio.run(upgrade()) == {"changed": b"2", "kept": b"1"}
     of_key = key_transformer(transform.from_configuration({"resources": [encrypted("*.*", b"k")]}))
     assert of_key("/registry/ingressclass/a") is of_key("/registry/ingressclasses/a")
+
+
+def test_a_copy_whose_key_is_lost_does_not_hold_up_the_start() -> None:
+    attempts = []
+
+    class KeyLost(MemoryStore):
+        async def get(self, key: str) -> tuple[Stored | None, int]:
+            if not key.startswith("/registry/ingressclasses/"):
+                return await super().get(key)
+            assert not attempts, "another attempt cannot help"
+            attempts.append(key)
+            raise Undecodable(key)
+
+    async def start() -> None:
+        store = KeyLost()
+        await store.create("/registry/ingressclass/a", b"1")
+        await renamed.copy_all(store)
+        marker, _ = await store.get("/registry/ingressclass_copied")
+        assert attempts and marker is None
+
+    asyncio.run(start())
+
+
+def test_a_value_of_an_older_key_with_the_same_name_is_stale() -> None:
+    key = "/registry/secrets/default/a"
+    old = transform.AesGcm("key1", b"o" * 32)
+    new = transform.AesGcm("key1", b"n" * 32)
+    stored = transform.Transformer(old, [old], False).to_storage(key, b"{}")
+    rotated = transform.Transformer(new, [new, old], False)
+    assert rotated.is_stale(key, stored)
+    assert not rotated.is_stale(key, rotated.to_storage(key, b"{}"))
