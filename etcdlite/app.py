@@ -268,7 +268,7 @@ def build(given: flags.Values) -> EtcdServer:
     cluster = _initial_cluster(given)
     listen = _listen_config(given)
     compaction = compactor.parse(given.auto_compaction_mode, given.auto_compaction_retention)
-    origin = datadir.prepare(data_dir)
+    origin = datadir.prepare(data_dir, joins=given.initial_cluster_state == "existing")
     if origin is datadir.Origin.NEW:
         check_own_urls(cluster, given.name, given.initial_advertise_peer_urls)
     else:  # the log knows the members

@@ -47,7 +47,7 @@ class Origin(enum.Enum):
     RESTORED = enum.auto()  # from the flags of a restore, which need not be the member's
 
 
-def prepare(data_dir: Path) -> Origin:
+def prepare(data_dir: Path, *, joins: bool = False) -> Origin:
     """Check a data directory, and convert it if one of etcd's tools has restored it.
 
     Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directory is unchanged then.
@@ -73,7 +73,8 @@ def prepare(data_dir: Path) -> Origin:
             adoption.adopt(data_dir)
             return Origin.RESTORED
         _refuse_remains(data_dir)
-        _refuse_misplaced(data_dir)
+        if not joins:  # a member that joins gets all data from its peers, whatever backups lie here
+            _refuse_misplaced(data_dir)
         return Origin.NEW
 
 
@@ -172,7 +173,7 @@ def _refuse_misplaced(data_dir: Path) -> None:
     for path in _entries(data_dir):
         if path.name == MEMBER or not os.access(path, os.R_OK):
             continue
-        if path.is_dir() and _looks_like_member(path / MEMBER):
+        if path.is_dir() and _looks_like_member(path / MEMBER) and not _is_unused_package_data(path):
             raise ConfigurationError(
                 f"{data_dir} has no data, but {path.name!r} in it has: use that directory, or move it away"
             )
@@ -180,6 +181,17 @@ def _refuse_misplaced(data_dir: Path) -> None:
             raise ConfigurationError(
                 f"{data_dir} has no data but the snapshot {path.name!r}: restore it, or move it away"
             )
+
+
+def _is_unused_package_data(folder: Path) -> bool:
+    """Merely installing Debian's etcd-server starts a member in /var/lib/etcd/default."""
+    if folder.name != "default":
+        return False
+    try:
+        with file.opened(folder / ETCD_DATABASE, check_hash=False) as database:
+            return not any(database.rows(buckets.KEYS))
+    except (DatabaseDamaged, OSError):
+        return False
 
 
 def _looks_like_member(folder: Path) -> bool:

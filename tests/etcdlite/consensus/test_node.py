@@ -92,7 +92,7 @@ def test_everything_survives_a_restart_of_the_whole_cluster(tmp_path: Path) -> N
 def test_the_death_of_the_leader_is_noticed_without_a_timeout(tmp_path: Path) -> None:
     """Raft's time stands still, so only the closed connection can make a survivor campaign.
 
-    test_succession.py shows that the campaigns end with a leader.
+    test_failover.py shows that the campaigns end with a leader.
     """
 
     async def test() -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from etcdlite import app
+from etcdlite.bbolt import writer
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc.backend import Backend
 from etcdlite.mvcc.errors import DatabaseDamaged
@@ -84,6 +85,8 @@ def arrange(originals: Path, tmp_path: Path) -> Callable[[str], Path]:
         ("mv ours d; cp -r etcd/member d", "two databases"),
         ("mv ours d; cp snapshot d/member/snap/db", "two databases"),
         ("mkdir d; mv etcd d", "'etcd' in it has"),
+        ("mkdir d; mv etcd d/default", "'default' in it has"),
+        ("mkdir d; mv ours d/default", "'default' in it has"),
         ("mv etcd/member d", "belong into 'member'"),
         ("mkdir d; mv snapshot d", "but the snapshot 'snapshot'"),
         ("mv snapshot d", "not a directory"),
@@ -116,6 +119,21 @@ def test_new(script: str, arrange: Callable[[str], Path]) -> None:
 @pytest.mark.parametrize("script", ["mv ours d; mv snapshot etcd d", "mv ours d; mv old d/member/snap/db"])
 def test_backups_may_lie_beside_the_data(script: str, arrange: Callable[[str], Path]) -> None:
     assert_whole(arrange(script))
+
+
+def test_the_unused_etcd_of_debians_package_is_no_obstacle(arrange: Callable[[str], Path]) -> None:
+    data_dir = arrange("mkdir d; mv etcd d/default")
+    without_keys = b"".join(writer.write(lambda: {b"key": (), b"meta": ()}))
+    (data_dir / "default/member/snap/db").write_bytes(without_keys)
+    assert prepare(data_dir) is Origin.NEW
+
+
+def test_a_wiped_member_joins_again_beside_its_backups(arrange: Callable[[str], Path]) -> None:
+    data_dir = arrange("mkdir d; mv snapshot ours d")
+    flags = [f"--data-dir={data_dir}", "--initial-cluster-state=existing"]
+    server = app.build(app.declare_flags().parse(flags, {}))
+    server.member.state_machine.backend.close()
+    assert (data_dir / "member/db").exists()
 
 
 def test_a_database_that_is_in_use_is_not_adopted(arrange: Callable[[str], Path]) -> None:
