@@ -21,6 +21,21 @@ from componentbase.cel.values import NOTHING, Malformed, Optional
 
 _LIST, _MAP, _OBJECT = 10, 30, 40  # the costs of creating a list, a map and an object
 _SIMPLE = frozenset(("bool", "string", "bytes", "int", "uint", "duration", "timestamp"))
+_OF_FIRST_ARGUMENT = (
+    "_+_",
+    "_-_",
+    "_*_",
+    "_/_",
+    "_%_",
+    "-_",
+    "_<_",
+    "_<=_",
+    "_>_",
+    "_>=_",
+    "size",
+    "matches",
+)
+_UNGUARDED = ("!_", "@in", "_[_]", "_[?_]", "contains", "startsWith", "endsWith")
 _OF_WRONG_TYPES = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 
 
@@ -353,7 +368,7 @@ def _called(overload: Overload, given: Sequence[Run]) -> Run:
             frame[COST] += 1
             try:
                 return function(one, other)
-            except _OF_WRONG_TYPES:
+            except (Failed, *_OF_WRONG_TYPES):
                 _check_arguments(overload, (one, other))
                 raise
 
@@ -375,7 +390,18 @@ def _called(overload: Overload, given: Sequence[Run]) -> Run:
 
 def _check_arguments(overload: Overload, arguments: Sequence[Any]) -> None:
     if not all(map(_accepts, overload.arguments, arguments)):
-        raise Failed("no such overload")
+        raise _no_overload(overload.function, arguments)
+
+
+def _no_overload(function: str, arguments: Sequence[Any]) -> Failed:
+    """cel-go's error for arguments of the wrong types. Its words depend on how it binds the function."""
+    if function in _OF_FIRST_ARGUMENT and arguments[0] is None:
+        return Failed(f"no such overload: {function}")
+    if function in _OF_FIRST_ARGUMENT or function in _UNGUARDED:
+        return Failed("no such overload")
+    kinds = [str(operators.kind_of(argument)).partition("(")[0] for argument in arguments]
+    names = ["null_type" if kind == "null" else kind for kind in kinds]
+    return Failed(f"no such overload: {function}({', '.join(names)})")
 
 
 def _is_vague(one: Type) -> bool:
@@ -392,7 +418,7 @@ def _dispatched(overloads: Sequence[Overload], given: Sequence[Run]) -> Run:
             if all(map(_accepts, overload.arguments, found)):
                 pay(frame, overload.price(found) if overload.price else 1)
                 return overload.run(*found)
-        raise Failed("no such overload")
+        raise _no_overload(overloads[0].function, found)
 
     return run
 

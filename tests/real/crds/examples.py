@@ -180,5 +180,10 @@ EXAMPLES = {
         PAIR | {"default": A1},
         [*create(A1), write("patch", A1, metadata={"managedFields": [{}]}), *apply(A1)],
         200, {f"fields of before-first-apply example.com/{STRICT} ": {"f:spec": {".": {}, "f:a": {}}}}),
+    # Calls with a null.
+    "an operator is named": example(
+        list_of(INT | NULLABLE) | rule("self[0] > 0"), create([None]), 422, "no such overload: _>_"),
+    "a function is named with the types": example(
+        list_of(TEXT | NULLABLE) | rule("isIP(self[0])"), create([None]), 422, "overload: isIP(null_type)"),
 }
 # fmt: on
