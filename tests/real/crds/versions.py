@@ -1,0 +1,84 @@
+"""The differences between the real server of the tests (1.34) and the version that we follow (1.36).
+
+Each names the place in 1.36's source. Our side is tested by rows of `examples.py`.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from apimachinery.objects import Object
+
+_STRING = r'"(?:[^"\\]|\\.)*"'
+_VALUE_OF_TYPE = {
+    "object": "",
+    "array": "",
+    "string": f": {_STRING}",
+    "integer": r": -?\d+",
+    "number": r": [-+.e\d]+",
+    "boolean": ": (true|false)",
+    "": rf": ({_STRING}|-?\d+)",
+}
+_FAILED_RULE = re.compile(r'(.*(?:Invalid|Duplicate) value): "(\w*)"(|: no|: so|: failed rule: .*)')
+
+
+def with_values_of_rules(real: list[str], ours: list[str]) -> list[str]:
+    """For a failed rule, 1.34 shows the type, and 1.36 the value if it is a scalar (`validateExpressions`).
+
+    This replaces each such text by ours, if that is the same but for a value of that type.
+    """
+    unpaired = list(ours)
+    texts = []
+    for text in real:
+        pattern = re.escape(text)
+        failed = _FAILED_RULE.fullmatch(text)
+        if failed and failed[2] in _VALUE_OF_TYPE:
+            pattern = re.escape(failed[1]) + _VALUE_OF_TYPE[failed[2]] + re.escape(failed[3])
+        partner = next((our_text for our_text in unpaired if re.fullmatch(pattern, our_text)), None)
+        if partner is not None:
+            unpaired.remove(partner)
+        texts.append(partner or text)
+    return sorted(texts)
+
+
+def explanation(steps: list[Object], ours: Object, real: Object) -> str:
+    """The change that explains why the responses to the last step differ; "" if none does."""
+    if _enforces_number_format(ours, real):
+        return "1.36 enforces the formats of numbers"
+    if _keeps_emptied_value(steps, ours, real):
+        return "1.36 keeps a map or list that an apply has emptied"
+    return ""
+
+
+def _keeps_emptied_value(steps: list[Object], ours: Object, real: Object) -> bool:
+    """`typed/remove.go` of structured-merge-diff 6.3.2 leaves `{}` or `[]` where 6.3.0 left a null."""
+    *earlier, last = steps
+    if not last["verb"].startswith("apply") or not {ours["code"], real["code"]} <= {200, 409, 422}:
+        return False
+    part = "status" if last["verb"].endswith("status") else "spec"
+    applied_before = [step for step in earlier if step["verb"] == last["verb"] and "name" not in step]
+    return any(_is_emptied(step["body"].get(part), last["body"].get(part)) for step in applied_before)
+
+
+def _is_emptied(before: Any, after: Any) -> bool:
+    """True if a configuration has nothing in a map or list in which an earlier one had something."""
+    if not isinstance(before, (dict, list)) or not before:
+        return False
+    if after in (None, {}, []):
+        return True
+    if isinstance(before, dict) and isinstance(after, dict):
+        return any(_is_emptied(before[name], after[name]) for name in before.keys() & after.keys())
+    if isinstance(before, list) and isinstance(after, list):
+        return any(_is_emptied(old, new) for old in before for new in after)
+    return False
+
+
+def _enforces_number_format(ours: Object, real: Object) -> bool:
+    """`numberValidator` of kube-openapi now gets type and format. 1.34 dropped both."""
+    our_causes = set(ours.get("causes", ()))
+    real_causes = set(real.get("causes", ()))
+    only_ours = our_causes - real_causes
+    is_new = re.compile("Checked value must be of type|must be of type (int32|int64|double)").search
+    is_old = re.compile("must be of type (integer|number)").search
+    return bool(only_ours) and all(map(is_new, only_ours)) and all(map(is_old, real_causes - our_causes))
