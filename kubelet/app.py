@@ -80,6 +80,9 @@ def declare_flags() -> Flags:
         False,
         "with --hollow: pods follow their annotations (simulate.hardway.dev/...), and logs and exec work",
     )
+    made.boolean(
+        "hollow-adopts", False, "with --hollow-directed: simulate all other Nodes of the cluster too"
+    )
     commonflags.add_logging(made)
     flags.declare(made)
     return made
@@ -128,22 +131,26 @@ def hollow_nodes_from(values: Any) -> HollowNodes:
     config = flags.configuration(values)
     if not values.kubeconfig:
         raise ConfigurationError("--kubeconfig is required")
-    if values.hollow_nodes < 1:
+    if values.hollow_adopts and not values.hollow_directed:
+        raise ConfigurationError("--hollow-adopts needs --hollow-directed")
+    if values.hollow_nodes < 1 and not values.hollow_adopts:
         raise ConfigurationError("--hollow-nodes must be at least 1")
     if values.hollow_directed and not config.tls_cert_file:
         raise ConfigurationError(
             "--hollow-directed needs a --config with tlsCertFile, for the nodes' servers"
         )
-    return HollowNodes(values.hollow_nodes, values.hollow_prefix, config, values.hollow_directed)
+    return HollowNodes(
+        values.hollow_nodes, values.hollow_prefix, config, values.hollow_directed, values.hollow_adopts
+    )
 
 
 async def serve_hollow(hollow_nodes: HollowNodes, kubeconfig: str) -> None:
     """Run hollow nodes until cancelled. Only directed ones have servers, for logs and exec."""
     async with RestClient.from_kubeconfig(kubeconfig, user_agent="hollow-kubelet") as client:
         if hollow_nodes.directed:
-            from kubelet.simulated.directed import run_directed
+            from kubelet.simulated.nodes import DirectedNodes
 
-            await run_directed(hollow_nodes, client, RealClock())
+            await DirectedNodes(hollow_nodes, client, RealClock()).run()
         else:
             await run_hollow_nodes(hollow_nodes, client, RealClock())
 

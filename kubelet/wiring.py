@@ -192,12 +192,16 @@ class Parts(ABC):
             problems=lambda: [NOT_READY] if self.shutdown.shutting_down else [],
             record_event=self.record_node_event,
             volumes_in_use=lambda: self.csi.attachments.in_use() if self.csi else [],
-            count_devices=self.devices.registry.count_devices,
+            count_devices=self._count_further_resources,
             update_every=config.node_status_update,
             report_every=config.node_status_report,
             lease_seconds=config.node_lease_seconds,
             registers=config.register_node,
         )
+
+    def _count_further_resources(self, reported: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:
+        """Capacity and allocatable beyond what the machine shows. `reported` is the Node's capacity."""
+        return self.devices.registry.count_devices(reported)
 
     def _make_eviction_manager(self) -> EvictionManager:
         config = self.settings.config

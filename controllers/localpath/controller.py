@@ -112,11 +112,14 @@ class LocalPathController(Controller):
             raise TryAgain(f"{key}: its helper pod exists and is not shown yet") from error
         self.written[PODS].wrote(key, made)
 
+    def _build_volume(self, claim: Object, storage_class: Object | None) -> Object:
+        node = p.check(claim, storage_class)
+        hostname = o.labels(self.nodes.store.get(node) or {}).get(p.HOSTNAME, node)
+        return p.new_volume(claim, storage_class or {}, hostname, self.settings)
+
     async def _create_volume(self, key: str, view: p.View) -> None:
         assert view.claim is not None
-        node = p.check(view.claim, view.storage_class)
-        hostname = o.labels(self.nodes.store.get(node) or {}).get(p.HOSTNAME, node)
-        volume = p.new_volume(view.claim, view.storage_class or {}, hostname, self.settings)
+        volume = self._build_volume(view.claim, view.storage_class)
         try:
             made = await self.client.create(PERSISTENTVOLUMES, volume)
         except errors.StatusError as error:

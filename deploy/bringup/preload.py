@@ -25,7 +25,7 @@ LATER = {
     "controllers.addons": ("pki.selfsigned",),
     "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
     "kubelet": (
-        "kubelet.simulated.directed",
+        "kubelet.simulated.nodes",
         "kubelet.embedded.registry",
         "kubelet.server.app",
         "httpcore",

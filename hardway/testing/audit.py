@@ -12,7 +12,13 @@ from urllib.parse import quote
 
 from hardway.testing.faults.rules import QUESTIONS
 
-DAEMONS = ("kube-controller-manager", "kube-scheduler", "hollow-kubelet", "kube-apiserver")
+DAEMONS = (
+    "kube-controller-manager",
+    "kube-scheduler",
+    "hollow-kubelet",
+    "kube-apiserver",
+    "simulated-controllers",
+)
 """The user agents of the control plane's own daemons."""
 FIXTURE = "hardway-fixture"
 """The user agent of the fixture's own requests."""

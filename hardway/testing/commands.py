@@ -17,7 +17,7 @@ from types import FrameType
 from componentbase import pipes
 from hardway.testing import envtest, waiting
 from hardway.testing.controlplane.access import NotAvailable
-from hardway.testing.controlplane.files import LEVELS
+from hardway.testing.controlplane.files import LEVELS, NODES, node_count
 from hardway.testing.http import ApiError
 from hardway.testing.launch import start
 
@@ -42,6 +42,9 @@ def _parser() -> argparse.ArgumentParser:
         "With a COMMAND, it runs that with KUBECONFIG and HARDWAY_FAULTS, and exits with it.",
     )
     api.add_argument("--level", choices=LEVELS, default=LEVELS[0], help="what runs (default: %(default)s)")
+    api.add_argument(
+        "--nodes", type=node_count, default=NODES, help="their number at level nodes (default: %(default)s)"
+    )
     api.add_argument("--port", type=int, default=0, help="port of 127.0.0.1 (default: any)")
     api.add_argument(
         "--ready-file", type=Path, help="write the kubeconfig to this file once the API is ready"
@@ -89,7 +92,7 @@ def _stop(number: int, frame: FrameType | None) -> None:
 def _api(arguments: argparse.Namespace) -> int:
     parent = os.getppid()
     ready: Path | None = arguments.ready_file
-    cluster = start(arguments.level, arguments.port)
+    cluster = start(arguments.level, arguments.port, nodes=arguments.nodes)
     try:
         cluster.wait_account("default", ACCOUNT_SECONDS)
         if arguments.install:

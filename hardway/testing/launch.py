@@ -6,17 +6,20 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hardway.testing.controlplane.access import attach, new_folder
+from hardway.testing.controlplane.files import NODES, node_count
 
 if TYPE_CHECKING:
     from hardway.testing.cluster import Cluster
 
 
-def start(level: str = "api", port: int = 0, without: Sequence[str] = ()) -> Cluster:
+def start(level: str = "api", port: int = 0, without: Sequence[str] = (), nodes: int = NODES) -> Cluster:
     """Start an API for this process only. It stops with `close`, or when the process exits.
 
-    `without` names controllers that shall not run. Raises NotAvailable.
+    `without` names controllers that shall not run. `nodes` is for the level "nodes".
+    Raises NotAvailable, ValueError.
     """
-    access = attach(new_folder(), level, port, without, meanwhile=_import_cluster)
+    nodes = node_count(nodes)
+    access = attach(new_folder(), level, port, without, meanwhile=_import_cluster, nodes=nodes)
     return _import_cluster()(access)
 
 

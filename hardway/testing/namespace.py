@@ -7,17 +7,17 @@ import contextlib
 import json
 import os
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
 from apimachinery.objects import Object
-from hardway.testing import manifests, waiting
+from hardway.testing import manifests, nodes, waiting
 from hardway.testing.audit import Trace
 from hardway.testing.basecluster import BaseCluster
 from hardway.testing.basenamespace import BaseNamespace
-from hardway.testing.controlplane.files import RunDirectory
+from hardway.testing.controlplane.files import RunDirectory, node_count
 from hardway.testing.http import JSON_PATCH, MERGE
 from hardway.testing.leftovers import LeftOver
 from hardway.testing.operators.client import Client
@@ -152,6 +152,38 @@ class Namespace(BaseNamespace):
         path = f"/api/v1/namespaces/{self.name}" + (f"/pods/{pod}" if pod else "")
         patch = {"metadata": {"annotations": _directions(container, given)}}
         self.api.request("PATCH", path, patch, MERGE)
+
+    def add_nodes(
+        self,
+        count: int = 1,
+        *,
+        zones: Sequence[str] = (),
+        labels: Mapping[str, str] | None = None,
+        taints: Sequence[str | Object] = (),
+        resources: Mapping[str, str | int] | None = None,
+        devices: Mapping[str, nodes.Devices] | None = None,
+    ) -> builtins.list[Object]:
+        """Create simulated nodes (level `nodes`), and return them when they are Ready.
+
+        They get the `zones` in turn. `devices` are by driver. Raises ApiError, TimeoutError, ValueError.
+        """
+        if self.level != "nodes":
+            raise ValueError(f"there are no simulated nodes at level {self.level}, only at level nodes")
+        zones = [zones] if isinstance(zones, str) else zones
+        taints = [taints] if isinstance(taints, str) else taints
+        created = []
+        for number in range(node_count(count)):
+            own_labels = dict(labels or {})
+            if zones:
+                own_labels[nodes.ZONE] = zones[number % len(zones)]
+            created.append(self.create(nodes.build_node("node-", own_labels, taints, resources or {})))
+        for driver, described in (devices or {}).items():
+            device_class = nodes.build_device_class(driver)
+            if not self.api.find(self._applier.path(device_class)):
+                self.cluster.install(device_class)  # it outlives the test, because others may use it by then
+            for node in created:
+                self.create(nodes.build_slice(node, driver, described))
+        return [self.wait_for(node, nodes.has_started) for node in created]
 
     def client(self, account: str = "", rbac: Any = None) -> Client:
         """A client with a kubeconfig and faults of its own. `rbac` are manifests with its rules."""

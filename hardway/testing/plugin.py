@@ -40,6 +40,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     group.addoption("--hardway-only", default="", metavar="TRIAL", help="let hardway_explore try just this")
     parser.addini("hardway_level", LEVEL_HELP, default="api")
+    parser.addini("hardway_nodes", "the number of nodes that level nodes starts with")
     parser.addini("hardway_install", "manifests that are applied before the first test", type="paths")
 
 
@@ -48,6 +49,15 @@ def _level(config: pytest.Config) -> str:
     if level not in LEVELS:
         raise pytest.UsageError(f"hardway_level is {level!r}; it must be one of {', '.join(LEVELS)}")
     return level
+
+
+def _nodes(config: pytest.Config) -> int:
+    from hardway.testing.controlplane.files import NODES, node_count
+
+    try:
+        return node_count(str(config.getini("hardway_nodes")) or NODES)
+    except ValueError as error:
+        raise pytest.UsageError(f"hardway_nodes: {error}") from None
 
 
 def _access(config: pytest.Config) -> Access | Existing:
@@ -59,8 +69,8 @@ def _access(config: pytest.Config) -> Access | Existing:
 
         return Existing(Path(kubeconfig))
     if not (run := os.environ.get("PYTEST_XDIST_TESTRUNUID")):
-        return access.attach(access.new_folder(), _level(config))
-    shared = access.attach(access.shared_folder(run), _level(config))
+        return access.attach(access.new_folder(), _level(config), nodes=_nodes(config))
+    shared = access.attach(access.shared_folder(run), _level(config), nodes=_nodes(config))
     shared.share()
     return shared
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,12 +16,10 @@ from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.podresources import is_sidecar
-from componentbase.clock import TimerClock
 from componentbase.tasks import Background
 from kubeclient.informer import Informer
 from kubeclient.resources import NAMESPACES
 from kubeclient.rest import RestClient
-from kubelet.base.supervisor import supervise
 from kubelet.cri.interface import ExecResult, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded.crilog import Lines
@@ -30,12 +27,9 @@ from kubelet.embedded.streaming import StreamServer, exit_status
 from kubelet.pods import observed
 from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, directions, faults
 from kubelet.runtime.logfiles import LogFiles
-from kubelet.server.app import run_servers
 from kubelet.server.remotecommand import Pipe, StreamOptions
 from kubelet.simulated.hollow import (
-    BETWEEN_STARTS,
     HollowKubelet,
-    HollowNodes,
     HollowRuntime,
     Shared,
 )
@@ -276,25 +270,3 @@ class DirectedKubelet(HollowKubelet):
     def handle_pod_removal(self, pod: Pod) -> None:
         super().handle_pod_removal(pod)
         self.runtime.followed.pop(pod["metadata"]["uid"], None)
-
-
-async def run_directed(hollow_nodes: HollowNodes, client: RestClient, clock: TimerClock) -> None:
-    """Run all directed nodes and their servers until cancelled."""
-    shared = Shared(client, clock)
-    async with Background("directed") as tasks, asyncio.TaskGroup() as group:
-        directions = Directions(client, shared)
-        group.create_task(supervise("namespaces", directions.run, clock), name="namespaces")
-        group.create_task(shared.run(), name="shared")
-        for number in range(hollow_nodes.nodes):
-            settings = hollow_nodes.settings(number)
-            runtime = DirectedRuntime(
-                clock.now,
-                calls=deque(maxlen=0),
-                subnet=hollow_nodes.subnet(number),
-                directions=directions,
-                tasks=tasks,
-            )
-            kubelet = DirectedKubelet(settings, client, runtime, clock, tasks, shared)
-            group.create_task(kubelet.run(), name=settings.node_name)
-            group.create_task(run_servers(kubelet), name=f"{settings.node_name}-server")
-            await clock.sleep(BETWEEN_STARTS)

@@ -43,6 +43,7 @@ from kubelet.wiring import PodSource
 
 RELIST = 30.0  # seconds; rare, because each pod is also read again after every action
 BETWEEN_STARTS = 0.01  # seconds, so that the nodes do not all register at the same moment
+IMAGE_USER = 65532  # `nonroot` in distroless images
 MACHINE = Machine(
     cpus=8,
     memory=32 << 30,
@@ -70,6 +71,7 @@ class HollowRuntime(FakeRuntime):
         self.add_images([reference])
         image = await self.image_status(reference)
         assert image is not None
+        image.uid.value = IMAGE_USER  # the true user is unknown, and root would fail `runAsNonRoot`
         return image.id
 
 
@@ -185,6 +187,9 @@ class Shared:
             made.deliver(pod, gone=False)
         return made
 
+    def remove_node(self, node: str) -> None:
+        self._slices.pop(node, None)
+
     def seen(self, pod: Pod) -> None:
         if (node := pod["spec"].get("nodeName")) in self._slices:
             self._slices[node].deliver(pod, gone=False)
@@ -263,6 +268,8 @@ class HollowNodes:
     config: KubeletConfig
     directed: bool = False
     """Directed nodes (`kubelet.simulated.directed`) have servers, so their addresses are on loopback."""
+    adopts: bool = False
+    """All other Nodes of the cluster become directed nodes too."""
 
     def settings(self, number: int) -> Settings:
         network = "127" if self.directed else "10"

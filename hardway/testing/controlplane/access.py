@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from hardway import importpath
-from hardway.testing.controlplane.files import READY, RunDirectory, Running, lock
+from hardway.testing.controlplane.files import NODES, READY, RunDirectory, Running, lock
 from hardway.testing.waiting import Died
 
 PREFIX = "hardway-testing-"
@@ -81,6 +81,7 @@ def attach(
     port: int = 0,
     without: Sequence[str] = (),
     meanwhile: Callable[[], object] = lambda: None,
+    nodes: int = NODES,
 ) -> Access:
     """Use the control plane in this directory, and start it if necessary. Raises NotAvailable.
 
@@ -99,7 +100,7 @@ def attach(
                 stack.enter_context(start)
                 if (users := lock(directory.users, fcntl.LOCK_SH)) is None:
                     continue
-                return _join(directory, users, [level, str(port), *without], meanwhile)
+                return _join(directory, users, [level, str(port), str(nodes), *without], meanwhile)
     except OSError as error:
         raise NotAvailable(f"the control plane needs a folder below {folder.parent}: {error}") from error
 

@@ -33,6 +33,17 @@ AUDIT = {
         {"level": "Metadata"},
     ],
 }
+STORAGE_CLASS = {
+    "metadata": {
+        "name": "local-path",
+        "annotations": {"storageclass.kubernetes.io/is-default-class": "true"},
+    },
+    "provisioner": "hardway.dev/local-path",
+    "volumeBindingMode": "WaitForFirstConsumer",
+    "allowVolumeExpansion": True,
+}
+"""The default class, as in a full cluster. Here `controllers.simulated` serves it."""
+LOAD_BALANCER_CONTROLLER = {"service", "service-lb-controller"}
 
 
 class NotStarted(Exception):
@@ -55,6 +66,7 @@ class ControlPlane:
     port: int = 0
     without: Sequence[str] = ()
     """The controllers that do not run."""
+    nodes: int = NODES
     daemons: dict[str, daemon.Daemon] = field(default_factory=dict)
     _reserved: list[socket.socket] = field(default_factory=list)
 
@@ -84,6 +96,8 @@ class ControlPlane:
             each.go()
         self._wait_ready()
         self._start_others()
+        if self.level == "nodes":
+            self._create_storage_class()
 
     def steered(self) -> list[int]:
         """The processes whose clock a test can move forward."""
@@ -127,12 +141,27 @@ class ControlPlane:
                 "kubeconfig": str(self.pki / "admin.kubeconfig"),
                 "hollow": "true",
                 "hollow-directed": "true",
-                "hollow-nodes": str(NODES),
+                "hollow-adopts": "true",
+                "hollow-nodes": str(self.nodes),
                 "hollow-prefix": "node-",
+            }
+            wanted["controllers.simulated"] = {
+                "kubeconfig": str(self.pki / "admin.kubeconfig"),
+                "load-balancers": json.dumps(LOAD_BALANCER_CONTROLLER.isdisjoint(self.without)),
             }
         for package, flags in wanted.items():
             self._prepare(package, flags)
             self.daemons[package].go()
+
+    def _create_storage_class(self) -> None:
+        """This comes before the first test, so that its claims get the class."""
+        from hardway.testing.http import Api, ApiError
+
+        with contextlib.closing(Api(self.server, self.pki)) as api:
+            try:
+                api.create("/apis/storage.k8s.io/v1/storageclasses", STORAGE_CLASS)
+            except ApiError as error:
+                raise NotStarted(f"the default storage class was not created: {error}") from error
 
     def _prepare(self, package: str, flags: Mapping[str, str]) -> None:
         """Start the process of a daemon. It imports its package, and waits until it may run."""
@@ -232,7 +261,7 @@ class ControlPlane:
             "leader-elect": "false",
             "secure-port": "0",
             "allocate-node-cidrs": "true",
-            "cluster-cidr": "10.64.0.0/16",
+            "cluster-cidr": "10.64.0.0/10",
             "service-cluster-ip-range": "10.32.0.0/16",
             "root-ca-file": str(pki / "ca.pem"),
             "service-account-private-key-file": str(pki / "service-account-key.pem"),

@@ -21,6 +21,8 @@ API = ("apiserver", "etcdlite")
 LEVELS = ("api", "controllers", "nodes")
 """The daemons that run: etcd and API server; also all controllers; also scheduler and simulated nodes."""
 NODES = 3
+"""The default number of nodes that are there from the start."""
+MAX_NODES = 1000
 
 EXISTING = "existing"
 """The level of a cluster that nobody started for the tests."""
@@ -117,6 +119,13 @@ class RunDirectory:
             return Running(**json.loads(self._running.read_text()))
         except FileNotFoundError:
             return None
+
+
+def node_count(given: object) -> int:
+    """A user's number of nodes. Raises ValueError."""
+    if not str(given).isdecimal() or int(str(given)) > MAX_NODES:
+        raise ValueError(f"{given!r} is not a number of nodes from 0 to {MAX_NODES}")
+    return int(str(given))
 
 
 def lock(path: Path, kind: int) -> IO[str] | None:

@@ -1,4 +1,4 @@
-"""The supervisor process of a test API. `access.py` starts it with `FOLDER LEVEL PORT [WITHOUT...]`.
+"""The supervisor process of a test API. `access.py` starts it with `FOLDER LEVEL PORT NODES [WITHOUT...]`.
 
 It starts the daemons. It stops them when no process uses them any more, even if the last one was killed.
 """
@@ -50,7 +50,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, _stop)
     signal.signal(MOVED, signal.SIG_IGN)  # daemons inherit this until they have a handler
     held: tuple[IO[str], ...] = ()
-    plane = ControlPlane(directory.folder, level, int(sys.argv[3]), sys.argv[4:])
+    plane = ControlPlane(directory.folder, level, int(sys.argv[3]), sys.argv[5:], nodes=int(sys.argv[4]))
     try:
         plane.start()
         signal.signal(signal.SIGCHLD, lambda *_: plane.report_exits())

@@ -8,7 +8,7 @@ import time
 from apimachinery.objects import Object
 from hardway.testing import waiting
 from hardway.testing.audit import AuditLog, path_of
-from hardway.testing.controlplane.files import NODES, RunDirectory
+from hardway.testing.controlplane.files import RunDirectory
 from hardway.testing.controlplane.ports import reserve
 from hardway.testing.exploring import state
 from hardway.testing.exploring.idle import IdleClock
@@ -19,6 +19,7 @@ from hardway.testing.http import MERGE, ApiError
 from hardway.testing.launch import start
 from hardway.testing.leftovers import resources
 from hardway.testing.namespace import Namespace
+from hardway.testing.nodes import has_started
 
 NAMESPACE = "default"
 START_SECONDS = 120.0
@@ -45,7 +46,7 @@ class Environment:
         self._ignore = scenario.ignore
         with contextlib.ExitStack() as cleanups:
             self.cluster = cleanups.enter_context(
-                contextlib.closing(start(scenario.level, without=scenario.without))
+                contextlib.closing(start(scenario.level, without=scenario.without, nodes=scenario.nodes))
             )
             self.webhook_port: int = cleanups.enter_context(reserve()).getsockname()[1]
             self.namespace = Namespace(self.cluster, NAMESPACE, self.cluster.folder / "default.kubeconfig")
@@ -64,7 +65,7 @@ class Environment:
     def _prepare(self, scenario: Scenario) -> None:
         self.cluster.wait_account(NAMESPACE, START_SECONDS)
         if scenario.level == "nodes":
-            waiting.eventually(self._nodes_are_ready, START_SECONDS)
+            waiting.eventually(lambda: self._count_started_nodes() == scenario.nodes, START_SECONDS)
         self.cluster.install(scenario.install)
         for resource in resources(self._api):
             if _is_followed(resource.group, resource.name):
@@ -74,9 +75,8 @@ class Environment:
         self._calm(scenario.quiet / 2, scenario.timeout)
         self._list()
 
-    def _nodes_are_ready(self) -> bool:
-        nodes = self._api.get("/api/v1/nodes")["items"]
-        return sum(waiting.holds(each, "Ready") and not each["spec"].get("taints") for each in nodes) == NODES
+    def _count_started_nodes(self) -> int:
+        return sum(has_started(node) for node in self._api.get("/api/v1/nodes")["items"])
 
     def _calm(self, quiet: float, longest: float) -> None:
         """Wait until nobody has written for some time."""

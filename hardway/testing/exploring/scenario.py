@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from apimachinery import errors, yamldoc
 from apimachinery.objects import Object
 from hardway.testing import manifests
-from hardway.testing.controlplane.files import LEVELS
+from hardway.testing.controlplane.files import LEVELS, NODES, node_count
 from hardway.testing.faults.rules import Fault
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ class Scenario:
 
     steps: tuple[Step, ...]
     level: str = "controllers"
+    nodes: int = NODES
     without: tuple[str, ...] = ()
     install: tuple[Object, ...] = ()
     rbac: tuple[Object, ...] = ()
@@ -112,6 +113,8 @@ def _setting(name: str, value: Any, base: Path) -> Any:
         if type(value) not in (int, float) or not 0 < value <= LONGEST:
             raise ValueError(f"{value!r} is not a number of seconds, above 0 and up to {LONGEST}")
         return value
+    if name == "nodes":
+        return node_count(value)
     if name == "level" and value not in LEVELS:
         raise ValueError(f"{value!r} is not one of {', '.join(LEVELS)}")
     if not all(isinstance(each, str) for each in ([value] if name == "account" else listed)):

@@ -21,9 +21,18 @@ LEFT_OUT = {"resourceVersion", "managedFields", "generation"}
 ALLOCATED = {
     *("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort"),
     *("nodeName", "hostIP", "hostIPs", "podIP", "podIPs", "containerID"),
+    *("podCIDR", "podCIDRs", "volume.kubernetes.io/selected-node"),
 }
 """Fields whose values the cluster chooses."""
+FOLLOW_THE_NODE = (
+    "Pod.metadata.labels.topology.kubernetes.io/*",
+    "ResourceClaim.status.allocation.nodeSelector",
+    "ResourceClaim.status.allocation.devices.results.*.pool",
+    "ResourceClaim.status.allocation.devices.results.*.device",
+)
+"""Fields that depend on where the scheduler has put a pod."""
 PATTERNS = (
+    (re.compile(r"\b198\.18\.\d+\.\d+\b"), "<load balancer>"),
     (re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?"), "<time>"),
     (re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"), "<id>"),
     (re.compile(r"\bkube-api-access-\w{5}"), "kube-api-access-*"),
@@ -58,6 +67,7 @@ def state_of(
     A number counts as a time if it is near `now`, the seconds since 1970.
     """
     plain, found = _plainer(uids, generated, now), defaultdict(list)
+    ignore = (*ignore, *FOLLOW_THE_NODE)
     for obj in objects:
         kind, metadata = obj["kind"], obj["metadata"]
         if not _ignored(kind, ignore):

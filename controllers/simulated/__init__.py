@@ -1,0 +1,1 @@
+"""Volumes and load balancers that exist only as API objects, for clusters with simulated nodes."""
