@@ -124,7 +124,7 @@ REFUSED: Sequence[tuple[str, str, str]] = (
         "storage-version-migrator",
         "StorageVersionMigrations are not served",
     ),
-    ("device-taint-eviction-controller", "device-taint-eviction", "no kubelet here prepares devices"),
+    ("device-taint-eviction-controller", "device-taint-eviction", "device taints are not supported"),
     (
         "validatingadmissionpolicy-status-controller",
         "validatingadmissionpolicy-status",

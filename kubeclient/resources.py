@@ -105,6 +105,8 @@ PRIORITYCLASSES = _of("scheduling.k8s.io", "priorityclasses", "PriorityClass", n
 CSIDRIVERS = _of("storage.k8s.io", "csidrivers", "CSIDriver", namespaced=False)
 CSINODES = _of("storage.k8s.io", "csinodes", "CSINode", namespaced=False)
 CSISTORAGECAPACITIES = _of("storage.k8s.io", "csistoragecapacities", "CSIStorageCapacity")
+DEVICECLASSES = _of("resource.k8s.io", "deviceclasses", "DeviceClass", namespaced=False)
+RESOURCESLICES = _of("resource.k8s.io", "resourceslices", "ResourceSlice", namespaced=False)
 RESOURCECLAIMS = _of("resource.k8s.io", "resourceclaims", "ResourceClaim")
 RESOURCECLAIMTEMPLATES = _of("resource.k8s.io", "resourceclaimtemplates", "ResourceClaimTemplate")
 STORAGECLASSES = _of("storage.k8s.io", "storageclasses", "StorageClass", namespaced=False)

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from apimachinery.api import Namespace, Node, Pod
+from apimachinery.api import DeviceClass, Namespace, Node, Pod, ResourceClaim, ResourceSlice
 from componentbase import commonflags, tasks, tracingflags, wellknown
 from componentbase import log as logs
 from componentbase.flags import Flags, Values
@@ -31,6 +31,7 @@ from kubeclient.resources import (
     CSIDRIVERS,
     CSINODES,
     CSISTORAGECAPACITIES,
+    DEVICECLASSES,
     NAMESPACES,
     NODES,
     PERSISTENTVOLUMECLAIMS,
@@ -39,6 +40,8 @@ from kubeclient.resources import (
     PODS,
     REPLICASETS,
     REPLICATIONCONTROLLERS,
+    RESOURCECLAIMS,
+    RESOURCESLICES,
     SERVICES,
     STATEFULSETS,
     STORAGECLASSES,
@@ -50,6 +53,7 @@ from scheduler import metrics
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import ConfigError, Configuration, default_profile, load
+from scheduler.devices.inventory import Inventory
 from scheduler.explain import Archive
 from scheduler.framework import Profile
 from scheduler.loop import SchedulingLoop
@@ -192,6 +196,7 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
         cluster.set_budget, lambda _, new: cluster.set_budget(new), cluster.delete_budget
     )
     _watch_workloads(factory, cluster.columns.workloads)
+    _watch_devices(factory, cluster.columns.devices)
     for gvr, seen, gone in (
         (PERSISTENTVOLUMECLAIMS, cluster.set_claim, cluster.delete_claim),
         (PERSISTENTVOLUMES, cluster.set_volume, cluster.delete_volume),
@@ -203,6 +208,15 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
     ):
         factory.informer(gvr).add_handler(seen, partial(_second, seen), gone)
     return factory
+
+
+def _watch_devices(factory: InformerFactory, devices: Inventory) -> None:
+    classes: Informer[DeviceClass] = factory.informer(DEVICECLASSES)
+    classes.add_handler(devices.set_class, lambda _, new: devices.set_class(new), devices.delete_class)
+    slices: Informer[ResourceSlice] = factory.informer(RESOURCESLICES)
+    slices.add_handler(devices.set_slice, lambda _, new: devices.set_slice(new), devices.delete_slice)
+    claims: Informer[ResourceClaim] = factory.informer(RESOURCECLAIMS)
+    claims.add_handler(devices.set_claim, lambda _, new: devices.set_claim(new), devices.delete_claim)
 
 
 def _watch_workloads(factory: InformerFactory, workloads: Workloads) -> None:

@@ -175,10 +175,10 @@ class PluginHandle:
         async with asyncio.timeout(BIND_TIMEOUT):
             return await self._client.get(gvr, name, namespace)
 
-    async def update(self, gvr: Any, obj: Object) -> Object:
+    async def update(self, gvr: Any, obj: Object, subresource: str | None = None) -> Object:
         """Replace an object in the apiserver, with a deadline."""
         async with asyncio.timeout(BIND_TIMEOUT):
-            return await self._client.update(gvr, obj)
+            return await self._client.update(gvr, obj, subresource=subresource)
 
 
 class BindingCycle:

@@ -82,6 +82,7 @@ class Cluster:
         self._assumed_uids: dict[str, str] = {}  # by the pod's key
         self._nominations: dict[str, tuple[PodInfo, str]] = {}  # the pod and its node, by the pod's key
         self.on_change: Callable[[ClusterEvent], None] = lambda event: None  # wakes the scheduling loop
+        columns.devices.on_change = self._announce_devices
 
     def _announce(self, event: ClusterEvent, cause: str) -> None:
         """Wake the pods that wait for this event, and the loop that schedules them."""
@@ -91,6 +92,10 @@ class Cluster:
     def _announce_free_room(self) -> None:
         """A pod no longer takes or claims room. To the waiting pods, each such case is like a deletion."""
         self._announce(ClusterEvent.POD_REMOVED, "AssignedPodDelete")
+
+    def _announce_devices(self, cause: str) -> None:
+        """The inventory of devices has its own handlers, and reports here what may help a pod."""
+        self._announce(ClusterEvent.DEVICES, f"resource.k8s.io/{cause}")
 
     # -- the scheduler's own decisions -----------------------------------------------------------------------
 

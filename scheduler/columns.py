@@ -25,6 +25,7 @@ from apimachinery import api, nodefeatures
 from apimachinery.api import ContainerImage, Node
 from scheduler.budgets import Budget
 from scheduler.constraints import PodTerm
+from scheduler.devices.inventory import Inventory
 from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask
 from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, HostPort, PodInfo, parse_amount
 from scheduler.topologycounts import MAX_KNOWN, Eligible, TermTable, TopologyCounter
@@ -156,6 +157,7 @@ class Columns:
         self.attracting = TermTable()  # required affinity of placed pods
         self.preferring = TermTable()  # their preferences; weight < 0 for anti-affinity
         self.volumes = Volumes()
+        self.devices = Inventory()
         self.workloads = Workloads()
         self.budgets: dict[str, Budget] = {}
         self._counters: dict[Hashable, TopologyCounter] = {}

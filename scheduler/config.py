@@ -39,7 +39,6 @@ _MEDIA_TYPES = ("", "application/json", "application/vnd.kubernetes.protobuf")
 # The extension points that a plugin has in kube-scheduler, and does not need here. Files may name them.
 _IDLE_POINTS: Mapping[str, Collection[str]] = {
     "DefaultPreemption": ("preEnqueue",),
-    "DynamicResources": ("preEnqueue", "filter", "postFilter", "score", "reserve", "preBind"),
     "InterPodAffinity": ("preFilter", "preScore"),
     "NodeDeclaredFeatures": ("preFilter",),
     "NodePorts": ("preFilter",),

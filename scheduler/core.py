@@ -32,6 +32,7 @@ from scheduler.framework import (
     FilterResult,
     Lap,
     Nominated,
+    PluginError,
     Profile,
     Refusal,
     Rng,
@@ -65,6 +66,7 @@ def decide(
     """Choose a node for the pod. `cache` keeps results between decisions; without it nothing is reused.
 
     `lap` is told which extension point has just run, so that the caller can time each for its metrics.
+    Raises PluginError if a filter cannot judge a node.
     """
     refusal = _refusal_of_all_nodes(profile, pod, nodes)
     lap("PreFilter")
@@ -120,8 +122,12 @@ def _find_feasible_nodes(
     feasible: Mask = local_totals != UNFIT
     for plugin in profile.cross_node_filters:
         result = plugin.filter(pod, nodes, nodes.every)
-        if result is not None:
-            feasible &= result.passes
+        if result is None:
+            continue
+        for row in result.errors:
+            if feasible[row]:
+                raise PluginError(f'running "{plugin.name}" filter plugin: {result.reasons(row)[0]}')
+        feasible &= result.passes
     if nominated:
         for refused in _refuse_promised_nodes(profile, pod, nodes, nominated, feasible):
             feasible[refused.rows] = False

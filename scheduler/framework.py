@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import numpy as np
 from numpy.typing import NDArray
 
+from apimachinery.api import ResourceClaim
 from apimachinery.objects import Object
 from componentbase import deprecated
 from scheduler.columns import Columns, Rows
@@ -53,6 +54,7 @@ class ClusterEvent(Flag):
     POD_PLACED = auto()  # a pod was bound, or a bound one has changed
     NAMESPACE_LABELS = auto()
     VOLUMES = auto()  # any object of storage
+    DEVICES = auto()  # a ResourceClaim, ResourceSlice or DeviceClass
     NODE_CHANGED = NODE_ADDED | NODE_ALLOCATABLE | NODE_LABELS | NODE_TAINTS
 
 
@@ -88,6 +90,8 @@ class FilterResult:
     # A number for each refused position. `reasons` and `final` are asked once for each number. Without
     # this function they are asked once in all, so a filter with several reasons needs it.
     kinds: Callable[[NDArray[np.intp]], NDArray[np.int64]] | None = None
+    # The refused positions that the filter could not judge. One that earlier filters pass fails the attempt.
+    errors: Sequence[int] = ()
 
     def is_final(self, position: int) -> bool:
         """True if preemption should skip the node at this position."""
@@ -188,6 +192,7 @@ class Outcome:
     victims: tuple[PodInfo, ...] = ()  # the pods to evict from it
     lowered: tuple[PodInfo, ...] = ()  # less important pods that lose this nominated node
     waits: bool = False  # the pod did not look for victims, so it keeps its nominated node
+    deallocate: ResourceClaim | None = None  # its devices are unused, and in the wrong place for the pod
 
 
 class PostFilter(Plugin, Protocol):
@@ -214,11 +219,11 @@ class Handle(Protocol):
     async def bind_pod(self, pod: PodInfo, node: str) -> None:
         """Create the pod's binding."""
 
-    async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Object:
+    async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Any:
         """Read the newest version of an object. `gvr` is a constant of `kubeclient.resources`."""
 
-    async def update(self, gvr: Any, obj: Object) -> Object:
-        """Replace an object."""
+    async def update(self, gvr: Any, obj: Object, subresource: str | None = None) -> Any:
+        """Replace an object, or its "status". Returns it as it is stored."""
 
     async def changed(self, pod: PodInfo, ready: Callable[[], bool], seconds: float) -> None:
         """Wait until `ready()` is true, without holding up other pods. Raises TimeoutError.
@@ -228,7 +233,7 @@ class Handle(Protocol):
 
 
 class PluginError(Exception):
-    """A PreBind or Bind plugin has failed. The pod is tried again after back-off."""
+    """A Filter, PreBind or Bind plugin has failed. The pod is tried again after back-off."""
 
 
 class Reserve(Plugin, Protocol):

@@ -28,6 +28,7 @@ import time
 from collections.abc import Mapping
 from dataclasses import replace
 
+from apimachinery.api import ResourceClaim
 from componentbase import tracing
 from componentbase.log import V2, V3
 from componentbase.tasks import Background
@@ -39,7 +40,17 @@ from scheduler.binding import BindingCycle, BindingFailed, FailureCause, PluginH
 from scheduler.cluster import Cluster
 from scheduler.core import decide
 from scheduler.explain import Archive
-from scheduler.framework import ANY_EVENT, NOTHING, ClusterEvent, Decision, Outcome, Profile, Refuser, Rng
+from scheduler.framework import (
+    ANY_EVENT,
+    NOTHING,
+    ClusterEvent,
+    Decision,
+    Outcome,
+    PluginError,
+    Profile,
+    Refuser,
+    Rng,
+)
 from scheduler.metrics import AttemptResult, Status, Stopwatch
 from scheduler.podinfo import PodInfo
 from scheduler.preemption import DefaultPreemption
@@ -140,7 +151,12 @@ class SchedulingLoop:
         pod = queued.info
         profile = self._profiles[pod.scheduler_name]
         log.log(V3, "Attempting to schedule pod", extra={"pod": pod.key})
-        decision = self._choose_node(profile, pod)
+        try:
+            decision = self._choose_node(profile, pod)
+        except PluginError as error:
+            # Like a binding that went wrong: the pod shows the error, and is tried again after its back-off.
+            not_bound = BindingFailed(FailureCause.ERROR, str(error))
+            return await self._handle_binding_failure(queued, not_bound, pod.nominated_node)
         if decision.node is None:
             await self._handle_no_fit(profile, queued, decision)
             return AttemptResult.UNSCHEDULABLE
@@ -238,6 +254,8 @@ class SchedulingLoop:
         await self._reporter.unschedulable(pod, message, nominated=nomination)
         if plan.node:
             await self._evict_victims(profile, queued, plan)
+        elif plan.deallocate is not None:
+            await self._deallocate_claim(queued, plan.deallocate)
 
     def _run_post_filter_plugins(self, profile: Profile, pod: PodInfo, decision: Decision) -> Outcome:
         """The first plan that a plugin has to make room. Without one, the messages of all plugins."""
@@ -245,6 +263,7 @@ class SchedulingLoop:
         nodes = self._cluster.columns
         messages = []
         keeps_nomination = False
+        claim_to_deallocate = None
         for plugin in profile.post_filters:
             if isinstance(plugin, DefaultPreemption):
                 metrics.PREEMPTIONS.inc()
@@ -258,8 +277,10 @@ class SchedulingLoop:
                 messages.append(outcome.message)
             if outcome.waits:
                 keeps_nomination = True  # an earlier preemption may still succeed
+            if outcome.deallocate is not None:
+                claim_to_deallocate = outcome.deallocate
         stopwatch.finish("PostFilter", Status.UNSCHEDULABLE)
-        return Outcome(", ".join(messages), waits=keeps_nomination)
+        return Outcome(", ".join(messages), waits=keeps_nomination, deallocate=claim_to_deallocate)
 
     async def _evict_victims(self, profile: Profile, queued: QueuedPod, plan: Outcome) -> None:
         """Delete the victims of a preemption."""
@@ -267,8 +288,18 @@ class SchedulingLoop:
         log.log(V2, "the target node for the preemption is determined", extra=fields)
         metrics.VICTIMS.observe(len(plan.victims))
         all_evicted = await self._reporter.evict(profile, queued.info, plan)
-        if not all_evicted and queued.place is Place.UNSCHEDULABLE:
-            # The pod would wait for a deletion that does not come.
+        if not all_evicted:
+            self._retry_parked_pod(queued)
+
+    async def _deallocate_claim(self, queued: QueuedPod, claim: ResourceClaim) -> None:
+        """Take the devices from a claim of the pod. That change wakes the pod, which then gets others."""
+        is_deallocated = await self._reporter.deallocate(claim)
+        if not is_deallocated:
+            self._retry_parked_pod(queued)
+
+    def _retry_parked_pod(self, queued: QueuedPod) -> None:
+        """A write has failed, so the pod would wait for an event that does not come."""
+        if queued.place is Place.UNSCHEDULABLE:
             self._queue.retry_after_backoff(queued)
             self._queue_changed.set()
 

@@ -162,7 +162,8 @@ def _volume_binding(args: Args) -> Plugin:
 
 
 def _dynamic_resources(args: Args) -> Plugin:
-    _only(args, "", "filterTimeout", "bindingTimeout")  # both limit the allocation, which never begins here
+    # Neither has an effect: the search counts its steps, and no binding waits for a device.
+    _only(args, "", "filterTimeout", "bindingTimeout")
     return DynamicResources()
 
 

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from apimachinery import nodefeatures, objects, podresources, quantity
+from apimachinery import nodefeatures, objects, podresources, quantity, resourceclaims
 from apimachinery.api import Container, Pod, PodCondition, PodSpec, Volume
 from apimachinery.quantity import Quantity
 from scheduler import constraints
@@ -74,7 +74,7 @@ class PodInfo:
     claims: tuple[str, ...]  # the names of its PersistentVolumeClaims
     ephemeral: tuple[str, ...]  # those of the claims that are made for this pod
     disks: tuple[InlineDisk, ...]
-    devices: str  # the names of `spec.resourceClaims`
+    devices: tuple[resourceclaims.Reference, ...]  # its ResourceClaims
     owner: tuple[str, str] | None  # kind and name of its controller
     terminating: bool
 
@@ -134,7 +134,7 @@ def compile_pod(pod: Pod) -> PodInfo:
         claims=claims,
         ephemeral=ephemeral,
         disks=disks,
-        devices=", ".join(claim["name"] for claim in spec.get("resourceClaims") or ()),
+        devices=resourceclaims.references(pod) if "resourceClaims" in spec else (),
         owner=_controller_of(pod),
         terminating=terminating,
         source=pod,

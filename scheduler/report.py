@@ -8,10 +8,11 @@ import time
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import ResourceClaim
 from apimachinery.objects import Object
 from componentbase.log import V2
 from kubeclient.eventseries import SeriesRecorder
-from kubeclient.resources import PODS
+from kubeclient.resources import PODS, RESOURCECLAIMS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
 from scheduler.framework import Outcome, Profile
 from scheduler.podinfo import PREEMPTED, PodInfo
@@ -87,6 +88,16 @@ class Reporter:
         for other in outcome.lowered:
             await self._patch_status(other, {"nominatedNodeName": None})
         return done
+
+    async def deallocate(self, claim: ResourceClaim) -> bool:
+        """Empty the claim's status. False if that fails, as it does when the claim has a new consumer."""
+        try:
+            async with asyncio.timeout(WRITE_TIMEOUT):
+                await self._client.update(RESOURCECLAIMS, {**claim, "status": {}}, subresource="status")
+        except _FAILURES as error:
+            log.warning("claim not deallocated", extra={"resourceclaim": o.key(claim), "error": str(error)})
+            return False
+        return True
 
     def _preempted(self, victim: PodInfo, by: PodInfo, node: str) -> None:
         fields = {"preemptor": by.key, "victim": victim.key, "node": node}

@@ -24,6 +24,7 @@ class ResourceClaimController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="resource_claim")
         self.pods = self.watch(PODS, self._on_pod)
+        self.pods.add_index("resourceclaim", _keys_of_claims)
         self.claims = self.watch(RESOURCECLAIMS, self._on_claim)
         self.templates = self.watch(RESOURCECLAIMTEMPLATES, self._on_template)
         self.written = self.written_to(RESOURCECLAIMS)
@@ -147,8 +148,16 @@ class ResourceClaimController(Controller):
             self._on_pod(pod)
 
     def _on_claim(self, claim: Object) -> None:
-        """Enqueue the claim and its pod: a deleted claim is created again, an allocated one is reserved."""
+        """Enqueue the claim and its pods: a deleted claim is created again, an allocated one is reserved."""
         self.queue.add(CLAIM + o.key(claim))
+        for pod in self.pods.store.by_index("resourceclaim", o.key(claim)):
+            self.queue.add(POD + o.key(pod))
         owner = o.controller_of(claim)
         if owner is not None and owner.get("kind") == "Pod":
             self.queue.add(f"{POD}{o.namespace(claim)}/{owner['name']}")
+
+
+def _keys_of_claims(pod: Object) -> list[str]:
+    if not rc.entries(pod):
+        return []
+    return [f"{o.namespace(pod)}/{name}" for name in rc.claims_of(pod)]

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from apimachinery import objects as o
+from apimachinery import resourceclaims
 from apimachinery.objects import Object
 from controllers import pods
 
-FINALIZER = "resource.kubernetes.io/delete-protection"
+FINALIZER = resourceclaims.FINALIZER
 POD_CLAIM = "resource.kubernetes.io/pod-claim-name"
 """Annotation of a claim that was created for a pod: the name of its entry in `spec.resourceClaims`."""
 MAX_USERS = 256
@@ -27,9 +28,7 @@ def recorded(pod: Object) -> Mapping[str, str | None]:
 
 def claims_of(pod: Object) -> list[str]:
     """The names of all known claims that the pod uses."""
-    names = recorded(pod)
-    used = [each.get("resourceClaimName") or names.get(each["name"]) for each in entries(pod)]
-    return [name for name in used if name]
+    return [reference.claim_name for reference in resourceclaims.references(pod) if reference.claim_name]
 
 
 def is_done(pod: Object) -> bool:
@@ -133,6 +132,7 @@ def compute_claim(claim: Object, living: Mapping[str, Object]) -> ClaimPlan:
     remove_finalizer = held and not stay and (freed or o.is_terminating(claim))
     if remove_finalizer:
         status.pop("allocation", None)
+        status.pop("devices", None)  # what drivers have reported about them
     changed = status != o.status(claim)
     return ClaimPlan(status if changed else None, remove_finalizer, not stay and _is_orphan(claim, living))
 

@@ -40,7 +40,7 @@ A body of `expect` is null (no object), a count, a list (one item for each objec
 that all objects match, with an optional `count`. Strings are patterns: `web-*`, `!web-*`, `>=2`. Null is an
 absent field, and 0, false and [] match one too. A write goes to all matching objects, or to the `first: N` by
 name, and waits for one to exist. `claims: [a]` gives pods volumes, and `host: NODE` ties a volume to a node.
-`refused: PATTERN` expects it to fail with `CODE message`.
+`devices: [a]` gives pods ResourceClaims. `refused: PATTERN` expects it to fail with `CODE message`.
 
 The image says what a bound pod does: `ok*` is Ready, `unready*` only runs, `exit-3` exits with 3, and any
 other stays Pending. A deleted pod exits at once, unless it has the label `slow`.

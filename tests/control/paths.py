@@ -28,6 +28,10 @@ SHORT = {
     "refusal": "status.conditions.PodScheduled.message",
     "class": "spec.storageClassName",
     "priority": "pod.priorityClassName",
+    "requests": "spec.devices.requests",
+    "constraints": "spec.devices.constraints",
+    "wants": "requests.0.exactly",
+    "allocation": "status.allocation",
     "spread": "pod.topologySpreadConstraints",
     **{name: f"pod.containers.0.resources.requests.{name}" for name in ("cpu", "memory")},
     "requiredNodes": f"pod.affinity.nodeAffinity.required{WHEN}.nodeSelectorTerms",
@@ -47,6 +51,9 @@ COMPUTED: Mapping[str, Callable[[Object], Any]] = {
     "taints": lambda obj: sorted(f"{t['key']}:{t['effect']}" for t in o.spec(obj).get("taints") or ()),
     "certificate": certificates.issued,
     "members": lambda obj: _members(obj),
+    "allocated": lambda obj: " ".join(
+        f"{result['request']}={result['device']}" for result in read(obj, "allocation.devices.results") or ()
+    ),
     "hinted": lambda obj: sorted(
         z["name"] for e in obj.get("endpoints") or () for z in o.dig(e, "hints", "forZones") or ()
     ),

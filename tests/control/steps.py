@@ -48,6 +48,8 @@ async def _changes(s: Session, body: Mapping[str, Any] | None) -> dict[str, Any]
     changes = dict(body or {})
     if claims := changes.pop("claims", None):
         changes["pod.volumes"] = [{"name": c, "persistentVolumeClaim": {"claimName": c}} for c in claims]
+    if devices := changes.pop("devices", None):
+        changes["pod.resourceClaims"] = [{"name": name, "resourceClaimName": name} for name in devices]
     if host := changes.pop("host", None):
         expression = {"key": "kubernetes.io/hostname", "operator": "In", "values": [host]}
         changes["spec.nodeAffinity.required.nodeSelectorTerms"] = [{"matchExpressions": [expression]}]

@@ -290,8 +290,8 @@ def _names_only_other_nodes(pod: Object, node: Object) -> bool:
 def filter_node(pod: Object, node: Object, world: World) -> list[str]:
     """The reason of the first plugin that refuses the node, or ""."""
     if claims := pod["spec"].get("resourceClaims"):
-        names = ", ".join(claim["name"] for claim in claims)
-        return [f"this scheduler allocates no devices (spec.resourceClaims: {names})"]
+        key = f"{pod['metadata']['namespace']}/{claims[0]['resourceClaimName']}"
+        return [f'could not find ResourceClaim "{key}"']  # test_devices.py has claims that exist
     if _names_only_other_nodes(pod, node):
         return ["node(s) didn't satisfy plugin(s) [NodeAffinity]"]
     if node["spec"].get("unschedulable"):

@@ -168,13 +168,13 @@ def test_an_unschedulable_pod_is_parked_and_its_condition_has_the_reason() -> No
     assert not api.bound
 
 
-def test_a_pod_that_requests_devices_is_refused_by_name() -> None:
+def test_a_pod_is_told_which_claim_is_missing() -> None:
     api, made = Api(created), cluster("n1")
-    made.add_pod(pod("p", resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}]))
+    made.add_pod(pod("p", resourceClaims=[{"name": "gpu", "resourceClaimName": "gpu"}]))
     asyncio.run(drive(api, made, lambda: bool(api.patched)))
     message = api.patched[0]["status"]["conditions"][0]["message"]
-    assert message.startswith("0/1 nodes are available: this scheduler allocates no devices")
-    assert "spec.resourceClaims: gpu" in message and not api.bound
+    assert message.startswith("0/1 nodes are available: could not find ResourceClaim")
+    assert "default/gpu" in message and not api.bound
 
 
 def test_a_refusal_wakes_on_the_events_of_the_plugins_that_refused() -> None:

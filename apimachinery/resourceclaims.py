@@ -1,0 +1,59 @@
+"""Which ResourceClaims a pod uses. Scheduler, controller and kubelet must agree on that."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from apimachinery import objects
+from apimachinery.objects import AnyObject
+
+FINALIZER = "resource.kubernetes.io/delete-protection"
+"""Keeps an allocated claim until no pod uses its devices."""
+
+
+class UnusableClaim(Exception):
+    """A pod cannot use one of its claims now. The message is for the pod's owner."""
+
+
+class Reference(NamedTuple):
+    """One entry of `spec.resourceClaims`."""
+
+    entry: str  # containers use this name
+    claim_name: str  # "" until the controller has made the claim from its template
+    from_template: bool
+
+
+def references(pod: AnyObject) -> tuple[Reference, ...]:
+    """The pod's entries, without those for which its status says that no claim is needed."""
+    statuses = objects.status(pod).get("resourceClaimStatuses") or ()
+    generated = {status["name"]: status.get("resourceClaimName") for status in statuses}
+    used = []
+    for entry in objects.spec(pod).get("resourceClaims") or ():
+        name = entry["name"]
+        if entry.get("resourceClaimName"):
+            used.append(Reference(name, entry["resourceClaimName"], from_template=False))
+        elif name not in generated:
+            used.append(Reference(name, "", from_template=True))
+        elif generated[name]:
+            used.append(Reference(name, generated[name], from_template=True))
+    return tuple(used)
+
+
+def require_name(pod: AnyObject, reference: Reference) -> str:
+    """The name of the claim. Raises UnusableClaim if it has none yet."""
+    if not reference.claim_name:
+        raise UnusableClaim(f'pod "{objects.key(pod)}": ResourceClaim not created yet')
+    return reference.claim_name
+
+
+def check_owner(pod: AnyObject, reference: Reference, claim: AnyObject) -> None:
+    """Raise UnusableClaim if another claim has taken the name of the one that was made for this pod."""
+    owner = objects.controller_of(claim) or {}
+    if reference.from_template and owner.get("uid") != objects.uid(pod):
+        names = f"ResourceClaim {objects.key(claim)} was not created for Pod {objects.key(pod)}"
+        raise UnusableClaim(f"{names} (Pod is not owner)")
+
+
+def consumer_uids(claim: AnyObject) -> set[str]:
+    """The uids of the pods and other objects for which the claim is reserved."""
+    return {consumer["uid"] for consumer in objects.status(claim).get("reservedFor") or ()}

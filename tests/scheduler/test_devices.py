@@ -1,0 +1,167 @@
+"""Devices: what the scenarios of tests/control cannot compare with kube-scheduler 1.34."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from typing import Any
+
+import pytest
+
+from apimachinery.objects import Object
+from scheduler.columns import Columns
+from scheduler.config import default_profile
+from scheduler.core import decide
+from scheduler.framework import Decision, PluginError
+from scheduler.plugins.dynamic_resources import DynamicResources
+from scheduler.podinfo import PodInfo, compile_pod
+from tests.scheduler.objects import node, pod
+
+PROFILE = default_profile()
+PLUGIN = DynamicResources()
+SAME_NUMA = [{"matchAttribute": "gpu.example/numa"}]
+
+
+def gpus(count: int, **fields: Any) -> list[Object]:
+    return [
+        {"name": f"d{index}", "attributes": {"index": {"int": index}}, **fields} for index in range(count)
+    ]
+
+
+def slice_of(name: str, devices: list[Object], slices: int = 1) -> Object:
+    """The first letter of the name is its node and pool."""
+    pool = {"name": name[0], "resourceSliceCount": slices}
+    spec = {"driver": "gpu.example", "nodeName": name[0], "pool": pool, "devices": devices}
+    return {"metadata": {"name": name}, "spec": spec}
+
+
+def cluster(**devices: list[Object]) -> Columns:
+    nodes = Columns()
+    nodes.devices.set_class({"metadata": {"name": "gpu"}, "spec": {}})
+    for name, own in devices.items():
+        nodes.set_node(node(name))
+        nodes.devices.set_slice(slice_of(name, own))
+    return nodes
+
+
+def wanted(count: int = 1, test: str = "", **fields: Any) -> Object:
+    selectors = [{"cel": {"expression": f"device.attributes['gpu.example'].{test}"}}] if test else []
+    return {"deviceClassName": "gpu", "count": count, "selectors": selectors, **fields}
+
+
+def claiming(nodes: Columns, name: str, *exactly: Object, **fields: Any) -> PodInfo:
+    requests = [{"name": f"r{index}", "exactly": request} for index, request in enumerate(exactly)]
+    metadata = {"name": name, "namespace": "default", "uid": name, "resourceVersion": "1"}
+    nodes.devices.set_claim({"metadata": metadata, "spec": {"devices": {"requests": requests, **fields}}})
+    return compile_pod(pod(name, resourceClaims=[{"name": "gpu", "resourceClaimName": name}]))
+
+
+def place(nodes: Columns, info: PodInfo, seed: int = 0) -> Decision:
+    return decide(PROFILE, info, nodes, random.Random(seed))
+
+
+def test_the_search_finds_the_first_of_all_valid_assignments() -> None:
+    solved = 0
+    for seed in range(150):
+        rng = random.Random(seed)
+        numa = [rng.randrange(2) for _ in range(6)]
+        devices = gpus(6)
+        for device, value in zip(devices, numa, strict=True):
+            device["attributes"]["numa"] = {"int": value}
+        asked = [(rng.randint(1, 2), sorted(rng.sample(range(6), 4))) for _ in range(3)]
+        constraints = [{**SAME_NUMA[0], "requests": ["r0", "r2"]}]
+        valid = [
+            [f"d{index}" for index in first + second + third]
+            for first, second, third in itertools.product(*(itertools.combinations(of, n) for n, of in asked))
+            if len({*first, *second, *third}) == len(first + second + third)
+            if len({numa[index] for index in first + third}) == 1
+        ]
+        nodes = cluster(a=devices)
+        info = claiming(
+            nodes, "p", *(wanted(n, f"index in {of}") for n, of in asked), constraints=constraints
+        )
+        PLUGIN.reserve(info, "a", nodes)
+        assert [device.name for device in nodes.devices.taken] == (valid[0] if valid else []), seed
+        solved += bool(valid)
+    assert 30 < solved < 140
+
+
+def test_a_device_is_held_without_a_gap_while_the_watch_is_behind() -> None:
+    nodes = cluster(a=gpus(1))
+    first, second = claiming(nodes, "p", wanted()), claiming(nodes, "q", wanted())
+    inventory = nodes.devices
+    PLUGIN.reserve(first, "a", nodes)
+    assert "in the process of being allocated" in place(nodes, first).message
+    PLUGIN.unreserve(first, "a", nodes)
+    assert place(nodes, second).node == "a"
+    PLUGIN.reserve(first, "a", nodes)
+    ((claim, allocation),) = inventory.reservations[first.uid]
+
+    def version(number: int, **status: Any) -> Object:
+        return {**claim, "metadata": {**claim["metadata"], "resourceVersion": str(number)}, "status": status}
+
+    for step in (
+        lambda: inventory.note_written_claim(version(3, allocation=allocation)),
+        lambda: inventory.end_reservations(first.uid),
+        lambda: inventory.set_claim(version(2)),
+        lambda: inventory.set_claim(version(3, allocation=allocation)),
+        lambda: inventory.set_claim(version(4)),
+    ):
+        assert place(nodes, second).node is None
+        step()
+    inventory.note_written_claim(version(3, allocation=allocation))
+    assert place(nodes, second).node == "a"
+
+
+def test_the_node_with_the_preferred_option_wins() -> None:
+    nodes = cluster(a=gpus(1), b=gpus(2), c=gpus(1))
+    options = [wanted(2, name="two"), wanted(1, name="one")]
+    info = claiming(nodes, "p", requests=[{"name": "r", "firstAvailable": options}])
+    assert {place(nodes, info, seed).node for seed in range(10)} == {"b"}
+
+
+def test_a_pool_must_be_complete_and_have_distinct_names() -> None:
+    nodes = cluster(a=[])
+    info = claiming(nodes, "p", wanted())
+    nodes.devices.set_slice(slice_of("a", gpus(1), slices=2))
+    assert "cannot allocate all claims" in place(nodes, info).message
+    nodes.devices.set_slice(slice_of("a2", gpus(1), slices=2))
+    assert "invalid resource pools" in place(nodes, info).message
+    nodes.devices.set_slice(slice_of("a2", [], slices=2))
+    assert place(nodes, info).node == "a"
+    nodes.devices.delete_slice(slice_of("a2", []))
+    assert place(nodes, info).node is None
+
+
+@pytest.mark.parametrize(
+    ("device", "asked", "claim", "named"),
+    [
+        ({"taints": [{"key": "hot", "effect": "NoSchedule"}]}, {}, {}, "taints (DRADeviceTaints)"),
+        ({"consumesCounters": [{"counterSet": "s"}]}, {}, {}, "consumesCounters (DRAPartitionableDevices)"),
+        ({"allowMultipleAllocations": True}, {}, {}, "allowMultipleAllocations"),
+        ({"bindingConditions": ["Attached"]}, {}, {}, "bindingConditions"),
+        ({}, {"capacity": {"requests": {"memory": "1"}}}, {}, "capacity (DRAConsumableCapacity)"),
+        ({}, {"tolerations": [{"operator": "Exists"}]}, {}, "tolerations"),
+        ({}, {}, {"constraints": [{"distinctAttribute": "gpu.example/index"}]}, "distinctAttribute"),
+    ],
+)
+def test_beta_fields_are_refused_by_name(device: Object, asked: Object, claim: Object, named: str) -> None:
+    nodes = cluster(a=gpus(1, **device))
+    assert named in place(nodes, claiming(nodes, "p", wanted(**asked), **claim)).message
+
+
+def test_a_hopeless_search_ends() -> None:
+    nodes = cluster(a=gpus(16))
+    assert "cannot allocate" in place(nodes, claiming(nodes, "counted", *[wanted()] * 17)).message
+    hidden = claiming(nodes, "hidden", wanted(), *[wanted(test="index < 12")] * 13)
+    with pytest.raises(PluginError, match="timed out trying to allocate devices"):
+        place(nodes, hidden)
+
+
+def test_a_failing_selector_counts_only_on_a_feasible_node() -> None:
+    nodes = cluster(a=gpus(1), b=[{"name": "bare"}])
+    info = claiming(nodes, "p", wanted(test="index == 0"))
+    with pytest.raises(PluginError, match="no such key: index"):
+        place(nodes, info)
+    nodes.set_node({**node("b"), "spec": {"unschedulable": True}})
+    assert place(nodes, info).node == "a"
