@@ -45,6 +45,9 @@ _WORKING = {
         OrderedNamespaceDeletion PodDeletionCost PodSchedulingReadiness PreferSameTrafficDistribution
         RecoverVolumeExpansionFailure VolumeAttributesClass
     """,
+    "Devices": """
+        DRAAdminAccess DRAPrioritizedList DynamicResourceAllocation KubeletPodResourcesDynamicResources
+    """,
     "Kubelet": """
         ContainerRestartRules CSIServiceAccountTokenSecrets CustomCPUCFSQuotaPeriod
         DisableNodeKubeProxyVersion EnvFiles ExecProbeTimeout ExtendWebSocketsToKubelet GracefulNodeShutdown
@@ -81,12 +84,6 @@ _INNER = """
 INNER = tuple(_INNER.split())
 """Gates that choose between two ways of Kubernetes' own code, or concern Windows. Both values hold."""
 
-_DEVICES = """
-    DynamicResourceAllocation DRAAdminAccess DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints
-    DRAExtendedResource DRAPartitionableDevices DRAPrioritizedList DRAResourceClaimDeviceStatus
-    DRAResourceClaimGranularStatusAuthorization DRASchedulerFilterTimeout KubeletPodResourcesDynamicResources
-    ResourceHealthStatus ResourceHealthStatusMessage
-"""
 _ABSENT = {
     "APIServerIdentity UnknownVersionInteroperabilityProxy": "an API server has no Lease, and "
     "`--peer-ca-file` is refused",
@@ -94,7 +91,15 @@ _ABSENT = {
     "CPUManager CPUManagerPolicyBetaOptions CPUManagerPolicyOptions DisableCPUQuotaWithExclusiveCPUs": (
         "`cpuManagerPolicy` other than `none` is refused"
     ),
-    _DEVICES: "a pod with `resourceClaims` is not scheduled, and a kubelet rejects it",
+    "DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAPartitionableDevices": (
+        "the scheduler refuses claims and devices with their fields"
+    ),
+    "DRAExtendedResource": "a class's `extendedResourceName` gives no node that resource",
+    "DRAResourceClaimDeviceStatus DRAResourceClaimGranularStatusAuthorization": (
+        "a claim's `status.devices` is not validated, and `resourceclaims/status` allows every change"
+    ),
+    "DRASchedulerFilterTimeout": "the search for devices has a budget of steps, and ignores `filterTimeout`",
+    "ResourceHealthStatus ResourceHealthStatusMessage": "a pod's status lacks the health of its devices",
     "KubeletEnsureSecretPulledImages": "`imagePullCredentialsVerificationPolicy` can only be `NeverVerify`",
     "KubeletServiceAccountTokenForCredentialProviders": "the flags for credential providers are refused",
     "MemoryManager": "`memoryManagerPolicy` other than `None` is refused",
@@ -153,6 +158,7 @@ VALUES = {
 }
 _MISSING = {name: effect for names, effect in ABSENT.items() for name in names}
 _ONCE_OFF = """
+    DRAAdminAccess DRAPrioritizedList DynamicResourceAllocation KubeletPodResourcesDynamicResources
     AggregatedDiscoveryRemoveBetaType APIServerTracing ClientsAllowCARotation CRDObservedGenerationTracking
     KubeletCgroupDriverFromCRI KubeletSeparateDiskGC KubeletTracing LoggingBetaOptions
     MutableCSINodeAllocatableCount NodeDeclaredFeatures NominatedNodeNameForExpectation

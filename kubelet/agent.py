@@ -68,6 +68,7 @@ class Kubelet(Parts):
             "node": self.node.run,
             "statuses": self.statuses.run,
             "pods": self._run_pod_sources,
+            "claims": lambda: self.claims.run(self._may_use_devices),
             "shutdown": self.shutdown.run,
         }
         if self.csi is not None:

@@ -216,7 +216,9 @@ def report_missing_isolation(settings: Settings, kubelet: Kubelet) -> None:
 async def serve_pod_resources(kubelet: Kubelet) -> None:
     """Serve the PodResources API until cancelled."""
     workers = kubelet.workers
-    api = PodResources(workers.active_pods, workers.known_pods, kubelet.devices, kubelet.clock)
+    api = PodResources(
+        workers.active_pods, workers.known_pods, kubelet.devices, kubelet.claims, kubelet.clock
+    )
     await supervise("pod resources", lambda: podresources.serve(api, kubelet.settings.root), kubelet.clock)
 
 

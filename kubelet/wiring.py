@@ -33,6 +33,8 @@ from kubelet.base import metrics
 from kubelet.config.settings import Settings
 from kubelet.cri.interface import Features, Handler, Runtime
 from kubelet.devices.manager import DeviceManager
+from kubelet.dra.drivers import Drivers
+from kubelet.dra.manager import ClaimManager
 from kubelet.linux import cgroups
 from kubelet.linux.driver import CgroupDriver
 from kubelet.linux.userns import UserRanges
@@ -101,6 +103,7 @@ class Parts(ABC):
 
     executor_type: type[Executor] = Executor
     config_builder_type: type[ConfigBuilder] = ConfigBuilder
+    claim_manager_type: type[ClaimManager] = ClaimManager
     probes_type: type[Probes] = Probes
     run_action: RunAction = staticmethod(act)
 
@@ -133,6 +136,8 @@ class Parts(ABC):
         self.cache = RuntimeCache(self.runtime, self.clock, self._wake_pod, self._termination_message_file)
         self.rates = Rates(self.clock.now())
         self.devices = DeviceManager(self.settings.root, self.clock, self._tasks, self._needs_devices)
+        dra_drivers = Drivers(self.settings.node_name, self.client, self.clock)
+        self.claims = self.claim_manager_type(self.settings.root, self.client, dra_drivers)
         self.node = self._make_node_agent()
 
     def _create_pod_parts(self) -> None:
@@ -246,6 +251,10 @@ class Parts(ABC):
             return not self.all_pods_are_known()
         return not self.workers.has_ended(uid)
 
+    def _may_use_devices(self, uid: str) -> bool:
+        """A pod that is gone from the API can still have containers, whose devices must stay prepared."""
+        return self._needs_devices(uid) or self.cache.view(uid).alive
+
     def _runtime_features(self) -> Features:
         return self.node.features or Features()
 
@@ -315,6 +324,7 @@ class Parts(ABC):
             self.node.report,
             self._tasks,
             controller_attaches=self.settings.config.controller_attaches,
+            dra_drivers=self.claims.drivers,
         )
 
     def _make_volumes(self) -> VolumeManager:
@@ -342,6 +352,7 @@ class Parts(ABC):
             admitter=admitter,
             mounting=Mounting(self.volumes, self.recorder, self.clock, self._tasks),
             volumes=self.volumes,
+            claims=self.claims,
             actions=self._make_action_runner(executor, stopper, resizer, reporter),
             executor=executor,
             stopper=stopper,
@@ -392,6 +403,8 @@ class Parts(ABC):
             node=self.node_facts,
             objects=self.objects,
             devices=self.devices,
+            claims=self.claims,
+            runtime_has_cdi=lambda: self._runtime_features().cdi,
             cgroup_driver=self.cgroup_driver,
             user_ranges=UserRanges(self.volumes.root, self.spec.max_pods, self.settings.config.users_per_pod),
             pod_dir=self.volumes.pod_dir,
@@ -402,6 +415,7 @@ class Parts(ABC):
             runtime=self.runtime,
             images=self.images,
             configs=configs,
+            claims=self.claims,
             objects=self.objects,
             stopper=stopper,
             logs=logs,

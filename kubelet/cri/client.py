@@ -132,6 +132,7 @@ class CriRuntime:
                 for each in message.runtime_handlers
             },
             supplemental_groups_policy=message.features.supplemental_groups_policy,
+            cdi=cdi_in(message.info.get("config", "")),
             systemd_cgroups=await self._wants_systemd(message.info.get("config", "")),
         )
 
@@ -310,6 +311,15 @@ def systemd_in(settings: str) -> bool:
         return bool(held["runtimes"][held["defaultRuntimeName"]]["options"]["SystemdCgroup"])
     except (ValueError, LookupError, TypeError):
         return False
+
+
+def cdi_in(settings: str) -> bool:
+    """False if these are the settings of a containerd that would ignore CDI devices."""
+    try:
+        held = json.loads(settings)
+        return "containerd" not in held or bool(held.get("enableCDI"))
+    except (ValueError, TypeError):
+        return True
 
 
 def snapshotter_in(settings: str) -> str:

@@ -25,7 +25,7 @@ def _default_exec(container_id: str, command: list[str]) -> ExecResult:
 ABLE = Features(
     handlers={"": Handler(user_namespaces=True, recursive_read_only=True)},
     supplemental_groups_policy=True,
-    devices=True,
+    cdi=True,
 )
 
 

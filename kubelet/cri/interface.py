@@ -110,8 +110,8 @@ class Features:
     """True if the runtime has a default seccomp profile (type RuntimeDefault)."""
     local_seccomp: bool = True
     """True if the runtime applies seccomp profiles from the node's files (type Localhost)."""
-    devices: bool = False
-    """True if claims of devices (spec.resourceClaims) are supported."""
+    cdi: bool = False
+    """True if the runtime resolves the names of CDI devices."""
     systemd_cgroups: bool = False
     """True if the runtime uses the cgroup driver systemd."""
 

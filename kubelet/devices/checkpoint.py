@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import orjson
 from google.protobuf import json_format
@@ -22,6 +22,7 @@ from pki.files import write_atomic
 
 FILE = "device_checkpoint.json"  # in the kubelet's root, because plugins can write to their own directory
 VERSION = 1
+Decoded = TypeVar("Decoded")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,26 +42,40 @@ class Checkpoint:
     """Reads and writes the file. Both raise `DeviceError`."""
 
     def __init__(self, root: Path) -> None:
-        self._path = root / FILE
-        self._newest = _encode([], [])
-        self._on_disk = self._newest
-        self._writing = threading.Lock()
+        self._file = CheckpointFile(root / FILE, empty=_encode([], []))
 
     async def read(self) -> tuple[list[str], list[Allocation]]:
         """The names of the plugins' resources, and the allocations."""
+        return await self._file.read(_decode)
+
+    async def write(self, resources: Iterable[str], allocations: Iterable[Allocation]) -> None:
+        await self._file.write(_encode(resources, allocations))
+
+
+class CheckpointFile:
+    """A file that is replaced as a whole, also that of DRA. A missing one has the content `empty`."""
+
+    def __init__(self, path: Path, empty: bytes) -> None:
+        self._path = path
+        self._empty = empty
+        self._newest = empty
+        self._on_disk = empty
+        self._writing = threading.Lock()
+
+    async def read(self, decode: Callable[[bytes], Decoded]) -> Decoded:
         try:
             content = await asyncio.to_thread(self._path.read_bytes)
-            decoded = _decode(content)
+            decoded = decode(content)
         except FileNotFoundError:
-            return [], []
+            return decode(self._empty)
         except (OSError, ValueError, LookupError, TypeError, json_format.ParseError) as error:
             advice = "remove it when no pod uses devices"
             raise DeviceError(f"{self._path} cannot be read ({error}): {advice}") from error
         self._on_disk = content
         return decoded
 
-    async def write(self, resources: Iterable[str], allocations: Iterable[Allocation]) -> None:
-        self._newest = _encode(resources, allocations)
+    async def write(self, content: bytes) -> None:
+        self._newest = content
         try:
             await asyncio.to_thread(self._write_newest)
         except OSError as error:

@@ -1,4 +1,4 @@
-"""Rejects pods that need isolation or devices that this node does not support. Pure.
+"""Rejects pods that need isolation that this node does not support. Pure.
 
 Without this check, such a pod would run with less isolation than its spec requires.
 """
@@ -28,8 +28,6 @@ def refusal(spec: Mapping[str, Any], features: Features, security_modules: Secur
     """The reason and message if the node lacks something that the pod needs, worded as in Kubernetes."""
     if (spec.get("os") or {}).get("name", "linux") != "linux":
         return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
-    if spec.get("resourceClaims") and not features.devices:
-        return "UnexpectedAdmissionError", "resourceClaims: dynamic resources are not supported on this node"
     policy = (spec.get("securityContext") or {}).get("supplementalGroupsPolicy")
     if policy == "Strict" and not features.supplemental_groups_policy:
         text = "SupplementalGroupsPolicy=Strict is not supported in this node"

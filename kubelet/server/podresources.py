@@ -1,7 +1,7 @@
 """The PodResources API: which of the node's devices, CPUs and memory belong to which container.
 
 Monitoring agents on the same machine read it from `<root-dir>/pod-resources/kubelet.sock`. The CPU and
-memory managers have the policy `none`, so containers hold only the devices of plugins.
+memory managers have the policy `none`, so containers hold only devices.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from componentbase.clock import Clock
 from kubeclient.ratelimit import TokenBucket
 from kubelet.base import unixgrpc
 from kubelet.devices.manager import DeviceManager
+from kubelet.dra.manager import ClaimManager
 from kubelet.pb import podresources_pb2 as pb
 
 Pod = Mapping[str, Any]
@@ -33,7 +34,7 @@ REQUESTS = metrics.counter(
 )
 
 
-def resources_of(pod: Pod, devices: DeviceManager) -> pb.PodResources:
+def resources_of(pod: Pod, devices: DeviceManager, claims: ClaimManager) -> pb.PodResources:
     """The resources of a pod's containers and sidecars. Other init containers are left out."""
     spec = pod["spec"]
     sidecars = [each for each in spec.get("initContainers") or [] if each.get("restartPolicy") == "Always"]
@@ -45,6 +46,13 @@ def resources_of(pod: Pod, devices: DeviceManager) -> pb.PodResources:
             entry.devices.extend(
                 _describe_device(devices, held.resource, device) for device in held.device_ids
             )
+        for name, prepared in claims.devices_of(pod, container):
+            claim = entry.dynamic_resources.add(claim_name=name, claim_namespace=metadata["namespace"])
+            for device in prepared:
+                shown = claim.claim_resources.add(
+                    driver_name=device.driver, pool_name=device.pool, device_name=device.name
+                )
+                shown.cdi_devices.extend(pb.CDIDevice(name=cdi_id) for cdi_id in device.cdi_ids)
     return resources
 
 
@@ -65,10 +73,12 @@ class PodResources:
         running: Callable[[], Iterable[Pod]],
         known: Callable[[], Iterable[Pod]],
         devices: DeviceManager,
+        claims: ClaimManager,
         clock: Clock,
     ) -> None:
         self._running, self._known, self._clock = running, known, clock
         self._devices = devices
+        self._claims = claims
         self._bucket = TokenBucket(RATE, BURST, clock.monotonic())
 
     def services(self) -> list[grpc.GenericRpcHandler]:
@@ -100,7 +110,7 @@ class PodResources:
         return grpc.unary_unary_rpc_method_handler(handle)
 
     def _list(self, _: bytes) -> bytes:
-        found = [resources_of(pod, self._devices) for pod in self._running()]
+        found = [resources_of(pod, self._devices, self._claims) for pod in self._running()]
         return pb.ListPodResourcesResponse(pod_resources=found).SerializeToString()
 
     def _allocatable(self, _: bytes) -> bytes:
@@ -117,7 +127,7 @@ class PodResources:
         for pod in self._known():
             if (pod["metadata"]["namespace"], pod["metadata"]["name"]) == wanted:
                 return pb.GetPodResourcesResponse(
-                    pod_resources=resources_of(pod, self._devices)
+                    pod_resources=resources_of(pod, self._devices, self._claims)
                 ).SerializeToString()
         raise LookupError(f"pod {request.pod_name} in namespace {request.pod_namespace} not found")
 

@@ -28,6 +28,7 @@ from kubelet.config.settings import Settings
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.dra.manager import ClaimManager
 from kubelet.node.machine import Machine
 from kubelet.pods.observed import ContainerView
 from kubelet.pods.spec import known_containers
@@ -94,6 +95,13 @@ class HollowVolumes(VolumeManager):
         return
 
     async def remove(self, uid: str) -> None:
+        return
+
+
+class HollowClaims(ClaimManager):
+    """Devices that need no driver."""
+
+    async def prepare_pod(self, pod: Pod) -> None:
         return
 
 
@@ -209,6 +217,7 @@ class HollowKubelet(Kubelet):
     """The agent of one hollow node."""
 
     config_builder_type = HollowConfigBuilder
+    claim_manager_type = HollowClaims
     run_action = staticmethod(_healthy)
 
     def __init__(

@@ -23,6 +23,8 @@ from kubelet.cri.interface import Handler
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.devices.manager import DeviceManager
 from kubelet.devices.plugin import DeviceError
+from kubelet.dra import cdi
+from kubelet.dra.manager import ClaimManager
 from kubelet.linux.driver import CgroupDriver
 from kubelet.linux.userns import UserRanges
 from kubelet.objects.source import Objects
@@ -71,6 +73,8 @@ class ConfigBuilder:
     node: NodeFacts
     objects: Objects
     devices: DeviceManager
+    claims: ClaimManager
+    runtime_has_cdi: Callable[[], bool]
     cgroup_driver: CgroupDriver
     user_ranges: UserRanges
     pod_dir: Callable[[str], Path]
@@ -124,14 +128,19 @@ class ConfigBuilder:
             round=start.view.round,
             users=users,
         )
-        await self._add_plugin_devices(start, config)
+        await self._add_devices(start, config)
         if users is not None:
             _map_file_owners(config.mounts, users)
         return config
 
-    async def _add_plugin_devices(self, start: ContainerStart, config: pb.ContainerConfig) -> None:
+    async def _add_devices(self, start: ContainerStart, config: pb.ContainerConfig) -> None:
+        """Add the devices of the container's ResourceClaims, and those that device plugins provide."""
         try:
+            for name in await self.claims.cdi_ids_of(start.pod, start.container):
+                config.CDI_devices.add(name=name)
             await self.devices.prepare_container(start.pod, start.container, config)
+            if config.CDI_devices and not self.runtime_has_cdi():
+                await asyncio.to_thread(cdi.resolve_devices, config)
         except DeviceError as error:
             raise ConfigError(str(error)) from error
 

@@ -31,6 +31,8 @@ from componentbase.tasks import Background
 from kubelet.base import supervisor
 from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.devices.plugin import DeviceError
+from kubelet.dra.manager import ClaimManager
 from kubelet.objects.source import Objects
 from kubelet.pods.config import NodeFacts, dns_warnings, grace_period
 from kubelet.pods.environment import ConfigError
@@ -72,6 +74,7 @@ class Executor:
     runtime: Runtime
     images: ImagePuller
     configs: ConfigBuilder
+    claims: ClaimManager
     objects: Objects
     stopper: Stopper
     logs: LogFiles
@@ -85,6 +88,7 @@ class Executor:
 
     async def create_sandbox(self, pod: Pod, attempt: int) -> None:
         """Have the runtime create the pod's namespaces, and its network with CNI. Raises `StartFailure`."""
+        await self._prepare_resource_claims(pod)
         try:
             handler = await self._find_runtime_handler(pod)
             config = await self.configs.build_sandbox_config(pod, attempt, handler)
@@ -98,6 +102,15 @@ class Executor:
             self.recorder.event(pod, "Warning", "FailedCreatePodSandBox", message)
             raise StartFailure(Waiting("CreatePodSandboxError", message)) from error
         log.log(V2, "Created PodSandbox for pod", extra=log_fields(pod, podSandboxID=sandbox_id))
+
+    async def _prepare_resource_claims(self, pod: Pod) -> None:
+        """Have the drivers make the pod's devices usable. Even its network may need one of them."""
+        try:
+            await self.claims.prepare_pod(pod)
+        except DeviceError as error:
+            message = f"Failed to prepare dynamic resources: {error}"
+            self.recorder.event(pod, "Warning", "FailedPrepareDynamicResources", message)
+            raise StartFailure(Waiting("FailedPrepareDynamicResources", message)) from error
 
     async def start_container(
         self, pod: Pod, name: str, attempt: int, view: PodView, volume_paths: Mapping[str, Path]

@@ -30,6 +30,7 @@ from apimachinery import objects as o
 from apimachinery.api import Pod
 from componentbase.clock import Clock
 from kubelet.cri.interface import RuntimeFailure
+from kubelet.dra.manager import ClaimManager
 from kubelet.pods.conditions import DISRUPTION_TARGET, conditions_by_type
 from kubelet.pods.lifecycle import (
     DISRUPTION_REASONS,
@@ -81,6 +82,7 @@ class PodSyncer:
     admitter: Admitter
     mounting: Mounting
     volumes: VolumeManager
+    claims: ClaimManager
     actions: ActionRunner
     executor: Executor
     stopper: Stopper
@@ -256,7 +258,7 @@ class PodSyncer:
     # -- TERMINATING -----------------------------------------------------------------------------------------
 
     async def sync_terminating_pod(self, work: Work) -> None:
-        """Stop all that still runs, and report the final status. Raises `RuntimeFailure`."""
+        """Stop all that still runs, and report the final status. Raises `RuntimeFailure`, `DeviceError`."""
         # Readiness probes go on, so that a Service can use the pod for as long as it serves (KEP-1669).
         self.probes.stop_liveness_and_startup(work.uid)
         view = await self.cache.refresh(work.uid)
@@ -269,6 +271,8 @@ class PodSyncer:
             if view.alive:
                 raise RuntimeFailure("the pod is still alive after it was killed")
         self.probes.stop(work.uid)
+        # With the final status, the devices of the pod's ResourceClaims can go to another pod.
+        await self.claims.unprepare_pod(work.pod)
         work.become_terminated()
         self.reporter.report_status(work, view)
         # Other pods may be waiting for the resources that are free now.

@@ -124,6 +124,23 @@ def test_any_node_is_simulated_unless_it_opts_out(namespace: Namespace) -> None:
     assert not any(namespace.get(node)["status"].get("addresses") for node in (broken, silent))
 
 
+def test_a_declared_device_goes_from_pod_to_pod(namespace: Namespace) -> None:
+    large = {"attributes": {"model": "large"}, "capacity": {"memory": "80Gi"}}
+    namespace.add_nodes(
+        devices={"gpu.example.com": [{"attributes": {"model": "small"}}, large], "nic.example.com": 1}
+    )
+    selector = {"cel": {"expression": "device.attributes['gpu.example.com'].model == 'large'"}}
+    request = {"name": "r", "exactly": {"deviceClassName": "gpu.example.com", "selectors": [selector]}}
+    template = core("ResourceClaimTemplate", "t", spec={"devices": {"requests": [request]}})
+    namespace.create(template | {"apiVersion": "resource.k8s.io/v1"})
+    claims = [{"name": "gpu", "resourceClaimTemplateName": "t"}]
+    first, second = (pod(name, {"claims": [{"name": "gpu"}]}, resourceClaims=claims) for name in "pq")
+    namespace.wait_for(namespace.create(first), "Ready")
+    namespace.wait_for(namespace.create(second), "PodScheduled=False")
+    namespace.delete(first)
+    namespace.wait_for(second, "Ready")
+
+
 def test_explored_runs_with_volumes_and_addresses_are_equal() -> None:
     zoned = [core("Node", zone) | {"metadata": {"name": zone, "labels": {ZONE: zone}}} for zone in "ab"]
     states = []

@@ -68,7 +68,8 @@ def test_a_container_gets_what_the_plugin_names() -> None:
         assert [(entry.key, entry.value) for entry in config.envs] == [("MODE", "own"), ("GPUS", "a")]
         assert [device.container_path for device in config.devices] == ["/dev/gpu-a"]
         assert (config.mounts[-1].container_path, config.mounts[-1].readonly) == ("/driver", True)
-        assert resources_of(pod, world.kubelet.devices).containers[0].devices[0].device_ids == ["a"]
+        shown = resources_of(pod, world.kubelet.devices, world.kubelet.claims)
+        assert shown.containers[0].devices[0].device_ids == ["a"]
 
     play(scenario)
 

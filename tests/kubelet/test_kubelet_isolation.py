@@ -62,7 +62,6 @@ def inside(**context: Any) -> dict[str, Any]:
         (pod(securityContext={"seccompProfile": LOCAL}), NOTHING, SecurityModules(), "Seccomp"),
         (pod(securityContext={"seccompProfile": {"type": "RuntimeDefault"}}), NOTHING, SecurityModules(), ""),
         (pod(os={"name": "windows"}), ABLE, SecurityModules(), "PodOSNotSupported"),
-        (pod(resourceClaims=[{"name": "gpu"}]), NOTHING, SecurityModules(), "UnexpectedAdmissionError"),
     ],
 )
 def test_what_the_node_cannot_give_is_refused(

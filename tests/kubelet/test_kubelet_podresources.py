@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import grpc
 import pytest
@@ -12,11 +13,13 @@ import pytest
 from componentbase.clock import FakeClock
 from componentbase.tasks import Background
 from kubelet.devices.manager import DeviceManager
+from kubelet.dra.manager import ClaimManager
 from kubelet.pb import podresources_pb2 as pb
 from kubelet.server import podresources
 from kubelet.server.podresources import BURST, SOCKET, PodResources, resources_of
 
 NO_DEVICES = DeviceManager(Path("/nowhere"), FakeClock(), Background("unused"), lambda _: False)
+NO_CLAIMS = ClaimManager(Path("/nowhere"), mock.Mock(), mock.Mock())
 SIDECAR = {"name": "proxy", "restartPolicy": "Always"}
 
 
@@ -34,7 +37,7 @@ def pod(name: str, containers: list[str], init: list[dict[str, Any]] | None = No
     ],
 )
 def test_containers_and_sidecars_are_listed(requested: dict[str, Any], names: list[str]) -> None:
-    found = resources_of(requested, NO_DEVICES)
+    found = resources_of(requested, NO_DEVICES, NO_CLAIMS)
     assert (found.name, found.namespace) == ("p", "default")
     assert [container.name for container in found.containers] == names
 
@@ -46,17 +49,17 @@ async def ask(channel: grpc.aio.Channel, method: str, request: Any = None) -> by
 
 def test_clients_call_over_the_socket(tmp_path: Path) -> None:
     running, ended = pod("running", ["a"]), pod("ended", ["b"])
-    api = PodResources(lambda: [running], lambda: [running, ended], NO_DEVICES, FakeClock())
+    api = PodResources(lambda: [running], lambda: [running, ended], NO_DEVICES, NO_CLAIMS, FakeClock())
     (tmp_path / SOCKET).parent.mkdir()
     (tmp_path / SOCKET).touch()  # left by a kubelet that was killed
 
     async def talk(channel: grpc.aio.Channel) -> None:
         listed = pb.ListPodResourcesResponse.FromString(await ask(channel, "List"))
-        assert list(listed.pod_resources) == [resources_of(running, NO_DEVICES)]
+        assert list(listed.pod_resources) == [resources_of(running, NO_DEVICES, NO_CLAIMS)]
         assert await ask(channel, "GetAllocatableResources") == b""
         wanted = pb.GetPodResourcesRequest(pod_name="ended", pod_namespace="default")
         found = pb.GetPodResourcesResponse.FromString(await ask(channel, "Get", wanted))
-        assert found.pod_resources == resources_of(ended, NO_DEVICES)
+        assert found.pod_resources == resources_of(ended, NO_DEVICES, NO_CLAIMS)
         with pytest.raises(grpc.aio.AioRpcError, match="pod x in namespace y not found"):
             await ask(channel, "Get", pb.GetPodResourcesRequest(pod_name="x", pod_namespace="y"))
         with pytest.raises(grpc.aio.AioRpcError, match="rejected by rate limit"):

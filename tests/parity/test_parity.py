@@ -38,11 +38,12 @@ NOT_PLAYED = {
         Lifecycle.stopSignal VolumeProjection.clusterTrustBundle VolumeProjection.podCertificate
     """,
     "our kubelet refuses them by name": """
-        PodSpec.resourceClaims ResourceRequirements.claims Volume.awsElasticBlockStore Volume.azureDisk
+        Volume.awsElasticBlockStore Volume.azureDisk
         Volume.azureFile Volume.cephfs Volume.cinder Volume.fc Volume.flexVolume Volume.flocker
         Volume.gcePersistentDisk Volume.gitRepo Volume.glusterfs Volume.photonPersistentDisk
         Volume.portworxVolume Volume.quobyte Volume.rbd Volume.scaleIO Volume.storageos Volume.vsphereVolume
     """,
+    "the real kubelet needs a runtime with CDI": "PodSpec.resourceClaims ResourceRequirements.claims",
     "the real kubelet needs containerd 2.1 for it": "Volume.image",
 }
 """The fields that no scenario sets, by the reason."""

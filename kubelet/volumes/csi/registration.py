@@ -2,7 +2,8 @@
 
 A plugin creates a socket in `<root>/plugins_registry`. The kubelet queries there the plugin's type, name and
 endpoint, and reports whether it was registered. When the socket disappears, the plugin is gone; a new socket
-in its place is a restarted plugin. Plugins of other types are refused by name.
+in its place is a restarted plugin. A DRA driver is passed on to `dra/drivers.py`. Plugins of other types are
+refused by name.
 
 A CSIDriver with `nodeAllocatableUpdatePeriodSeconds` has its limit of volumes read again (KEP-4876).
 """
@@ -30,6 +31,7 @@ from kubeclient.resources import CSINODES, NODES
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base.directories import holds_nothing
 from kubelet.base.supervisor import reason
+from kubelet.dra import drivers as dra
 from kubelet.objects.payload import VolumeError
 from kubelet.objects.source import Objects
 from kubelet.volumes.csi import model
@@ -54,8 +56,12 @@ class Plugin:
     backoff: Backoff
     driver: Driver | None = None
     info: pb.NodeGetInfoResponse | None = None
+    is_dra_driver: bool = False  # it is registered as such, and has neither `driver` nor `info`
     retry_at: float = 0.0
     recount_at: float = 0.0
+
+    def is_due_for_registration(self, now: float) -> bool:
+        return self.info is None and not self.is_dra_driver and self.retry_at <= now
 
 
 class Drivers:
@@ -68,7 +74,9 @@ class Drivers:
         objects: Objects,
         clock: Clock,
         node: Callable[[], Mapping[str, Any]],
+        dra_drivers: dra.Drivers,
     ) -> None:
+        self._dra_drivers = dra_drivers
         self._directory, self._client, self._clock, self._node = (
             root / "plugins_registry",
             client,
@@ -129,7 +137,7 @@ class Drivers:
             if path not in self._plugins:
                 self._plugins[path] = Plugin(identity, Backoff(0.5, 60.0))
         now = self._clock.monotonic()
-        fresh = [path for path, each in self._plugins.items() if each.info is None and each.retry_at <= now]
+        fresh = [path for path, each in self._plugins.items() if each.is_due_for_registration(now)]
         await asyncio.gather(*(self._meet(path, self._plugins[path]) for path in fresh))
         if now >= self._check_at:
             await self._publish({})
@@ -139,6 +147,8 @@ class Drivers:
 
     async def _leave(self, path: Path) -> None:
         plugin = self._plugins.pop(path)
+        if plugin.is_dra_driver:
+            self._dra_drivers.deregister(path)
         if plugin.driver is not None:
             log.info("CSI driver has left", extra={"driver": plugin.driver.name})
             self._gone.add(plugin.driver.name)
@@ -170,6 +180,10 @@ class Drivers:
             await channel.close()
 
     async def _register(self, about: rpb.PluginInfo, path: Path, plugin: Plugin) -> None:
+        if about.type == dra.PLUGIN_TYPE:
+            self._dra_drivers.register(about, path)
+            plugin.is_dra_driver = True
+            return
         check(about)
         driver = Driver(about.name, about.endpoint or str(path))
         try:
@@ -216,7 +230,9 @@ class Drivers:
 def check(about: rpb.PluginInfo) -> None:
     """Raise ValueError if the plugin cannot be registered here."""
     if about.type != TYPE:
-        raise ValueError(f"plugins of type {about.type!r} are not supported, only {TYPE}")
+        raise ValueError(
+            f"plugins of type {about.type!r} are not supported, only {TYPE} and {dra.PLUGIN_TYPE}"
+        )
     if not any(version.removeprefix("v").startswith("1.") for version in about.supported_versions):
         message = ", ".join(about.supported_versions) or "none"
         raise ValueError(f"plugin {about.name} supports CSI versions {message}, but version 1 is needed")

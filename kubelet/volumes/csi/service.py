@@ -10,6 +10,7 @@ from typing import Any
 from componentbase.clock import Clock
 from componentbase.tasks import Background, forever
 from kubeclient.rest import RestClient
+from kubelet.dra import drivers as dra
 from kubelet.objects.source import Objects
 from kubelet.volumes.csi.attachments import Attachments
 from kubelet.volumes.csi.records import Records
@@ -34,9 +35,10 @@ class CsiService:
         tasks: Background,
         *,
         controller_attaches: bool,
+        dra_drivers: dra.Drivers,
     ) -> None:
         self._clock = clock
-        self._drivers = Drivers(root, client, objects, clock, node)
+        self._drivers = Drivers(root, client, objects, clock, node, dra_drivers)
         self.attachments = Attachments(client, clock, name, report, controller_attaches)
         records = Records(root, name)
         self.volumes = CsiVolumes(records, self._drivers, self.attachments, objects, clock, tasks)

@@ -1,0 +1,119 @@
+"""The DRA drivers of this node, and the calls to them. They register in the same way as CSI drivers.
+
+A driver publishes its ResourceSlices itself. The kubelet deletes them while the driver is away, so that the
+scheduler sends no pod that could not start.
+
+Upstream: cm/dra/plugin.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from google.protobuf.message import Message
+from grpc.aio import AioRpcError
+
+from componentbase.clock import Clock
+from componentbase.csi.pb.registration_pb2 import PluginInfo
+from componentbase.grpcio import connect
+from kubeclient.manager.loops import ignore_not_found
+from kubeclient.resources import RESOURCESLICES
+from kubeclient.rest import RestClient
+from kubelet.devices.plugin import DeviceError
+from kubelet.pb import dra_pb2 as pb
+
+log = logging.getLogger(__name__)
+
+PLUGIN_TYPE = "DRAPlugin"
+SERVICES = ("v1.DRAPlugin", "v1beta1.DRAPlugin")  # the preferred one first
+CALL_TIMEOUT = 45.0  # seconds
+GRACE = 30.0  # seconds for which the slices outlive their driver, which may only be restarting
+
+
+@dataclass(frozen=True, slots=True)
+class Driver:
+    """Both calls can be repeated without harm, and raise `DeviceError`."""
+
+    name: str
+    endpoint: str
+    service: str
+
+    async def prepare(self, claim: pb.Claim) -> list[pb.Device]:
+        request = pb.NodePrepareResourcesRequest(claims=[claim])
+        result = await self._call("NodePrepareResources", claim, request, pb.NodePrepareResourcesResponse)
+        return list(result.devices)
+
+    async def unprepare(self, claim: pb.Claim) -> None:
+        request = pb.NodeUnprepareResourcesRequest(claims=[claim])
+        await self._call("NodeUnprepareResources", claim, request, pb.NodeUnprepareResourcesResponse)
+
+    async def _call(self, method: str, claim: pb.Claim, request: Message, response_type: Any) -> Any:
+        """The part of the response that is about the claim. Calls are rare, so each has its own channel."""
+        try:
+            async with connect(self.endpoint) as channel:
+                call: Any = channel.unary_unary(f"/k8s.io.kubelet.pkg.apis.dra.{self.service}/{method}")
+                encoded = await call(request.SerializeToString(), timeout=CALL_TIMEOUT)
+        except AioRpcError as error:
+            raise DeviceError(
+                f"{method}: rpc error: code = {error.code().name} desc = {error.details()}"
+            ) from error
+        result = response_type.FromString(encoded).claims.get(claim.uid)
+        if result is None:
+            raise DeviceError(f"{method} skipped 1 ResourceClaims")
+        if result.error:
+            raise DeviceError(f"{method} failed for ResourceClaim {claim.name}: {result.error}")
+        return result
+
+
+class Drivers:
+    """The registered drivers. During an update, two can have the same name."""
+
+    def __init__(self, node_name: str, client: RestClient, clock: Clock) -> None:
+        self._own_slices = f"spec.nodeName={node_name}"
+        self._client = client
+        self._clock = clock
+        self._by_socket: dict[Path, Driver] = {}
+        self._left_at: dict[str, float] = {}  # by the name of a driver that may still have slices
+        self._has_cleaned_up = False
+
+    def get(self, name: str) -> Driver:
+        """The newest driver of this name. Raises `DeviceError`."""
+        for driver in reversed(self._by_socket.values()):
+            if driver.name == name:
+                return driver
+        raise DeviceError(f"DRA driver {name} is not registered")
+
+    def register(self, about: PluginInfo, socket: Path) -> None:
+        """Raises ValueError."""
+        common = [service for service in SERVICES if service in about.supported_versions]
+        if not common:
+            offered = ", ".join(about.supported_versions) or "no service"
+            raise ValueError(f"plugin {about.name} supports {offered}, but {' or '.join(SERVICES)} is needed")
+        self._by_socket[socket] = Driver(about.name, about.endpoint or str(socket), common[0])
+        log.info("Registered DRA plugin", extra={"driverName": about.name})
+
+    def deregister(self, socket: Path) -> None:
+        driver = self._by_socket.pop(socket)
+        self._left_at[driver.name] = self._clock.monotonic()
+        log.info("Unregistered DRA plugin", extra={"driverName": driver.name})
+
+    async def delete_orphaned_slices(self) -> None:
+        """Raises the client's errors."""
+        present = {driver.name for driver in self._by_socket.values()}
+        if not self._has_cleaned_up:
+            # A new kubelet cannot know which drivers will come back. Those that do will publish again.
+            await self._delete_slices(*(f"spec.driver!={name}" for name in present))
+            self._has_cleaned_up = True
+        for name, left_at in list(self._left_at.items()):
+            if self._clock.monotonic() < left_at + GRACE:
+                continue
+            if name not in present:
+                await self._delete_slices(f"spec.driver={name}")
+            del self._left_at[name]
+
+    async def _delete_slices(self, *conditions: str) -> None:
+        selector = ",".join([self._own_slices, *conditions])
+        await ignore_not_found(self._client.delete_collection(RESOURCESLICES, field_selector=selector))

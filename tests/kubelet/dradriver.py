@@ -1,0 +1,102 @@
+"""A DRA driver for tests: `python dradriver.py KUBELET_ROOT CDI_DIRECTORY`.
+
+It does not read the API. Each claim gets two CDI devices, for the requests `a` and `b`, which are /dev/zero.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import grpc.aio
+
+from componentbase.csi.pb import registration_pb2 as registration
+from componentbase.csi.pb.registration_pb2_grpc import add_RegistrationServicer_to_server
+from componentbase.grpcio import connect
+from kubelet.pb import dra_pb2 as pb
+from kubelet.pb.dra_pb2_grpc import add_DRAPluginServicer_to_server
+
+NAME = "gpu.example.com"
+KIND = "example.com/gpu"
+
+
+class Driver:
+    def __init__(self, root: Path, cdi: Path, service: str = "v1.DRAPlugin") -> None:
+        self.socket = root / "plugins_registry" / "gpu.sock"
+        self.cdi = cdi
+        self.service = service
+        self.calls: list[str] = []
+        self.error = ""
+        self.further_edits: dict[str, Any] = {}
+        self.verdicts: asyncio.Queue[str] = asyncio.Queue()  # the error of each registration, or ""
+        self.unprepared = asyncio.Event()
+        for directory in (self.socket.parent, cdi):
+            directory.mkdir(parents=True, exist_ok=True)
+
+    @contextlib.asynccontextmanager
+    async def serving(self) -> AsyncIterator[Driver]:
+        async with connect(str(self.socket)) as channel:
+            server = grpc.aio.server()
+            add_RegistrationServicer_to_server(self, server)
+            add_DRAPluginServicer_to_server(self, server)
+            server.add_insecure_port(f"unix:{self.socket}")
+            await server.start()
+            try:
+                await channel.channel_ready()
+                yield self
+            finally:
+                await server.stop(None)
+
+    async def GetInfo(self, request: Any, context: Any) -> Any:
+        return registration.PluginInfo(type="DRAPlugin", name=NAME, supported_versions=[self.service])
+
+    async def NotifyRegistrationStatus(self, request: Any, context: Any) -> Any:
+        self.verdicts.put_nowait(request.error)
+        return registration.RegistrationStatusResponse()
+
+    async def NodePrepareResources(self, request: Any, context: Any) -> Any:
+        response = pb.NodePrepareResourcesResponse()
+        for claim in request.claims:
+            self.calls.append(f"prepare {claim.name}")
+            await asyncio.to_thread(self._write_spec, claim)
+            result = response.claims[claim.uid]
+            result.error = self.error
+            for name in "ab":
+                result.devices.add(
+                    request_names=[name], device_name=name, cdi_device_ids=[f"{KIND}={claim.uid}-{name}"]
+                )
+        return response
+
+    async def NodeUnprepareResources(self, request: Any, context: Any) -> Any:
+        response = pb.NodeUnprepareResourcesResponse()
+        for claim in request.claims:
+            self.calls.append(f"unprepare {claim.name}")
+            await asyncio.to_thread((self.cdi / f"{claim.uid}.json").unlink, missing_ok=True)
+            response.claims[claim.uid].error = self.error
+        self.unprepared.set()
+        return response
+
+    def _write_spec(self, claim: pb.Claim) -> None:
+        devices = []
+        for name in "ab":
+            edits = {"deviceNodes": [{"path": f"/dev/gpu-{name}", "hostPath": "/dev/zero"}]}
+            devices.append({"name": f"{claim.uid}-{name}", "containerEdits": edits})
+        common = {"env": [f"CLAIM={claim.name}"], **self.further_edits}
+        spec = {"cdiVersion": "0.6.0", "kind": KIND, "devices": devices, "containerEdits": common}
+        (self.cdi / f"{claim.uid}.json").write_text(json.dumps(spec))
+
+
+async def _serve_until_unprepared(driver: Driver) -> None:
+    async with asyncio.timeout(300), driver.serving():
+        await driver.unprepared.wait()
+        await asyncio.sleep(2)  # for the response to arrive
+    print(*driver.calls, sep="\n")
+
+
+if __name__ == "__main__":
+    asyncio.run(_serve_until_unprepared(Driver(Path(sys.argv[1]), Path(sys.argv[2]))))

@@ -1,0 +1,208 @@
+"""Whole kubelets with a DRA driver, over its real sockets."""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import pytest
+
+from componentbase.clock import FakeClock
+from componentbase.csi.pb.registration_pb2 import PluginInfo
+from kubelet import agent
+from kubelet.cri.client import cdi_in
+from kubelet.dra import cdi, checkpoint, drivers, manager
+from kubelet.server.podresources import resources_of
+from kubelet.sync import work
+from kubelet.volumes.csi import registration
+from tests.kubelet.builders import container
+from tests.kubelet.dradriver import KIND, NAME, Driver
+from tests.kubelet.world import World
+
+CLAIM = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims/shared"
+
+
+@pytest.fixture(autouse=True)
+def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module, name in (
+        (agent, "RELIST"),
+        (agent, "HOUSEKEEPING"),
+        (work, "FIRST_HOLD"),
+        (registration, "SCAN"),
+        (manager, "CLEAN_UP_PERIOD"),
+    ):
+        monkeypatch.setattr(module, name, 0.03)
+
+
+def play(scenario: Callable[[World, Driver], Awaitable[None]], *, runtime_has_cdi: bool = True) -> None:
+    with tempfile.TemporaryDirectory() as root:  # `tmp_path` is too long for a socket
+        world = World(Path(root))
+        world.runtime.able = replace(world.runtime.able, cdi=runtime_has_cdi)
+        driver = Driver(world.root, world.root / "cdi")
+        with mock.patch.object(cdi, "DIRECTORIES", [driver.cdi]):
+            asyncio.run(world.play(lambda _: scenario(world, driver)))
+
+
+async def add_pod(world: World, name: str, **used: str) -> dict[str, Any]:
+    """Its container has its name. The claim is reserved for the pods `p` and `q`."""
+    status = {
+        "allocation": {"devices": {"results": [{"driver": NAME}]}},
+        "reservedFor": [{"uid": "p"}, {"uid": "q"}],
+    }
+    await world.api.write(CLAIM, {"metadata": {"name": "shared", "uid": "u"}, "status": status})
+    spec = {
+        "nodeName": "worker-0",
+        "containers": [container(name, resources={"claims": [{"name": "gpu", **used}]})],
+        "resourceClaims": [{"name": "gpu", "resourceClaimName": "shared"}],
+    }
+    return await world.api.add_pod({"metadata": {"name": name, "uid": name}, "spec": spec})
+
+
+async def devices_of(world: World, name: str) -> list[str]:
+    await world.api.until(lambda: world.running(name))
+    config = world.runtime.config_of(world.running(name))
+    return [device.name.removeprefix(f"{KIND}=u-") for device in config.CDI_devices]
+
+
+async def delete(world: World, name: str) -> None:
+    await world.api.delete_pod(name)
+    await world.api.until(lambda: world.api.pod(name) is None)
+
+
+async def until_refused(world: World, text: str) -> None:
+    await world.api.until(lambda: text in str(world.api.events("FailedPrepareDynamicResources")))
+    assert not world.living()
+
+
+def test_a_shared_claim_is_prepared_for_the_first_pod_and_unprepared_after_the_last() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        async with driver.serving():
+            await add_pod(world, "p")
+            second = await add_pod(world, "q", request="b")
+            assert (await devices_of(world, "p"), await devices_of(world, "q")) == (["a", "b"], ["b"])
+            (shown,) = (
+                resources_of(second, world.kubelet.devices, world.kubelet.claims)
+                .containers[0]
+                .dynamic_resources
+            )
+            assert (shown.claim_name, shown.claim_resources[0].device_name) == ("shared", "b")
+            await delete(world, "p")
+            assert driver.calls == ["prepare shared"]
+            await delete(world, "q")
+            assert driver.calls == ["prepare shared", "unprepare shared"]
+
+    play(scenario)
+
+
+def test_a_pod_waits_for_its_reservation_and_its_driver() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        await add_pod(world, "stranger")
+        await until_refused(world, "is not allowed to use ResourceClaim shared")
+        await add_pod(world, "q")
+        await until_refused(world, f"DRA driver {NAME} is not registered")
+        await delete(world, "q")
+        driver.error = "too hot"
+        async with driver.serving():
+            await add_pod(world, "p")
+            await until_refused(world, "failed for ResourceClaim shared: too hot")
+            driver.error = ""
+            assert await devices_of(world, "p") == ["a", "b"]
+
+    play(scenario)
+
+
+def test_a_restarted_kubelet_knows_the_devices_and_what_to_unprepare() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        async with driver.serving():
+            await add_pod(world, "p")
+            await world.until_ready("p")
+        await world.restart()
+        world.runtime.exit_container(world.running("p"), 1)
+        assert await devices_of(world, "p") == ["a", "b"]
+        await world.kill()
+        for path in (CLAIM, "/api/v1/namespaces/default/pods/p"):
+            await world.api.write(path, world.api.objects[path], "DELETED")
+        async with driver.serving():
+            await world.start()
+            await driver.unprepared.wait()
+            assert not world.living()
+        assert driver.calls == ["prepare shared", "unprepare shared"]
+
+    play(scenario)
+
+
+def test_a_damaged_checkpoint_is_named_and_left_alone() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        file = world.root / checkpoint.FILE
+        file.write_bytes(b'{"version": 2}')  # the kubelet's task has not begun yet
+        async with driver.serving():
+            await add_pod(world, "p")
+            await until_refused(world, f"{file} cannot be read")
+        assert file.read_bytes() == b'{"version": 2}'
+
+    play(scenario)
+
+
+def test_the_kubelet_resolves_cdi_devices_if_the_runtime_cannot() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        (driver.cdi / "foreign.yaml").write_text("[")
+        driver.further_edits = {
+            "mounts": [{"hostPath": "/usr", "containerPath": "/lib", "options": ["ro", "bind"]}]
+        }
+        async with driver.serving():
+            await add_pod(world, "p", request="a")
+            assert await devices_of(world, "p") == []
+            config = world.runtime.config_of(world.running("p"))
+            assert [(entry.key, entry.value) for entry in config.envs] == [("CLAIM", "shared")]
+            assert [(entry.container_path, entry.host_path) for entry in config.devices] == [
+                ("/dev/gpu-a", "/dev/zero")
+            ]
+            assert (config.mounts[-1].container_path, config.mounts[-1].readonly) == ("/lib", True)
+            await delete(world, "p")
+            driver.further_edits = {"hooks": [{"hookName": "createContainer"}]}
+            await add_pod(world, "q")
+            await world.api.until(lambda: "hooks: only a runtime with CDI" in str(world.status("q")))
+
+    play(scenario, runtime_has_cdi=False)
+
+
+@pytest.mark.parametrize(
+    ("settings", "has_cdi"),
+    [('{"containerd": {}}', False), ('{"containerd": {}, "enableCDI": true}', True), ("", True)],
+)
+def test_only_containerd_needs_a_setting_for_cdi(settings: str, has_cdi: bool) -> None:
+    assert cdi_in(settings) is has_cdi
+
+
+def test_an_unknown_service_is_refused_by_name() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        driver.service = "v1alpha3.Node"
+        async with driver.serving():
+            assert "supports v1alpha3.Node" in await driver.verdicts.get()
+
+    play(scenario)
+
+
+def test_slices_are_deleted_only_for_drivers_that_stay_away(monkeypatch: pytest.MonkeyPatch) -> None:
+    client = mock.AsyncMock()
+    known = drivers.Drivers("n", client, FakeClock())
+
+    def deleted() -> list[str]:
+        client.reset_mock()
+        asyncio.run(known.delete_orphaned_slices())
+        return [call.kwargs["field_selector"] for call in client.delete_collection.call_args_list]
+
+    assert deleted() == ["spec.nodeName=n"]
+    for name, socket in (("gone", "1"), ("updated", "2"), ("updated", "3")):
+        known.register(PluginInfo(name=name, supported_versions=["v1beta1.DRAPlugin"]), Path(socket))
+    known.deregister(Path("1"))
+    known.deregister(Path("2"))
+    assert deleted() == []
+    monkeypatch.setattr(drivers, "GRACE", 0.0)
+    assert deleted() == ["spec.nodeName=n,spec.driver=gone"]
+    assert deleted() == []
