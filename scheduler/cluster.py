@@ -83,6 +83,7 @@ class Cluster:
         self._nominations: dict[str, tuple[PodInfo, str]] = {}  # the pod and its node, by the pod's key
         self.on_change: Callable[[ClusterEvent], None] = lambda event: None  # wakes the scheduling loop
         columns.devices.on_change = self._announce_devices
+        columns.devices.on_claim_change = self._announce_resource_claim
 
     def _announce(self, event: ClusterEvent, cause: str) -> None:
         """Wake the pods that wait for this event, and the loop that schedules them."""
@@ -96,6 +97,15 @@ class Cluster:
     def _announce_devices(self, cause: str) -> None:
         """The inventory of devices has its own handlers, and reports here what may help a pod."""
         self._announce(ClusterEvent.DEVICES, f"resource.k8s.io/{cause}")
+
+    def _announce_resource_claim(self, cause: str, key: str) -> None:
+        """Wake only the pods of this claim. Others would fail again, and their back-off would grow."""
+
+        def uses_claim(pod: PodInfo) -> bool:
+            return any(f"{pod.namespace}/{reference.claim_name}" == key for reference in pod.devices)
+
+        self.queue.wake_pods(ClusterEvent.DEVICES, f"resource.k8s.io/{cause}", only=uses_claim)
+        self.on_change(NOTHING)
 
     # -- the scheduler's own decisions -----------------------------------------------------------------------
 

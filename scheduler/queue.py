@@ -187,12 +187,17 @@ class SchedulingQueue:
         if queued is not None:
             del self._pods_in[queued.place][key]
 
-    def wake_pods(self, event: ClusterEvent, cause: str) -> None:
-        """Give another attempt to the parked pods that this change may help. `cause` is for `on_arrival`."""
+    def wake_pods(
+        self, event: ClusterEvent, cause: str, only: Callable[[PodInfo], bool] = lambda pod: True
+    ) -> None:
+        """Give another attempt to the parked pods that this change may help. `cause` is for `on_arrival`.
+
+        `only` narrows them further, for a change of an object that few pods use.
+        """
         for queued in self._pods_in[Place.IN_FLIGHT].values():
             queued.events_in_flight |= event
         for queued in list(self._pods_in[Place.UNSCHEDULABLE].values()):
-            if queued.wakes_on & event:
+            if queued.wakes_on & event and only(queued.info):
                 self._unpark(queued, cause)
 
     # -- an attempt: `pop` begins it, and `finish`, `park` or `retry_after_backoff` ends it ------------------

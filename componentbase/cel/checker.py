@@ -48,6 +48,7 @@ class Environment:
     functions: Functions
     named: Mapping[str, Type] = field(default_factory=dict)
     older: bool = False  # for expressions that were stored before this checker existed
+    binds: bool = False  # it has the macro `cel.bind`
 
 
 def check(node: Node, environment: Environment, text: str) -> set[str]:

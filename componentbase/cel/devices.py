@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 
@@ -30,7 +31,7 @@ _DEVICE = Type(
 
 @lru_cache(1024)
 def _compile(text: str) -> Program:
-    return Program(text, environment_of({"device": _DEVICE}))
+    return Program(text, replace(environment_of({"device": _DEVICE}), binds=True))
 
 
 def unusable(text: str) -> str:

@@ -35,7 +35,7 @@ class Program:
 
     def __init__(self, text: str, environment: Environment) -> None:
         try:
-            self.tree: Node = parse(text, binds=environment.older)
+            self.tree: Node = parse(text, binds=environment.older or environment.binds)
             self.used = frozenset(check(self.tree, environment, text))
             if not environment.older:
                 literals.check(self.tree, text)

@@ -84,6 +84,8 @@ class Inventory:
         self.reservations: dict[str, Sequence[Reservation]] = {}  # by the uid of a pod that is being bound
         # Called, with upstream's name for the cause, after a change that may help a refused pod.
         self.on_change: Callable[[str], None] = lambda cause: None
+        # The same with the key of a claim, if the change can help only the pods that use it.
+        self.on_claim_change: Callable[[str, str], None] = lambda cause, key: None
         self._slices: dict[str, Slice] = {}
         self._slices_by_pool: dict[str, list[Slice]] = {}
         self._slices_by_node: dict[str, list[Slice]] = {}
@@ -149,24 +151,27 @@ class Inventory:
         self.claims[objects.key(claim)] = claim
         self.taken.update(_exclusive_devices(allocation_of(claim)))
         if old is None:
-            self.on_change("ResourceClaimAdd")
+            self.on_claim_change("ResourceClaimAdd", objects.key(claim))
             return
-        self._give_back(allocation_of(old))
+        self._give_back(allocation_of(old), "ResourceClaimUpdate")
         if objects.status(old) != objects.status(claim) or objects.uid(old) != objects.uid(claim):
-            self.on_change("ResourceClaimUpdate")
+            self.on_claim_change("ResourceClaimUpdate", objects.key(claim))
 
     def delete_claim(self, claim: ResourceClaim) -> None:
         self._written_revisions.pop(objects.key(claim), None)
         old = self.claims.pop(objects.key(claim), None)
-        if old is not None and allocation_of(old) is not None:
-            self._give_back(allocation_of(old))
-            self.on_change("ResourceClaimDelete")
+        if old is not None:
+            self._give_back(allocation_of(old), "ResourceClaimDelete")
 
-    def _give_back(self, allocation: AllocationResult | None) -> None:
+    def _give_back(self, allocation: AllocationResult | None, cause: str) -> None:
+        """End one hold on each device. One that nobody holds any more may help any pod."""
+        taken_before = len(self.taken)
         for device in _exclusive_devices(allocation):
             self.taken[device] -= 1
             if self.taken[device] == 0:
                 del self.taken[device]
+        if len(self.taken) < taken_before:
+            self.on_change(cause)
 
     # -- the scheduler's own decisions -----------------------------------------------------------------------
 
@@ -178,10 +183,9 @@ class Inventory:
 
     def end_reservations(self, pod_uid: str) -> None:
         """The pod's claims have been written, or will not be. From now on only they hold devices."""
-        if pod_uid in self.reservations:
-            for reservation in self.reservations.pop(pod_uid):
-                self._give_back(reservation.allocation)
-            self.on_change("ResourceClaimUpdate")
+        for reservation in self.reservations.pop(pod_uid, ()):
+            self._give_back(reservation.allocation, "ResourceClaimUpdate")
+            self.on_claim_change("ResourceClaimUpdate", objects.key(reservation.claim))
 
     def is_in_a_binding(self, claim: ResourceClaim) -> bool:
         """True if some pod's binding is about to write this claim."""

@@ -9,12 +9,14 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
+from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import default_profile
 from scheduler.core import decide
 from scheduler.framework import Decision, PluginError
 from scheduler.plugins.dynamic_resources import DynamicResources
 from scheduler.podinfo import PodInfo, compile_pod
+from scheduler.queue import Place, SchedulingQueue
 from tests.scheduler.objects import node, pod
 
 PROFILE = default_profile()
@@ -165,3 +167,16 @@ def test_a_failing_selector_counts_only_on_a_feasible_node() -> None:
         place(nodes, info)
     nodes.set_node({**node("b"), "spec": {"unschedulable": True}})
     assert place(nodes, info).node == "a"
+
+
+def test_a_claim_wakes_only_its_pods_unless_it_frees_a_device() -> None:
+    nodes = cluster(a=gpus(1))
+    queue = Cluster(nodes, SchedulingQueue(lambda: 0.0), ()).queue
+    for name in "pq":
+        queue.add(claiming(cluster(), name, wanted()))  # its claim is not in `nodes` yet
+        queue.park(queue.pop(), PLUGIN.events)
+    first = claiming(nodes, "p", wanted())
+    PLUGIN.reserve(first, "a", nodes)
+    assert [queue.get(f"default/{name}").place for name in "pq"] == [Place.BACKOFF, Place.UNSCHEDULABLE]
+    PLUGIN.unreserve(first, "a", nodes)
+    assert queue.get("default/q").place is Place.BACKOFF
