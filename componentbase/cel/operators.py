@@ -132,9 +132,9 @@ def negate(one: Any) -> Any:
 
 
 def index(held: Any, key: Any) -> Any:
-    """`held[key]`. An integer key matches keys of all number types."""
+    """`held[key]`. An integer key matches keys of all number types. A map can have a default."""
     if isinstance(held, dict):
-        if not within(key, held):
+        if not within(key, held) and not (type(key) is str and hasattr(held, "__missing__")):
             raise Failed(f"no such key: {key}")
         return held[key]
     if isinstance(held, list):

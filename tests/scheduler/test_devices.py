@@ -180,3 +180,17 @@ def test_a_claim_wakes_only_its_pods_unless_it_frees_a_device() -> None:
     assert [queue.get(f"default/{name}").place for name in "pq"] == [Place.BACKOFF, Place.UNSCHEDULABLE]
     PLUGIN.unreserve(first, "a", nodes)
     assert queue.get("default/q").place is Place.BACKOFF
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "device.attributes['other.example'].size() == 0 && !('other.example' in device.attributes)",
+        "cel.bind(own, device.attributes['gpu.example'], own.firmware.isGreaterThan(semver('1.9.0')))",
+        "device.capacity['bus.example'].memory == quantity('1024Mi')",
+    ],
+)
+def test_selectors_see_typed_values_by_domain(expression: str) -> None:
+    attributes = {"firmware": {"version": "1.10.0"}}
+    nodes = cluster(a=gpus(1, attributes=attributes, capacity={"bus.example/memory": {"value": "1Gi"}}))
+    assert place(nodes, claiming(nodes, "p", wanted(selectors=[{"cel": {"expression": expression}}]))).node
