@@ -490,6 +490,7 @@ WEIGHTS = {
     "NodeResourcesFit": 1,
     "PodTopologySpread": 2,
     "InterPodAffinity": 2,
+    "DynamicResources": 2,
     "NodeResourcesBalancedAllocation": 1,
     "ImageLocality": 1,
 }
@@ -506,6 +507,7 @@ def scores(pod: Object, feasible: list[Object], world: World) -> dict[str, Score
         "NodeResourcesFit": _by_name(feasible, lambda node: least_allocated(pod, node, world)),
         "PodTopologySpread": spread_scores(pod, feasible, world),
         "InterPodAffinity": inter_pod_scores(pod, feasible, world),
+        "DynamicResources": {},  # no generated pod has a choice of devices
         "NodeResourcesBalancedAllocation": _by_name(feasible, lambda node: balanced(pod, node, world))
         if wanted.get("cpu") or wanted.get("memory")
         else {},

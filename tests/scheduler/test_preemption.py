@@ -34,7 +34,7 @@ def preempt(columns: Columns, wanted: PodInfo, nominated: tuple[tuple[PodInfo, s
     profile, rng = default_profile(), random.Random(1)
     decision = decide(profile, wanted, columns, rng, nominated=nominated)
     assert decision.node is None
-    return profile.post_filters[0].post_filter(profile, wanted, columns, decision.failures, nominated, rng)
+    return profile.post_filters[-1].post_filter(profile, wanted, columns, decision.failures, nominated, rng)
 
 
 def cluster(*pods: PodInfo, nodes: int = 3, cpu: str = "2") -> Columns:
