@@ -95,7 +95,9 @@ def remove() -> list[str]:
         if "containerd" in names:
             empty_containerd(made)
         erase(*(entries(KUBELET) if "kubelet" in names else ()))
-        erase(*([ETCD_DATA / "member", JOIN] if "etcdlite" in made["units"] else ()))
+        erase(
+            *([ETCD_DATA / "member", ETCD_DATA / "member.part", JOIN] if "etcdlite" in made["units"] else ())
+        )
         erase(*(HOME / name for each in made["environments"] for name in (each, f".{each}.new", "current")))
         write(KEPT / MADE, json.dumps(made).encode())
         erase(INSTALLED)
