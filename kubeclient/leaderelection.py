@@ -23,7 +23,7 @@ from typing import Any, Self
 from apimachinery import objects as o
 from apimachinery.errors import StatusError, is_conflict, is_not_found
 from componentbase import metrics
-from componentbase.clock import RealClock, TimerClock, until_beat
+from componentbase.clock import RealClock, Timer, TimerClock, until_beat
 from componentbase.flags import Flags, Values
 from componentbase.stalls import StallMeter
 from componentbase.tasks import Exit, until_one_returns
@@ -299,6 +299,7 @@ class LeaderElector:
     async def _in_time(self, request: Awaitable[dict[str, Any]]) -> dict[str, Any]:
         """Give a request half of the renew deadline, so a second try fits in. Raises ConnectionFailed."""
         seconds = max(1.0, self._renew_deadline / 2)
+        timer: Timer
 
         def expire(stalled_before: float) -> None:
             nonlocal timer

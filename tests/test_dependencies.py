@@ -18,6 +18,7 @@ DECLARED = {
     canonicalize_name(each.name): each for each in map(Requirement, PROJECT["project"]["dependencies"])
 }
 NOT_NEEDED = {"pytest", "kopf"}  # the user brings these: one loads our plugin, one fixture runs the other
+FOR_DEBUGGING = {Requirement(text).name for text in PROJECT["project"]["optional-dependencies"]["debug"]}
 OPTIONAL = {"sniffio"}  # a library imports these, and does not declare them
 NAMESPACES = {
     "google": ["protobuf"],
@@ -49,7 +50,7 @@ def locked() -> dict[str, str]:
 
 
 def test_exactly_the_imported_packages_are_declared() -> None:
-    assert (imported() | OPTIONAL) - NOT_NEEDED == set(DECLARED)
+    assert (imported() | OPTIONAL) - NOT_NEEDED == set(DECLARED) | FOR_DEBUGGING
 
 
 def test_the_lock_has_a_version_that_each_declaration_allows() -> None:

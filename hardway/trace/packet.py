@@ -20,7 +20,7 @@ import yaml
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from clusterdns.records import Records, Status
+from clusterdns.records import Records, Result, Status
 from deploy.access.api import Api
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
 from deploy.plan.state import State
@@ -160,7 +160,7 @@ class _Follower:
         zone = self.topology.network.cluster_domain
         name = f"{end.name}.{end.namespace}.svc.{zone}"
         records = Records(self.objects, zone)
-        resolved, elsewhere = records.follow(records.resolve(name, "A"), "A")
+        resolved, elsewhere = _follow_cnames(records, name)
         found = [str(each.data) for each in resolved.answers if each.type == "A"]
         said = ", ".join(found) or (
             "no such name" if resolved.status is Status.NO_SUCH_NAME else "no address"
@@ -474,6 +474,17 @@ def trace(admin: Path, topology: Topology, modes: Mapping[str, str], source: str
 
 def _destination(packet: Packet) -> str:
     return f"{packet.destination}:{packet.port}"
+
+
+def _follow_cnames(records: Records, name: str) -> tuple[Result, str]:
+    """The result at the end of a chain of ExternalName Services, and its name if that is outside the zone."""
+    result = records.resolve(name, "A")
+    seen = set()
+    while name not in seen and result.answers and result.answers[0].type == "CNAME":
+        seen.add(name)
+        name = str(result.answers[0].data)
+        result = records.resolve(name, "A")
+    return result, name if result.status is Status.NOT_OURS else ""
 
 
 def _number(text: str, default: int) -> int:

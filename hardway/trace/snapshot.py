@@ -50,6 +50,10 @@ class Snapshot:
     def has_namespace(self, namespace: str) -> bool:
         return any(each["metadata"]["name"] == namespace for each in self.namespaces)
 
+    def has_pod(self, namespace: str, ip: str) -> bool:
+        pod = self.pod_at(ip)
+        return pod is not None and pod["metadata"]["namespace"] == namespace
+
     def services_at(self, ip: str) -> list[Object]:
         return [each for each in self.services if each["spec"].get("clusterIP") == ip]
 

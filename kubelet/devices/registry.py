@@ -88,7 +88,9 @@ class Registry:
     async def serve(self) -> None:
         """Take registrations until cancelled. Raises OSError."""
         await asyncio.to_thread(self._remove_sockets)
-        method = grpc.unary_unary_rpc_method_handler(self._handle_register, pb.RegisterRequest.FromString)
+        method: grpc.RpcMethodHandler[pb.RegisterRequest, bytes] = grpc.unary_unary_rpc_method_handler(
+            self._handle_register, pb.RegisterRequest.FromString
+        )
         service = grpc.method_handlers_generic_handler(f"{API_VERSION}.Registration", {"Register": method})
         await unixgrpc.serve([service], self._directory / SOCKET)
 
