@@ -41,10 +41,13 @@ class Edits:
 
     def written(self) -> dict[str, str]:
         """The digests of what was written last, by path."""
+        return self._read_record() or {}
+
+    def _read_record(self) -> dict[str, str] | None:
         try:
             return dict(json.loads(self.place(RECORD).read_bytes())["files"])
         except (OSError, ValueError, TypeError, KeyError):
-            return {}
+            return None
 
     def services(self) -> list[str]:
         """The units whose service files `up` has written. A host of the labs has none."""
@@ -62,7 +65,13 @@ class Edits:
         return _digest(self.place(path).read_bytes()) != written[path]
 
     def without_edited(self, files: Files) -> dict[str, tuple[bytes, int]]:
-        """Those of the files that may be written."""
+        """Those of the files that may be written. Raises ValueError if the record is damaged."""
+        if self._read_record() is None and self.place(RECORD).exists():
+            # To take the host for a new one would overwrite all edits, a rotated encryption key among them.
+            raise ValueError(
+                f"{self.place(RECORD)} is damaged, so edited files cannot be told from others: save your "
+                "edits on this host and its encryption configuration, then remove that file"
+            )
         written = self.written()
         return {
             path: entry
