@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import cast
 
 from apimachinery import objects
 from apimachinery.api import (
@@ -10,6 +11,7 @@ from apimachinery.api import (
     DeviceAllocationConfiguration,
     DeviceRequestAllocationResult,
     NodeSelector,
+    NodeSelectorRequirement,
     NodeSelectorTerm,
     ResourceClaim,
 )
@@ -65,7 +67,7 @@ def _collect_configs(claim: ResourceClaim, options: Sequence[Option]) -> list[De
 
 def _nodes_that_reach(devices: Sequence[Device]) -> NodeSelector | None:
     """Where later pods with the same claim can run. None means anywhere."""
-    combined: NodeSelectorTerm = {}
+    combined: dict[str, list[NodeSelectorRequirement]] = {}
     for device in devices:
         if node := device.slice_spec.get("nodeName"):
             return {
@@ -79,7 +81,7 @@ def _nodes_that_reach(devices: Sequence[Device]) -> NodeSelector | None:
                 for requirement in term.get(part) or ():
                     if requirement not in combined.setdefault(part, []):
                         combined[part].append(requirement)
-    return {"nodeSelectorTerms": [combined]} if combined else None
+    return {"nodeSelectorTerms": [cast("NodeSelectorTerm", combined)]} if combined else None
 
 
 def preference_points(claim: ResourceClaim, allocation: AllocationResult) -> int:
