@@ -2,22 +2,26 @@
 
 The library's own metrics take a lock for each change, and search their buckets one by one. A write records
 a dozen values, and would feel that. These need no lock, because only the event loop changes them.
+
+They also write their own text. The library formats the labels anew for each bucket. With thousands of
+buckets, each scrape would stop the event loop for a good part of a second.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from itertools import accumulate
 
-from prometheus_client.core import REGISTRY, CounterMetricFamily, HistogramMetricFamily, Metric
-from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
+from componentbase import metrics
+
 Labels = tuple[str, ...]
+_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 EXCUSED_SECONDS: ContextVar[float] = ContextVar("excused_seconds", default=0.0)
 """The time that the running task has waited for webhooks and in queues. The SLI of latency leaves it out."""
@@ -47,7 +51,7 @@ class Distribution:
         self.total += value
 
 
-class Counter(Collector):
+class Counter:
     """`series[labels]` is made at its first use."""
 
     def __init__(self, name: str, help: str, labels: Labels) -> None:
@@ -55,18 +59,19 @@ class Counter(Collector):
         self._help = help
         self._labels = labels
         self.series: defaultdict[Labels, Count] = defaultdict(Count)
-        REGISTRY.register(self)
+        metrics.add_text_source(self.render)
 
-    def collect(self) -> Iterator[Metric]:
+    def render(self) -> str:
         if not self.series:  # as in another daemon that has only imported this module
-            return
-        family = CounterMetricFamily(self._name, self._help, labels=self._labels)
-        for labels, count in list(self.series.items()):
-            family.add_metric(labels, count.value)
-        yield family
+            return ""
+        name = self._name.removesuffix("_total") + "_total"
+        lines = [f"# HELP {name} {self._help}\n# TYPE {name} counter\n"]
+        for values, count in self.series.items():
+            lines.append(f"{name}{_in_braces(self._labels, values)} {count.value}\n")
+        return "".join(lines)
 
 
-class Histogram(Collector):
+class Histogram:
     """`series[labels]` is made at its first use."""
 
     def __init__(self, name: str, help: str, labels: Labels, bounds: Sequence[float]) -> None:
@@ -78,13 +83,26 @@ class Histogram(Collector):
         self._bucket_names = [*texts, "+Inf"]
         floats = tuple(map(float, bounds))
         self.series: defaultdict[Labels, Distribution] = defaultdict(lambda: Distribution(floats))
-        REGISTRY.register(self)
+        metrics.add_text_source(self.render)
 
-    def collect(self) -> Iterator[Metric]:
+    def render(self) -> str:
         if not self.series:
-            return
-        family = HistogramMetricFamily(self._name, self._help, labels=self._labels)
-        for labels, distribution in list(self.series.items()):
-            buckets = list(zip(self._bucket_names, accumulate(distribution.counts), strict=True))
-            family.add_metric(labels, buckets, distribution.total)
-        yield family
+            return ""
+        name = self._name
+        lines = [f"# HELP {name} {self._help}\n# TYPE {name} histogram\n"]
+        for values, distribution in self.series.items():
+            labels = _in_braces(self._labels, values)
+            before_bound = labels.removesuffix("}") + "," if labels else "{"
+            for bound, count in zip(self._bucket_names, accumulate(distribution.counts), strict=True):
+                lines.append(f'{name}_bucket{before_bound}le="{bound}"}} {count}\n')
+            lines.append(f"{name}_sum{labels} {distribution.total}\n")
+            lines.append(f"{name}_count{labels} {sum(distribution.counts)}\n")
+        return "".join(lines)
+
+
+def _in_braces(names: Labels, values: Labels) -> str:
+    """The labels of one series. A value may come from a request, so it is escaped."""
+    pairs = [
+        f'{name}="{value.translate(_ESCAPES)}"' for name, value in sorted(zip(names, values, strict=True))
+    ]
+    return "{" + ",".join(pairs) + "}" if pairs else ""

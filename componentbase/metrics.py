@@ -7,7 +7,7 @@ imported, and be imported again. A daemon that is forked from a process with all
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from prometheus_client import (
     CONTENT_TYPE_LATEST,
@@ -27,6 +27,7 @@ LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2
 disable_created_metrics()  # type: ignore[no-untyped-call]
 
 _known: dict[str, Counter | Gauge | Histogram] = {}
+_text_sources: list[Callable[[], str]] = []
 _declared_by: dict[str, set[str]] = {}  # the top-level packages that have declared each metric
 SHARED = frozenset({"apimachinery", "componentbase", "kubeclient", "pki"})
 
@@ -71,6 +72,12 @@ def histogram(
     return metric
 
 
+def add_text_source(source: Callable[[], str]) -> None:
+    """Also serve metrics that write their own lines, since they have too many for the library."""
+    _text_sources.append(source)
+
+
 def render(registry: CollectorRegistry = REGISTRY) -> bytes:
     """All metrics in the text format."""
-    return generate_latest(registry)
+    sources = _text_sources if registry is REGISTRY else []
+    return generate_latest(registry) + b"".join(source().encode() for source in sources)
