@@ -13,9 +13,8 @@ from deploy.access.control import Control, HostDown, Refused
 from deploy.plan.units import Unit
 
 STARTED = "clients of the API started"
-SERVERS = frozenset(
-    {"tracecollector", "etcdlite", "apiserver", "haproxy", "containerd"}
-)  # all other units need the API
+# All other units need the API.
+SERVERS = frozenset({"tracecollector", "etcdlite", "apiserver", "haproxy", "containerd"})
 
 
 def hold(units: Iterable[Unit]) -> tuple[Unit, ...]:

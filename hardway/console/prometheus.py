@@ -100,7 +100,7 @@ class Scrapes:
         self._tls.check_hostname = False
         self._tls.verify_mode = ssl.CERT_NONE
         # A thread for each target, so that daemons that hang cannot make the others look down.
-        self._threads = ThreadPoolExecutor(len(self._targets), thread_name_prefix="scrape")
+        self._threads = {target: ThreadPoolExecutor(1, "scrape") for target in self._targets}
         self.routes = [
             Route("/targets/hosts", self._list_daemons),
             Route("/targets/dns", self._list_dns_pods),
@@ -109,7 +109,8 @@ class Scrapes:
         ]
 
     def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        for thread in self._threads.values():
+            thread.shutdown(wait=False, cancel_futures=True)
 
     def _target(self, request: Request, instance: str, job: str) -> dict[str, object]:
         labels = {"cluster": self._cluster, "job": job, "instance": instance}
@@ -143,10 +144,11 @@ class Scrapes:
         host = self._targets.get((request.path_params["host"], job))
         if host is None:
             return PlainTextResponse("no such target\n", HTTPStatus.NOT_FOUND)
+        thread = self._threads[host.host, job]
         loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(TIMEOUT):
-                status, body = await loop.run_in_executor(self._threads, self._get, host, JOBS[job])
+                status, body = await loop.run_in_executor(thread, self._get, host, JOBS[job])
         except (HostDown, OSError, http.client.HTTPException) as error:
             return _unreachable(error)
         return Response(body, status, HEADERS)
