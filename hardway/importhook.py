@@ -59,7 +59,8 @@ def _with_namespace_package(ours: ModuleSpec, theirs: ModuleSpec) -> ModuleSpec:
     their_folders = list(filter(_has_python_files, theirs.submodule_search_locations or ()))
     if not their_folders:
         return ours
-    if ours.submodule_search_locations is None:  # ours is a single file, which cannot take submodules
+    # Only top-level packages are joined. The `__init__.py` of a subpackage may import our modules by name.
+    if "." in ours.name or ours.submodule_search_locations is None:
         return theirs
     ours.submodule_search_locations = [*their_folders, *ours.submodule_search_locations]
     return ours
