@@ -48,7 +48,7 @@ SCHEMA: Object = {
         "spec": {
             "type": "object",
             "properties": {
-                "size": {"type": "integer", "minimum": 1, "maximum": 9.5, "default": 3},
+                "size": {"type": "number", "minimum": 1, "maximum": 9.5, "default": 3},
                 "mode": {"type": "string", "enum": ["a", "b"]},
                 "ports": {"type": "array", "items": {"x-kubernetes-int-or-string": True}},
                 "labels": {"type": "object", "additionalProperties": {"type": "string"}},

@@ -291,7 +291,7 @@ def test_a_silent_node_is_tainted_and_its_pods_leave_after_their_toleration() ->
         for pod in (patient, steady, make.pod("impatient", node="n3"), make.pod("elsewhere", node="n1")):
             world.api.put(r.PODS, pod)
         async with world.running(NodeLifecycleController, TaintEvictionController):
-            for _ in range(9):
+            for _ in range(11):
                 await world.pass_time(5)
                 heartbeat(world, "n1")
                 heartbeat(world, "n2")
@@ -341,10 +341,10 @@ def test_a_zone_is_declared_lost_at_once_however_many_pods_it_takes_along() -> N
             for number in range(5):
                 world.api.put(r.PODS, make.pod(f"{name}-{number}", node=name))
         async with world.running(NodeLifecycleController):
-            for _ in range(9):
+            for _ in range(11):
                 await world.pass_time(5)
                 heartbeat(world, "n0")
-            # Silence is seen at 45 s. 16 nodes by two writes each, and 80 pods: 112 seconds one by one.
+            # Silence is seen at 55 s. 16 nodes by two writes each, and 80 pods: 112 seconds one by one.
             await world.pass_time(6)
             states = {name: o.condition_status(fresh(world.api, r.NODES, name), "Ready") for name in lost}
             assert set(states.values()) == {"Unknown"}, states
@@ -422,7 +422,7 @@ def test_when_the_last_zone_falls_silent_those_lost_before_are_spared_too() -> N
         for name, zone in (("n1", "a"), ("n2", "b")):
             world.api.put(r.NODES, make.node(name, labels={ZONE_LABEL: zone}))
         async with world.running(NodeLifecycleController):
-            for _ in range(10):
+            for _ in range(12):
                 await world.pass_time(5)
                 heartbeat(world, "n2")
             effects = {t["effect"] for t in tt.taints(fresh(world.api, r.NODES, "n1"))}

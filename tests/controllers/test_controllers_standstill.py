@@ -41,10 +41,10 @@ def test_nodes_get_a_grace_period_after_a_time_in_which_all_were_silent() -> Non
             await world.pass_time(5, step=5)
             await world.pass_time(600, step=600)
             world.api.put(r.NODES, {**fresh(world.api, r.NODES, "n1"), "status": make.node("n1")["status"]})
-            for seconds in range(5, 50, 5):
+            for seconds in range(5, 60, 5):
                 heartbeat(world, "n1")
                 await world.pass_time(5, step=5)
-                assert evicted(world) is (seconds > 40), seconds
+                assert evicted(world) is (seconds > 50), seconds
 
     run(scenario())
 
@@ -52,7 +52,7 @@ def test_nodes_get_a_grace_period_after_a_time_in_which_all_were_silent() -> Non
 @pytest.mark.parametrize(
     ("key", "age", "toleration", "wait"),
     [
-        (tt.UNREACHABLE, 600, 300, 40),
+        (tt.UNREACHABLE, 600, 300, 50),
         (tt.NOT_READY, 600, 5, 5),
         (tt.UNREACHABLE, 200, 300, 100),
         ("k", 9, 10, 1),
@@ -101,8 +101,8 @@ def test_a_manager_waits_for_its_lease_and_then_gives_nodes_a_grace_period(contr
             await world.settle()
             before = len(world.api.writes)
             await world.pass_time(600, step=300)
-            for seconds in range(0, 45, 5):
-                assert seconds == 40 or len(world.api.writes) == before
+            for seconds in range(0, 55, 5):
+                assert seconds == 50 or len(world.api.writes) == before
                 fence.renewed(world.clock.monotonic())
                 await world.pass_time(5, step=5)
             assert evicted(world) or o.condition_status(fresh(world.api, r.NODES, "n1"), "Ready") == "Unknown"

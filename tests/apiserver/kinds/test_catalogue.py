@@ -101,7 +101,6 @@ def test_storage_prefixes_are_the_real_ones() -> None:
     special |= {
         "replicationcontrollers": "controllers",
         "ingresses": "ingress",
-        "ingressclasses": "ingressclass",
         "customresourcedefinitions": "apiextensions.k8s.io/customresourcedefinitions",
         "apiservices": "apiregistration.k8s.io/apiservices",
     }

@@ -52,7 +52,7 @@ def test_a_good_one() -> None:
         (("faults", 0, "times"), None, r"faults\[0\].times: required with"),
         (("faults", 0, "times"), True, r"faults\[0\].times: must be a whole number"),
         (("faults", 0, "at"), "15s", r"faults\[0\].at: begins after `length`"),
-        (("faults", 0, "for"), "0s", r"faults\[0\].for: must be longer"),
+        (("faults", 0, "for"), "0s", r"faults\[0\].for: must be greater than 0"),
         (("faults", 1, "for"), None, r"faults\[1\].for: required, since delay lasts"),
         (("faults", 1, "with"), {"pace": 1}, r"faults\[1\].with: delay: no parameter 'pace'"),
         (("faults", 1, "with"), {"ms": "fast"}, r"faults\[1\].with: ms: 'fast' is not a number"),
