@@ -36,7 +36,7 @@ DAEMONS_PACKAGES = (
 DAEMONS_MODULES = (
     *("apiserver.app", "cloudcontroller.app", "componentbase.tracing.sdk", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
-    # The apiserver imports these at their first use. grpcio has 19 MB, and only an external signer needs it.
+    # The apiserver imports these at their first use.
     *("componentbase.streams.websocket", "nacl.secret"),
 )
 # The programs that the manifests of static pods name, with their packages.
