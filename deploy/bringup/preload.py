@@ -32,20 +32,22 @@ LATER = {
         "anyio._backends._asyncio",
     ),
 }
+LATER_WITH_TRACING = ("componentbase.tracing.sdk",)  # it is large, so other clusters do without
 # Numeric libraries start one thread per core when they are imported; a parent that forks must have one
 # thread.
 SINGLE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS"), "1")
 
 
-def import_daemons(packages: Iterable[str]) -> list[str]:
+def import_daemons(packages: Iterable[str], *, tracing: bool) -> list[str]:
     """Import daemons with all that they need later. Returns a message for each that cannot be imported."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
     sources.at_import()  # first, so that an edit during the imports counts as one
     problems = []
+    common = LATER_WITH_TRACING if tracing else ()
     gc.disable()  # imports make many objects and little garbage
     for package in packages:
         try:
-            for module in (f"{package}.app", *LATER.get(package, ())):
+            for module in (f"{package}.app", *LATER.get(package, ()), *common):
                 importlib.import_module(module)
         except Exception as error:
             problems.append(f"{package} cannot be imported: {type(error).__name__}: {error}")

@@ -91,7 +91,7 @@ class Start:
         """Import every daemon once, so that all processes forked from here share the memory."""
         started = time.monotonic()
         names = packages_of(units)
-        for problem in preload.import_daemons(names):
+        for problem in preload.import_daemons(names, tracing=self.plan.topology.tracing):
             self.report.step(f"warning: {problem}")
         threads = doctor.thread_count()
         if threads != 1:

@@ -9,9 +9,10 @@ import pytest
 
 from deploy import ROOT
 
-# Prints the modules of the project that loaded code would import only later.
+# Prints the modules of the project that loaded code would import only later. Tracing needs the most.
 LATE = """
 import ast, os, sys
+from dataclasses import replace
 from pathlib import Path
 from deploy.access.goals import Reporter
 from deploy.plan.state import State
@@ -19,7 +20,7 @@ from deploy.topology import TOPOLOGIES, load
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
 
-plan = Plan(load(TOPOLOGIES / "lab.yaml"), State("x", Path("/x")))
+plan = Plan(replace(load(TOPOLOGIES / "lab.yaml"), tracing=True), State("x", Path("/x")))
 units = [unit for host in plan.topology.hosts if host.role in sys.argv for unit in plan.units(host)]
 Start(plan, Reporter()).import_daemons(units)
 loaded = {name: module.__file__ for name, module in sys.modules.items() if getattr(module, "__file__", None)}
