@@ -43,7 +43,7 @@ def test_names_are_unique_and_unknown_ones_refused(capsys: pytest.CaptureFixture
     names += [name for full, alias, _ in registry.REFUSED for name in (full, alias)]
     assert len(set(names)) == len(names)
     assert app.main(["--kubeconfig=/nowhere", "--controllers=*,device-taint-eviction"]) == 2
-    assert "'device-taint-eviction' is not part of this manager: no kubelet here" in capsys.readouterr().err
+    assert "'device-taint-eviction' is not part of this manager: device taints" in capsys.readouterr().err
     assert app.main(["--kubeconfig=/nowhere", "--controllers=*,-no-such-controller"]) == 2
     assert "'no-such-controller' is not in the list of known controllers" in capsys.readouterr().err
 

@@ -66,7 +66,7 @@ def test_the_image_of_static_pods_has_each_library_that_a_function_imports() -> 
     libraries = {name for name in imported if any((site / name).is_dir() for site in sites)}
     loaded = python.loaded_files(["clusterdns.app", *DAEMONS_MODULES], ROOT)
     packed = {path.name for path in python.with_requirements(python.top_level(loaded, sites))}
-    assert libraries - packed == {"grpc"}
+    assert libraries - packed == set()
 
 
 def test_a_module_that_cannot_be_imported_is_named() -> None:
