@@ -170,7 +170,7 @@ def test_watch_events(client_go: ClientGo, shape: str) -> None:
         await api.ok("GET", CONFIG_MAPS)
         api.server.watches.stopping = True  # a watch then closes when it has nothing more to send
         assert await watched(api, since) == ["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
-        api.server.cacher.forget(api.server.cacher.revision)
+        api.server.cacher.forget_events_up_to(api.server.cacher.revision)
         assert await watched(api, since) == ["ERROR"]
 
     run(test)
