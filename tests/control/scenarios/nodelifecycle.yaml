@@ -74,13 +74,15 @@ excluded-nodes-do-not-count-for-their-zone:
 
 nothing-is-evicted-while-all-nodes-are-down:
   alone: true
+  # The real manager queues b for its taint just before it sees that all are down. At a high rate, the taint can come first.
+  manager: [--node-eviction-rate=0.1]
   steps:
   - nodes: [a, b]
   - report Node/$ns-a: Unknown
   - expect Node/$ns-a: {taints: *unreachable}
   - report Node/$ns-b: Unknown
   - keep Node/$ns-a: {taints: ["*/unreachable:NoSchedule"]}
-  - keep Node: {taints: ["*/unreachable:NoSchedule"]}
+  - {keep Node: {taints: ["*/unreachable:NoSchedule"]}, for: 12}
   - report Node/$ns-a: "True"
   - expect Node/$ns-b: {taints: *unreachable}
 
