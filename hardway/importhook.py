@@ -11,6 +11,8 @@ to a folder without one (a namespace package, PEP 420), wherever they are in the
 
 An installation has a copy of this file, `_hardway_importhook.py`. `packages.pth` loads it at each start of
 Python, so it imports next to nothing.
+
+PYTEST_DONT_REWRITE: without this word, pytest warns in each run that the module was imported before it.
 """
 
 import os

@@ -78,3 +78,9 @@ def test_a_later_copy_of_hardway_does_not_win(interpreter: str, tmp_path: Path) 
     files = ["copy/componentbase/version.py", "copy/deploy/__init__.py"]
     program = "import sys; sys.path.append('copy'); import deploy"
     assert run_in_project(interpreter, tmp_path, files, "-c", program) == ""
+
+
+@pytest.mark.slow
+def test_pytest_does_not_warn_of_the_hook(interpreter: str, tmp_path: Path) -> None:
+    (tmp_path / "test_a.py").write_text("def test_a(): pass\n")
+    assert "1 passed in" in run_in_project(interpreter, tmp_path, [], "-m", "pytest", "-q", "-Werror")
