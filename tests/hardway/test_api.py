@@ -179,7 +179,7 @@ def test_the_command_is_ready_when_pods_can_be_created(
         kubeconfig=tmp_path / "kubeconfig",
         close=lambda: steps.append("end"),
     )
-    monkeypatch.setattr(commands, "start", lambda *_: fake)
+    monkeypatch.setattr(commands, "start", lambda *_, **__: fake)
     monkeypatch.setattr(commands, "_write_private", ready)
     monkeypatch.setattr("signal.signal", lambda *_: None)
     assert commands.main(["api", "--level=nodes", "--ready-file=x", "--install=y"]) == 0

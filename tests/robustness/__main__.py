@@ -159,7 +159,7 @@ def main() -> int:
     if options.store not in (ETCD, ETCDLITE, "both", *STORES):
         lacking = f"--store is etcdlite, etcd, both, or one of {', '.join(STORES)}"
     if options.store in (ETCD, "both") and not is_met("etcd>=3.5"):
-        lacking = "needs etcd 3.5 or newer: `make programs` fetches it"
+        lacking = lacking or "needs etcd 3.5 or newer: `make programs` fetches it"
     if lacking is not None:
         print(f"python -m tests.robustness: {lacking}", file=sys.stderr)
         return 2
