@@ -61,8 +61,9 @@ test: $(TESTS) ## Run the checks of CI: static checks, quick tests, one real clu
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target verify test-core test-quick
 
 # Many quick tests wait for a daemon or a timeout, so it takes three workers to fill two cores.
+# A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
 test-quick: $(TESTS)
-	@$(PYTEST) -n 3 --dist loadfile --part quick
+	@$(PYTEST) -n 3 --dist loadfile --part quick -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
 test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
