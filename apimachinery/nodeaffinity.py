@@ -1,4 +1,4 @@
-"""Whether a node meets a pod's or a volume's node affinity (`component-helpers/.../nodeaffinity`). Pure.
+"""Matches nodes against a pod's or a volume's node affinity (`component-helpers/.../nodeaffinity`). Pure.
 
 A NodeSelector is a list of terms, and one matching term is enough. A term is a list of requirements, and all
 must match. An empty or malformed term matches no node, and does not spoil the other terms.
