@@ -48,6 +48,13 @@ UNUSED = re.compile(r"(_tkinter|_test\w*|_ctypes_test|_xx\w*|xx\w*)\.cpython-")
 NOT_IN_PODS = re.compile(rf"{STDLIB}/(distutils/|lib-dynload/(_g?dbm|nis|readline|_curses\w*|_crypt)\.)")
 LIBRARY = re.compile(r"\.so(\.\d+)*$")
 TIMEOUT = 60.0
+# The kernel drops a signal for which a container's first process has no handler. So a daemon that still
+# imports would miss SIGTERM, and stay for the whole grace period. Python runs this before all other code.
+SITECUSTOMIZE = b"""\
+import os, signal
+if os.getpid() == 1:
+    signal.signal(signal.SIGTERM, lambda number, frame: os._exit(128 + number))
+"""
 # Where this machine has its programs.
 SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # Runs in a new interpreter and prints the file of every loaded module, even of namespace packages.
@@ -231,7 +238,8 @@ def python_entries(modules: Sequence[str], packages: Sequence[str], root: Path) 
     others = with_requirements(top for top in top_level(loaded, site_directories()) if top.name != "hardway")
     entries = zip_stdlib(entries_with(others, packages, root, without=NOT_IN_PODS), loaded)
     used = (entry for entry in entries if entry.source is not None and entry.source.resolve() in loaded)
-    return [*map(without_debugging, entries), *compiled(used)]
+    sitecustomize = Entry(f"{SITE}/sitecustomize.py", 0o644, content=SITECUSTOMIZE)
+    return [*map(without_debugging, entries), *compiled(used), sitecustomize]
 
 
 def zip_stdlib(entries: Iterable[Entry], loaded: set[Path]) -> list[Entry]:

@@ -96,12 +96,20 @@ def test_the_packed_interpreter_needs_nothing_of_the_machine(tmp_path: Path) -> 
         write_layer(entries, file)
     tree.mkdir()
     subprocess.run(["tar", "-xf", archive, "-C", tree], check=True)
-    code = "import ssl, sqlite3, pki.layout; print(pki.layout.__file__)"
+    done = run_as_process_one(tree, "import ssl, sqlite3, pki.layout; print(pki.layout.__file__)")
+    assert (done.stdout, done.stderr) == (f"{python.SITE}/pki/layout.py\n", "")
+
+    # A pod can be deleted while its daemon still imports, and has no handler of its own.
+    done = run_as_process_one(tree, "import signal; signal.raise_signal(signal.SIGTERM); print('missed')")
+    assert (done.returncode, done.stdout, done.stderr) == (143, "", "")
+
+
+def run_as_process_one(tree: Path, code: str) -> subprocess.CompletedProcess[str]:
     environment = {
         "PYTHONHOME": python.HOME,
         "PYTHONPATH": python.SITE,
         "LD_LIBRARY_PATH": f"{python.HOME}/lib",
     }
-    command = ["/usr/sbin/chroot", str(tree), f"{python.HOME}/bin/python3", "-c", code]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    assert (done.stdout, done.stderr) == (f"{python.SITE}/pki/layout.py\n", "")
+    container = ["/usr/bin/unshare", "--pid", "--fork", f"--root={tree}"]
+    command = [*container, f"{python.HOME}/bin/python3", "-c", code]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
