@@ -43,8 +43,14 @@ def follow_the_page(hosts: Hosts) -> None:
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
     with raised(tmp_path_factory.mktemp("kubeadm"), ["kubeadm", "kubectl"]) as made:
+        made.sh("node-0", "echo mine > /usr/local/bin/kubectl")
         follow_the_page(made)
         yield made
+
+
+def test_install_moves_a_program_of_the_user_aside(hosts: Hosts) -> None:
+    shown = hosts.sh("node-0", "command -v kubectl; cat /usr/local/bin/kubectl.orig")
+    assert shown == "/usr/bin/kubectl\nmine\n"
 
 
 def test_pods_services_and_dns_pass_the_smoke_test(hosts: Hosts) -> None:

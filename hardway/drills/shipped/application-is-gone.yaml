@@ -43,8 +43,9 @@ reset:
     data=$(kubectl -n kube-system label --local -f manifests/etcd.yaml a=b -o 'jsonpath={.spec.volumes[?(@.name=="etcd-data")].hostPath.path}')
     mkdir -p $NS-stopped && mv manifests/*.yaml $NS-stopped
     eventually fails prints 'etcd|kube-(apiserver|controller|scheduler)' crictl ps
-    [ ! -e "$data" ] || mv "$data" "$data-before-$(date +%s)"
-    rm -rf /var/lib/etcd-$NS
+    for folder in "$data" /var/lib/etcd-$NS; do
+      [ ! -e "$folder" ] || mv "$folder" "$folder-before-$(date +%s)"
+    done
     etcdutl snapshot restore /var/lib/$NS-for-reset.db --data-dir "$data" --bump-revision 2000000000 --mark-compacted \
       --name $HOST --initial-cluster $HOST=https://$ADDRESS:2380 --initial-advertise-peer-urls https://$ADDRESS:2380
     mv $NS-stopped/*.yaml manifests && rmdir $NS-stopped
