@@ -160,6 +160,9 @@ EXAMPLES = {
         list_of(INT | NULLABLE, "set") | rule("self == self") | {"default": [None]}, [], 422, "failed rule"),
     "an item cannot be compared with null": example(
         list_of(PAIR | NULLABLE) | IMMUTABLE, change([None], [A1]), 422, "no such overload"),
+    "a field cannot be compared with the null of an optional old value": example(
+        fields(a=PAIR | NULLABLE) | rule("self == oldSelf.orValue(self)", optionalOldSelf=True),
+        change(NULL_A, {"a": {}}), 422, "no such overload"),
     "a null without a type fails its reader": example(
         fields(a=list_of(PRESERVE), b=INT) | rule("self == self"), create({"a": [None]}), 422, "got null"),
     # Apply and ownership.
@@ -174,6 +177,9 @@ EXAMPLES = {
     "apply keeps what another version owns": example(
         PAIR, [write("create", AB, LOOSE), *apply(AB, A1)], 200, {"spec": AB}),
     "apply keeps an emptied map": example(PAIR, apply(A1, {}), 200, {"spec": {}}),
+    "apply keeps an emptied map of another owner": example(
+        fields(a=map_of(INT), b=INT), [write("create", {"a": {}}), *apply({"a": A1}, {"b": 1})],
+        200, {"spec": {"a": {}, "b": 1}}),
     "apply keeps a null": example(PAIR, apply(NULL_A), 422, 'must be of type integer: "null"'),
     "apply names each wrong type": example(
         PAIR, apply({"a": "", "b": True}), 500, "(int or float), got bool"),

@@ -60,19 +60,27 @@ def _keeps_emptied_value(steps: list[Object], ours: Object, real: Object) -> boo
         return False
     part = "status" if last["verb"].endswith("status") else "spec"
     applied_before = [step for step in earlier if step["verb"] == last["verb"] and "name" not in step]
-    return any(_is_emptied(step["body"].get(part), last["body"].get(part)) for step in applied_before)
+    refuses_null = any('Invalid value: "null"' in cause for cause in real.get("causes", ()))
+    return any(
+        _is_emptied(step["body"].get(part), last["body"].get(part), by_omission=refuses_null)
+        for step in applied_before
+    )
 
 
-def _is_emptied(before: Any, after: Any) -> bool:
-    """True if a configuration has nothing in a map or list in which an earlier one had something."""
+def _is_emptied(before: Any, after: Any, *, by_omission: bool) -> bool:
+    """True if a configuration has nothing in a map or list in which an earlier one had something.
+
+    An omitted map or list stays only if it has another owner. The real server then shows its null.
+    """
     if not isinstance(before, (dict, list)) or not before:
         return False
     if after in (None, {}, []):
         return True
     if isinstance(before, dict) and isinstance(after, dict):
-        return any(_is_emptied(before[name], after[name]) for name in before.keys() & after.keys())
+        names = before.keys() if by_omission else before.keys() & after.keys()
+        return any(_is_emptied(before[name], after.get(name), by_omission=by_omission) for name in names)
     if isinstance(before, list) and isinstance(after, list):
-        return any(_is_emptied(old, new) for old in before for new in after)
+        return any(_is_emptied(old, new, by_omission=by_omission) for old in before for new in after)
     return False
 
 
