@@ -49,6 +49,10 @@ _NOBODYS = frozenset(NOBODYS.split())
 NOTHING: FieldSet = {}
 
 
+def _no_conversion(_version: str) -> None:
+    return None
+
+
 @dataclass(slots=True)
 class Write:
     """The manager of a write, and its subresource and time.
@@ -64,9 +68,10 @@ class Write:
     now: str
     subresource: str = ""
     ignored: FieldSet | None = None
-    convert: Convert | None = None
+    convert: Convert = _no_conversion
     may_misfit: bool = False
     converts_exactly: bool = False  # `convert` gives a custom resource as it is in the other version
+    refuses_unknown_versions: bool = False  # else a manager whose version is unknown is dropped
 
     def as_manager(self, operation: str) -> Manager:
         known = self.api_version if operation == UPDATE else ""
@@ -84,11 +89,26 @@ def update(write: Write, live: Object | None, new: Object) -> Object:
     known = owners.decode(entries) or {}
     if (live is not None and not known) or _misfit_in_other_version(write, known, new):
         return with_entries(new, None)
+    unknown = _unknown_versions(write, known)
+    if unknown and write.refuses_unknown_versions:
+        return without_entries(new)  # an update never fails because of its owners
     new = with_entries(new, current)  # the entries themselves are no change
-    after = _updated(write, live or {}, new, known)
+    after = _updated(write, live or {}, new, _without_versions(known, unknown))
     if after is known and entries is current:
         return new
     return with_entries(new, owners.encode(owners.capped(after), known, entries))
+
+
+def _unknown_versions(write: Write, known: Owners) -> list[str]:
+    """The API versions of managers to which the object cannot be converted."""
+    others = {owned.api_version for owned in known.values() if owned.api_version != write.api_version}
+    return sorted(version for version in others if write.convert(version) is None)
+
+
+def _without_versions(known: Owners, versions: list[str]) -> Owners:
+    if not versions:
+        return known
+    return {manager: owned for manager, owned in known.items() if owned.api_version not in versions}
 
 
 def _misfit(write: Write, obj: Object) -> str:
@@ -103,7 +123,7 @@ def _misfit(write: Write, obj: Object) -> str:
 
 def _misfit_in_other_version(write: Write, known: Owners, obj: Object) -> tuple[str, str] | None:
     """A version of some manager whose type the object does not fit, and the reason. Duplicates count here."""
-    if not write.converts_exactly or write.convert is None:
+    if not write.converts_exactly:
         return None
     for version in sorted({owned.api_version for owned in known.values()} - {write.api_version}):
         if conversion := write.convert(version):
@@ -171,7 +191,7 @@ def _take(
     """The owners after a write, and the fields that each manager lost.
     Changed fields are taken from all managers except `spared`; removed fields have no owner.
     """
-    versions: dict[str, Comparison | None] = {write.api_version: changes}
+    versions: dict[str, Comparison] = {write.api_version: changes}
     after: Owners = {}
     lost: Conflicts = {}
     for manager, owned in known.items():
@@ -181,8 +201,6 @@ def _take(
         if owned.api_version not in versions:
             versions[owned.api_version] = _in_version(write, owned.api_version, live, new)
         seen = versions[owned.api_version]
-        if seen is None:
-            continue  # its version is no longer served
         taken = fieldset.intersection(owned.fields, seen.changed)
         if taken:
             lost[manager] = taken
@@ -192,10 +210,9 @@ def _take(
     return after, lost
 
 
-def _in_version(write: Write, version: str, live: Object, new: Object) -> Comparison | None:
-    found = write.convert(version) if write.convert else None
-    if found is None:
-        return None
+def _in_version(write: Write, version: str, live: Object, new: Object) -> Comparison:
+    found = write.convert(version)
+    assert found is not None, "managers of unknown versions were dropped"
     kind, convert = found
     return walk.compare(kind, convert(live) if live else live, convert(new))
 
@@ -206,8 +223,8 @@ def _in_version(write: Write, version: str, live: Object, new: Object) -> Compar
 def apply(write: Write, live: Object, config: Object, *, force: bool) -> Object:
     """The live object with the configuration applied. `live` is empty if the object does not exist.
 
-    Raises 400 if the configuration has managedFields, 500 if it does not fit its type, and 409 with one
-    FieldManagerConflict cause for each field.
+    Raises 400 if the configuration has managedFields, 500 if it does not fit its type or a manager's version
+    is refused, and 409 with one FieldManagerConflict cause for each field.
     """
     if _of(config) is not None:
         raise errors.bad_request("metadata.managedFields must be nil")
@@ -236,14 +253,11 @@ def _owners_before_first_apply(write: Write, live: Object) -> Owners:
 
 def _applied(write: Write, live: Object, config: Object, known: Owners) -> tuple[Object, Owners, Conflicts]:
     me = write.as_manager(APPLY)
-    try:
-        claimed = walk.fields_of(write.kind, config)
-    except typecheck.Untypable as error:
-        # Kubernetes reports this mistake of the client as a server error.
-        what = f"failed to create typed patch object ({_identity(write, config)})"
-        raise errors.status(500, "", f"{what}: {error}") from None
-    if write.ignored:
-        claimed = fieldset.recursive_difference(claimed, write.ignored)
+    claimed = _claimed_by(write, config)
+    unknown = _unknown_versions(write, known)
+    if unknown and write.refuses_unknown_versions:
+        raise errors.status(500, "", f"request to convert CR to an invalid group/version: {unknown[0]}")
+    known = _without_versions(known, unknown)
     reconciled = {
         manager: owned.with_fields(walk.collapsed(write.kind, owned.fields))
         if owned.api_version == write.api_version
@@ -267,6 +281,17 @@ def _applied(write: Write, live: Object, config: Object, known: Owners) -> tuple
     else:
         after.pop(me, None)
     return new, after, lost
+
+
+def _claimed_by(write: Write, config: Object) -> FieldSet:
+    """The fields that an apply of this configuration owns. Raises 500 if it does not fit its type."""
+    try:
+        claimed = walk.fields_of(write.kind, config)
+    except typecheck.Untypable as error:
+        # Kubernetes reports this mistake of the client as a server error.
+        what = f"failed to create typed patch object ({_identity(write, config)})"
+        raise errors.status(500, "", f"{what}: {error}") from None
+    return fieldset.recursive_difference(claimed, write.ignored) if write.ignored else claimed
 
 
 def _check_other_versions(write: Write, claims: Owners, merged: Object, *, prunes: bool) -> None:

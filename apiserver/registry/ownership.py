@@ -13,6 +13,7 @@ from apimachinery import objects as o
 from apimachinery.managedfields import manager, types
 from apimachinery.managedfields.fieldset import FieldSet
 from apimachinery.objects import Object
+from apimachinery.schema import table
 from apimachinery.scheme import Kind
 from apiserver.registry.call import Call, Writer
 
@@ -67,12 +68,19 @@ class Ownership:
             lambda version: self._version(kind, version),
             may_misfit=kind.is_custom,
             converts_exactly=kind.is_custom and kind.converter is None,
+            # Upstream's `scale` passes on only the entries of versions that it knows.
+            refuses_unknown_versions=kind.is_custom and writer.subresource != "scale",
         )
 
     def _version(self, kind: Kind, version: str) -> tuple[types.Type, Callable[[Object], Object]] | None:
         """The type of another version, and the conversion to it. None if the version cannot be converted."""
         group, _, number = version.rpartition("/")
-        other = self._type((group, number, kind.kind), getattr(kind, "schemas", {}).get(version))
+        key = (group, number, kind.kind)
+        schema = getattr(kind, "schemas", {}).get(version)
+        is_known = schema is not None if kind.is_custom else table.load().definition_of(*key) is not None
+        if not is_known:
+            return None
+        other = self._type(key, schema)
         if kind.to_storage is not None and group != kind.group:
             return other, kind.to_storage
         return (other, lambda obj: obj) if group == kind.group else None
