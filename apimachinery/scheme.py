@@ -72,6 +72,7 @@ class Strategy:
     - `status_*` and `approval_*` are the same steps for these subresources.
     - `warnings` yield texts about valid but deprecated or surprising fields. The old
       object is None at creation.
+    - `canonicalize` gives a valid object the form in which it is stored.
     - `stamp` sets the server's time, which it gets as text. It runs after `prepare_*`.
     - `fields` returns the selectable fields other than metadata.name and metadata.namespace.
     """
@@ -87,6 +88,7 @@ class Strategy:
     approval_validate_update: Callable[[Object, Object], Iterable[Cause]] = _accept_update
     warnings: Callable[[Object, Object | None], Iterable[str]] = _no_warnings
     status_warnings: Callable[[Object, Object], Iterable[str]] = _no_warnings
+    canonicalize: Callable[[Object], None] = _keep
     stamp: Callable[[Object, Object | None, str], None] = _no_stamp
     fields: Callable[[Object], Mapping[str, str]] = _no_fields
     has_generation: bool = True  # metadata.generation counts changes of spec

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from apimachinery import errors
 from apimachinery.objects import Object
-from apiserver.extensions import structural
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry.patching import clone
 
@@ -23,14 +22,4 @@ def prune_unknown(obj: Object, kind: CustomKind, strictness: str, warnings: list
         )
     if strictness == "Warn":
         warnings += [text for text in unknown if text not in warnings]
-    return pruned
-
-
-def prune_applied(obj: Object, kind: CustomKind) -> Object:
-    """A copy of an apply's result without unknown fields.
-
-    Kubernetes does not decode that result again. So nothing warns, and nulls stay for validation to refuse.
-    """
-    pruned = clone(obj)
-    structural.prune(pruned, kind.schema, keep_nulls=True)
     return pruned

@@ -240,6 +240,10 @@ def _strategy(
         if not same(_desired_state(new, has_status), _desired_state(old, has_status)):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
+    def canonicalize(obj: Object) -> None:
+        # Decoding has pruned every body but that of an apply, whose unknown fields count until here.
+        structural.prune(obj, schema)
+
     return Strategy(
         default=lambda obj: structural.default(obj, schema),
         prepare_create=prepare_create,
@@ -248,6 +252,7 @@ def _strategy(
         validate_update=validator.validate,
         status_validate_update=validator.validate_status,
         warnings=_finalizer_warnings,
+        canonicalize=canonicalize,
         fields=lambda obj: {name: scalar(dig(obj, *path)) for name, path in paths.items()},
         allow_unconditional_update=False,
     )

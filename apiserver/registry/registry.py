@@ -205,6 +205,7 @@ class Registry:
         if causes:
             raise errors.invalid(kind.group, kind.kind, call.name, causes)
         call.warn(kind.strategy.warnings(obj, None))
+        kind.strategy.canonicalize(obj)
         await self._admission_for(call).validate(call)
         sent_version = metadata.take_version(obj)
         if call.dry_run:
@@ -347,6 +348,7 @@ class Registry:
         if causes:
             raise errors.invalid(call.kind.group, call.kind.kind, call.name, causes)
         call.warn(kindrules.find_update_warnings(call, new, old))
+        call.kind.strategy.canonicalize(new)
         new = manager.keep_times(new, old)  # a new time in managedFields alone must not count as a change
         call.obj = new
         await self._admission_for(call).validate(call)

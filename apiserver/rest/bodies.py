@@ -21,7 +21,7 @@ from apimachinery.managedfields.manager import metadata_of
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind
-from apiserver.extensions.decoding import prune_applied, prune_unknown
+from apiserver.extensions.decoding import prune_unknown
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry import patching
 from apiserver.registry.call import Call
@@ -84,7 +84,11 @@ def fit_to_schema(
     if metadata_of(sent).get("managedFields") == []:
         obj["metadata"]["managedFields"] = [{}]
     if isinstance(kind, CustomKind):
-        obj = prune_applied(obj, kind) if is_applied else prune_unknown(obj, kind, strictness, call.warnings)
+        # Upstream does not decode an apply's result again. So validation sees its nulls and unknown fields.
+        if is_applied:
+            obj = patching.clone(obj)
+        else:
+            obj = prune_unknown(obj, kind, strictness, call.warnings)
     # The first copy puts these two fields in front. The second sets them, if the client left them empty.
     type_fields = {"kind": kind.kind, "apiVersion": kind.api_version}
     return {**type_fields, **obj, **type_fields}

@@ -21,6 +21,7 @@ _VALUE_OF_TYPE = {
     "": rf": ({_STRING}|-?\d+)",
 }
 _FAILED_RULE = re.compile(r'(.*(?:Invalid|Duplicate) value): "(\w*)"(|: no|: so|: failed rule: .*)')
+_DEFAULT = re.compile(r"FieldValueInvalid \S+\.default(?=:)")
 
 
 def with_values_of_rules(real: list[str], ours: list[str]) -> list[str]:
@@ -91,4 +92,7 @@ def _enforces_number_format(ours: Object, real: Object) -> bool:
     only_ours = our_causes - real_causes
     is_new = re.compile("Checked value must be of type|must be of type (int32|int64|double)").search
     is_old = re.compile("must be of type (integer|number)").search
-    return bool(only_ours) and all(map(is_new, only_ours)) and all(map(is_old, real_causes - our_causes))
+    # The rules of a default run only if it fits its schema.
+    refused_defaults = tuple(found[0] for found in map(_DEFAULT.match, only_ours) if found)
+    only_real = {cause for cause in real_causes - our_causes if not cause.startswith(refused_defaults)}
+    return bool(only_ours) and all(map(is_new, only_ours)) and all(map(is_old, only_real))
