@@ -240,14 +240,11 @@ def unequal(one: Any, other: Any) -> bool:
 def _same_fields(one: dict[Any, Any], other: dict[Any, Any]) -> bool:
     if type(one) is Fields and one.nulls != getattr(other, "nulls", 0):
         return False
-    is_equal = _equal_nullable if type(one) in (Fields, NullableMap) else equal
-    if not all(key in other and is_equal(value, other[key]) for key, value in one.items()):
-        return False
     if type(one) is Fields and one.has_unknown and type(other) is not Fields:
-        raise Failed(
-            "no such overload"
-        )  # Kubernetes compares unknown fields only if both sides have a schema
-    return True
+        # Kubernetes compares unknown fields only if both sides have a schema.
+        raise Failed("no such overload")
+    is_equal = _equal_nullable if type(one) in (Fields, NullableMap) else equal
+    return all(key in other and is_equal(value, other[key]) for key, value in one.items())
 
 
 def _same_items(one: list[Any], other: list[Any]) -> bool:

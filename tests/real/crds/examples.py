@@ -163,6 +163,9 @@ EXAMPLES = {
     "a field cannot be compared with the null of an optional old value": example(
         fields(a=PAIR | NULLABLE) | rule("self == oldSelf.orValue(self)", optionalOldSelf=True),
         change(NULL_A, {"a": {}}), 422, "no such overload"),
+    "unknown fields cannot be compared with those of an optional old value": example(
+        PRESERVE | PAIR | rule("self == oldSelf.orValue(self)", optionalOldSelf=True),
+        change({"c": 1}, {"c": 2}), 422, "no such overload"),
     "a null without a type fails its reader": example(
         fields(a=list_of(PRESERVE), b=INT) | rule("self == self"), create({"a": [None]}), 422, "got null"),
     # Apply and ownership.
@@ -187,6 +190,10 @@ EXAMPLES = {
     "apply needs some key": example(KEYED, apply([{}]), 500, 'omits all key fields ["key"]'),
     "apply prunes silently below preserve": example(
         fields(a=PAIR) | PRESERVE, apply({"a": {"c": 1}}), 201, {"spec": {"a": {}}, "warnings": []}),
+    "apply prunes after validation": example(
+        fields(a=PAIR | {"maxProperties": 1}) | PRESERVE, apply({"a": {"a": 1, "c": 1}}), 422, "Too many: 2"),
+    "apply prunes after the generation is counted": example(
+        fields(a=PAIR) | PRESERVE, apply(*[{"a": {"a": 1, "c": 1}}] * 2), 200, {"generation": 2}),
     "apply needs the field in each owner's version": example(
         PAIR, change(A1, AB, "apply"), 500, "failed to convert new object", loose=fields(a=INT)),
     "an update then drops the owners": example(
