@@ -31,8 +31,8 @@ from apimachinery.managedfields.types import Type
 from apimachinery.managedfields.walk import Comparison
 from apimachinery.objects import Object
 
-# Returns the type of an API version and the conversion to it; None if the version is unknown.
-Convert = Callable[[str], tuple[Type, Callable[[Object], Object]] | None]
+# Returns the kind's type in another API version; None if the version is unknown.
+TypeIn = Callable[[str], Type | None]
 
 BEFORE_FIRST_APPLY = "before-first-apply"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -49,7 +49,7 @@ _NOBODYS = frozenset(NOBODYS.split())
 NOTHING: FieldSet = {}
 
 
-def _no_conversion(_version: str) -> None:
+def _no_other_version(_version: str) -> None:
     return None
 
 
@@ -68,9 +68,9 @@ class Write:
     now: str
     subresource: str = ""
     ignored: FieldSet | None = None
-    convert: Convert = _no_conversion
+    type_in: TypeIn = _no_other_version
     may_misfit: bool = False
-    converts_exactly: bool = False  # `convert` gives a custom resource as it is in the other version
+    converts_exactly: bool = False  # a custom resource has the same fields in all its versions
     refuses_unknown_versions: bool = False  # else a manager whose version is unknown is dropped
 
     def as_manager(self, operation: str) -> Manager:
@@ -100,9 +100,9 @@ def update(write: Write, live: Object | None, new: Object) -> Object:
 
 
 def _unknown_versions(write: Write, known: Owners) -> list[str]:
-    """The API versions of managers to which the object cannot be converted."""
+    """The API versions of managers that the kind lacks."""
     others = {owned.api_version for owned in known.values() if owned.api_version != write.api_version}
-    return sorted(version for version in others if write.convert(version) is None)
+    return sorted(version for version in others if write.type_in(version) is None)
 
 
 def _without_versions(known: Owners, versions: list[str]) -> Owners:
@@ -126,10 +126,9 @@ def _misfit_in_other_version(write: Write, known: Owners, obj: Object) -> tuple[
     if not write.converts_exactly:
         return None
     for version in sorted({owned.api_version for owned in known.values()} - {write.api_version}):
-        if conversion := write.convert(version):
-            kind, convert = conversion
+        if (kind := write.type_in(version)) is not None:
             try:
-                typecheck.check(kind, convert(obj))
+                typecheck.check(kind, obj)
             except typecheck.Untypable as error:
                 return version, str(error)
     return None
@@ -211,10 +210,9 @@ def _take(
 
 
 def _in_version(write: Write, version: str, live: Object, new: Object) -> Comparison:
-    found = write.convert(version)
-    assert found is not None, "managers of unknown versions were dropped"
-    kind, convert = found
-    return walk.compare(kind, convert(live) if live else live, convert(new))
+    kind = write.type_in(version)
+    assert kind is not None, "managers of unknown versions were dropped"
+    return walk.compare(kind, live, new)
 
 
 # -- apply --------------------------------------------------------------------------------------------------

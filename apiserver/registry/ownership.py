@@ -6,7 +6,7 @@ kind and on the subresource.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from apimachinery import objects as o
@@ -65,25 +65,22 @@ class Ownership:
             o.format_time(now),
             writer.subresource,
             _ignored(kind, writer.subresource),
-            lambda version: self._version(kind, version),
+            lambda version: self._type_in(kind, version),
             may_misfit=kind.is_custom,
             converts_exactly=kind.is_custom and kind.converter is None,
             # Upstream's `scale` passes on only the entries of versions that it knows.
             refuses_unknown_versions=kind.is_custom and writer.subresource != "scale",
         )
 
-    def _version(self, kind: Kind, version: str) -> tuple[types.Type, Callable[[Object], Object]] | None:
-        """The type of another version, and the conversion to it. None if the version cannot be converted."""
-        group, _, number = version.rpartition("/")
-        key = (group, number, kind.kind)
-        schema = getattr(kind, "schemas", {}).get(version)
+    def _type_in(self, kind: Kind, api_version: str) -> types.Type | None:
+        """The type of a kind in another version of its group. None if it lacks that version."""
+        group, _, version = api_version.rpartition("/")
+        if group != kind.group:
+            return None  # also for events, which two groups serve
+        key = (group, version, kind.kind)
+        schema = getattr(kind, "schemas", {}).get(api_version)
         is_known = schema is not None if kind.is_custom else table.load().definition_of(*key) is not None
-        if not is_known:
-            return None
-        other = self._type(key, schema)
-        if kind.to_storage is not None and group != kind.group:
-            return other, kind.to_storage
-        return (other, lambda obj: obj) if group == kind.group else None
+        return self._type(key, schema) if is_known else None
 
 
 def _ignored(kind: Kind, subresource: str) -> FieldSet | None:

@@ -17,6 +17,8 @@ from tests.real import servers
 
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
+CORE_EVENTS = "/api/v1/namespaces/default/events"
+NEW_EVENTS = "/apis/events.k8s.io/v1/namespaces/default/events"
 CURRENT, UNSERVED, REMOVED = "example.com/v1", "example.com/v1beta1", "example.com/v1alpha1"
 THINGS = f"/apis/{CURRENT}/things"
 APPLY = {"content-type": "application/apply-patch+yaml"}
@@ -40,6 +42,8 @@ EXPECTED: dict[str, str | list[str]] = {
     "create": [],
     "built-in-create": ["new"],
     "built-in-update-without-a-change": ["current"],
+    "core-event-in-the-new-group": ["new"],
+    "new-event-in-the-core-group": ["new"],
 }
 
 
@@ -153,6 +157,23 @@ class Writes:
         body["metadata"]["managedFields"].append(entry("v9"))
         await self.put("built-in-update-without-a-change", f"{CONFIG_MAPS}/kept", body)
 
+    async def write_events(self) -> None:
+        """Events are served in two groups, and neither knows the version of the other."""
+        pod = {"kind": "Pod", "namespace": "default", "name": "web"}
+        core = {"involvedObject": pod}
+        new = {"regarding": pod, "type": "Normal", "reason": "Started", "action": "Start"}
+        new |= {"eventTime": "2026-01-01T00:00:00.000000Z"}
+        new |= {"reportingController": "example.com/test", "reportingInstance": "test"}
+        for name, first, second, body in (
+            ("core-event-in-the-new-group", CORE_EVENTS, NEW_EVENTS, core),
+            ("new-event-in-the-core-group", NEW_EVENTS, CORE_EVENTS, new),
+        ):
+            event = {"metadata": {"name": name}, **body}
+            (await self.client.post(f"{first}?fieldManager=old", json=event)).raise_for_status()
+            event = (await self.client.get(f"{second}/{name}")).json()
+            event["metadata"]["labels"] = {"new": "1"}
+            await self.put(name, f"{second}/{name}", event)
+
 
 async def play(client: httpx.AsyncClient) -> dict[str, str | list[str]]:
     await prepare(client)
@@ -160,6 +181,7 @@ async def play(client: httpx.AsyncClient) -> dict[str, str | list[str]]:
     await writes.patch_things()
     await writes.update_things()
     await writes.write_config_maps()
+    await writes.write_events()
     return writes.outcomes
 
 

@@ -191,15 +191,13 @@ def test_appliers_are_never_merged() -> None:
     assert len(live["metadata"]["managedFields"]) == 14
 
 
-def test_owners_in_a_version_that_is_gone_are_dropped_and_others_converted() -> None:
+def test_owners_in_a_version_that_is_gone_are_dropped_and_others_kept() -> None:
     live = manager.update(writer("old"), None, deployment(replicas=1, paused=True))
     entry = {**live["metadata"]["managedFields"][0], "apiVersion": "apps/v1beta1"}
     live = {**live, "metadata": {**live["metadata"], "managedFields": [entry]}}
     new = {**live, "spec": {"replicas": 2, "paused": True}}
     assert list(owned(manager.update(writer("new"), live, new))) == ["new/Update"]
-    known = writer(
-        "new", convert=lambda version: (DEPLOYMENT, lambda obj: obj) if version == "apps/v1beta1" else None
-    )
+    known = writer("new", type_in={"apps/v1beta1": DEPLOYMENT}.get)
     assert owned(manager.update(known, live, new))["old/Update"] == {"f:spec": {"f:paused": {}}}
 
 
