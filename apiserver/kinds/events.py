@@ -37,6 +37,8 @@ def _as_core(event: Object) -> Object:
     out: Object = {"firstTimestamp": None, "lastTimestamp": None}
     out |= {_BACK.get(key, key): value for key, value in event.items()}
     out.setdefault("involvedObject", {})
+    out.setdefault("reportingComponent", "")
+    out.setdefault("reportingInstance", "")
     return {**out, "apiVersion": "v1"}
 
 

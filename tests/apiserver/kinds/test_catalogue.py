@@ -178,4 +178,5 @@ def test_events_are_one_storage_in_two_groups() -> None:
     shown = new.from_storage(core)
     assert shown["regarding"] == {"kind": "Pod"} and shown["note"] == "m" and shown["deprecatedCount"] == 2
     assert shown["apiVersion"] == "events.k8s.io/v1"
-    assert new.to_storage(shown) == {"firstTimestamp": None, "lastTimestamp": None, **core}
+    unset = {"firstTimestamp": None, "lastTimestamp": None, "reportingComponent": "", "reportingInstance": ""}
+    assert new.to_storage(shown) == {**unset, **core}

@@ -43,3 +43,15 @@ def test_a_new_event_has_null_for_the_old_times_and_can_be_written_back() -> Non
             assert response.status_code == 200 and b"default-scheduler-here" in response.content
 
     run(body)
+
+
+def test_a_write_through_the_new_group_keeps_the_empty_fields_of_core() -> None:
+    async def body(api: Harness) -> None:
+        event = {"metadata": {"name": "e"}, "involvedObject": EVENT["regarding"]}
+        created = await api.ok("POST", CORE, event)
+        merge = {"content-type": "application/merge-patch+json"}
+        await api.ok("PATCH", f"{NEW}/e", {"metadata": {"labels": {"a": "b"}}}, headers=merge)
+        patched = await api.ok("GET", f"{CORE}/e")
+        assert patched.keys() >= created.keys() >= {"reportingComponent", "reportingInstance"}
+
+    run(body)
