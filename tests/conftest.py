@@ -11,6 +11,7 @@ import contextlib
 import gc
 import logging
 import os
+import signal
 import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -26,6 +27,11 @@ os.environ["HARDWAY_OUTSIDE"] = "none"
 packages.extend_path()
 SUDOER = invoker.sudoer()
 os.environ.pop("SUDO_UID", None)  # or tests would use the real home of that user
+# A run in the background or under `nohup` ignores these signals. The programs of tests would inherit that,
+# and miss Ctrl-C. A handler ignores them too, but is not inherited.
+for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
+    if signal.getsignal(number) is signal.SIG_IGN:
+        signal.signal(number, lambda *_: None)
 
 PARTS = {
     "slow": "needs no cluster, and takes more than 2 s",
