@@ -57,6 +57,8 @@ ALLOWED = "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
 
 class Registry(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    # containerd 1.7 tries TLS first. It falls back to plain HTTP only if the refusal has a status line.
+    default_request_version = "HTTP/1.1"
     manifest = b""
     held: ClassVar[dict[str, bytes]] = {}
 

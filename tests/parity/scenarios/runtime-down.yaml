@@ -1,5 +1,6 @@
 # containerd stops and starts again; its containers go on. /g/down appears when it has stopped, /g/up just before it starts.
 # The events about failed calls depend on the moments at which a kubelet tries.
+# containerd 1.7 takes the shim of a container that has exited meanwhile for a leaked one, and loses the exit code.
 runs-without-runtime:
   sh: trap exit TERM; echo before; until [ -e /g/up ]; do sleep 1; done; sleep 10; echo after; sleep 3600 & wait
   mount: &g {g: {hostPath: {path: "/tmp/{namespace}-gate", type: DirectoryOrCreate}}}
@@ -17,7 +18,13 @@ crashes-without-runtime:
   mount: *g
   steps: [ready, *stop, *start, container c running; 1 restarts; ready]
   ignore: *tries
-init-ends-without-runtime: {init: [{name: i, sh: "until [ -e /g/down ]; do sleep 1; done"}], mount: *g, steps: [container i running, *stop, *start, ready], ignore: *tries}
+init-ends-without-runtime:
+  init: [{name: i, sh: "until [ -e /g/down ]; do sleep 1; done"}]
+  pod: *always
+  mount: *g
+  steps: [container i running, *stop, *start, ready]
+  ignore: *tries
+  differs: {i.last: we keep the end of a container that was removed}
 deleted-without-runtime:
   sh: "trap 'echo signal >> /j/j; exit' TERM; sleep 3600 & wait"
   mount: {j: {hostPath: {path: "/var/log/parity/{namespace}/{name}", type: DirectoryOrCreate}}}
