@@ -75,7 +75,10 @@ def patch_object(patch: patching.Patch, stored: Object, kind: Kind, call: Call) 
 def fit_to_schema(
     sent: Object, kind: Kind, call: Call, duplicates: negotiate.Duplicates = (), *, is_applied: bool = False
 ) -> Object:
-    """Check the types of an object's fields, and return it without the unknown ones. Raises 400."""
+    """Check the types of an object's fields, and return it without the unknown ones. Raises 400.
+
+    An applied custom resource keeps them until its strategy's `canonicalize`.
+    """
     _check_type_matches_url(sent, kind)
     strictness = call.options.field_validation
     obj, warnings = decode(kind, sent, strict=strictness, duplicates=duplicates)
