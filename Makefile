@@ -20,8 +20,8 @@ PIP      := $(BIN)/python -m pip install --quiet --disable-pip-version-check --n
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler webui
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
-PLAIN := $(addprefix test-,real serial e2e chaos drills rootless embedded world machines bare browser install released)
-PARTS := test-slow test-random test-http $(PLAIN) test-etcd test-labs docs
+PLAIN := $(addprefix test-,serial e2e chaos drills rootless embedded world machines bare browser install released)
+PARTS := test-slow test-random test-http test-real $(PLAIN) test-etcd test-labs docs
 
 # Tests and measurements need nothing of the world, so their clusters have no egress.
 labs robustness bench: export HARDWAY_OUTSIDE := none
@@ -55,16 +55,17 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 LISTED := $(if $(SKIPS),--skips=$(SKIPS))
 PYTEST := $(BIN)/pytest -q $(LISTED)
 TWO    := -n 2 --dist loadfile
+# Where many tests wait for a daemon or a timeout, it takes three workers to fill two cores.
+THREE  := -n 3 --dist loadfile
 
 # The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
 test: $(TESTS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
 	@echo "The static checks and the quick tests run beside those on a cluster. Each reports when it is done."
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target verify test-core test-quick
 
-# Many quick tests wait for a daemon or a timeout, so it takes three workers to fill two cores.
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
 test-quick: $(TESTS)
-	@$(PYTEST) -n 3 --dist loadfile --part quick -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
+	@$(PYTEST) $(THREE) --part quick -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
 test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
@@ -83,6 +84,9 @@ test-real test-e2e test-bare test-random bench robustness: programs
 
 test-slow: $(TESTS)
 	@$(PYTEST) $(TWO) --part slow
+
+test-real: $(TESTS)
+	@$(PYTEST) $(THREE) --part real
 
 test-random: $(TESTS)
 	@$(PYTEST) $(TWO) -m hypothesis --hypothesis-profile=random
