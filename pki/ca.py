@@ -16,8 +16,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from apimachinery import atomicfile
+from apimachinery.atomicfile import PRIVATE, PUBLIC
 from pki.certs import YEAR, Profile, chain_flaw, flaw, public_bytes, time_flaw
-from pki.files import PRIVATE, PUBLIC, write_atomic
 
 Key = ec.EllipticCurvePrivateKey
 
@@ -71,7 +72,7 @@ def ensure_key(path: Path) -> Key:
         key = load_key(path)
     except FileNotFoundError:
         key = ec.generate_private_key(ec.SECP256R1())
-        write_atomic(path, key_pem(key), PRIVATE)
+        atomicfile.write(path, key_pem(key), PRIVATE)
         return key
     if path.stat().st_mode & 0o077:
         path.chmod(PRIVATE)
@@ -84,7 +85,7 @@ def ensure_public_key(path: Path, key: Key) -> None:
         serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
     )
     if not path.exists() or path.read_bytes() != data:
-        write_atomic(path, data, PUBLIC)
+        atomicfile.write(path, data, PUBLIC)
 
 
 def _base(
@@ -194,7 +195,7 @@ def ensure_authority(directory: Path, name: str, common_name: str, *, now: datet
         if chain_flaw(certificate, certificate) is None and time_flaw(certificate, now) is None:
             return Authority(certificate, key)
     authority = Authority.create(common_name, key, now=now)
-    write_atomic(path, authority.pem, PUBLIC)
+    atomicfile.write(path, authority.pem, PUBLIC)
     return authority
 
 
@@ -215,5 +216,5 @@ def ensure_leaf(
     except PKIError as error:
         reason = str(error)
     if reason is not None:
-        write_atomic(path, certificate_pem(authority.issue(profile, key, now=now)), PUBLIC)
+        atomicfile.write(path, certificate_pem(authority.issue(profile, key, now=now)), PUBLIC)
     return Ensured(path, key_path, reason)

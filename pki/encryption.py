@@ -9,8 +9,9 @@ from typing import Any
 
 import yaml
 
+from apimachinery import atomicfile
+from apimachinery.atomicfile import PRIVATE
 from pki.ca import PKIError
-from pki.files import PRIVATE, write_atomic
 
 KEY_BYTES = 32  # AES-256
 
@@ -43,7 +44,7 @@ def ensure(path: Path) -> bool:
         document = yaml.safe_load(path.read_bytes())
     except FileNotFoundError:
         text = yaml.safe_dump(build(secrets.token_bytes(KEY_BYTES)), sort_keys=False)
-        write_atomic(path, text.encode(), PRIVATE)
+        atomicfile.write(path, text.encode(), PRIVATE)
         return True
     except yaml.YAMLError as error:
         raise PKIError(f"{path}: not YAML") from error

@@ -12,6 +12,8 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import atomicfile
+from apimachinery.atomicfile import PRIVATE
 from pki import encryption, kubeconfig
 from pki.ca import (
     Authority,
@@ -24,7 +26,6 @@ from pki.ca import (
     utc_now,
 )
 from pki.certs import Profile, Usage
-from pki.files import PRIVATE, write_if_changed
 
 BOTH = frozenset({Usage.SERVER, Usage.CLIENT})
 SERVER = frozenset({Usage.SERVER})
@@ -223,7 +224,7 @@ def _write_kubeconfigs(directory: Path, names: ClusterNames) -> Iterator[str]:
     for file, stem, user, server in kubeconfigs(names):
         cert, key = (directory / f"{stem}.pem").read_bytes(), (directory / f"{stem}-key.pem").read_bytes()
         document = kubeconfig.build(names.name, server, ca_pem, cert, key, user=user)
-        if write_if_changed(directory / file, kubeconfig.dump(document), PRIVATE):
+        if atomicfile.write_if_changed(directory / file, kubeconfig.dump(document), PRIVATE):
             yield f"{file}: written"
 
 

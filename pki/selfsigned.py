@@ -6,9 +6,10 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from apimachinery import atomicfile
+from apimachinery.atomicfile import PRIVATE
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
-from pki.files import PRIVATE, write_atomic
 
 
 def serving_pair(
@@ -30,6 +31,6 @@ def ensure_pair(
     certificate, key = stem.with_suffix(".crt"), stem.with_suffix(".key")
     if not (certificate.exists() and key.exists()):
         chain, secret = serving_pair(name, addresses, aliases)
-        write_atomic(certificate, chain)
-        write_atomic(key, secret, PRIVATE)
+        atomicfile.write(certificate, chain)
+        atomicfile.write(key, secret, PRIVATE)
     return str(certificate), str(key)

@@ -13,6 +13,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from apimachinery import atomicfile
+
 logger = logging.getLogger("apiserver.audit")
 
 MEGABYTE = 1 << 20
@@ -20,7 +22,6 @@ DEFAULT_MEGABYTES = 100
 STAMP = "%Y-%m-%dT%H-%M-%S.%f"
 DAY = 86400.0
 PACKED = ".gz"
-WRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
 
 
 class AuditLog:
@@ -118,15 +119,15 @@ class AuditLog:
 
 def _pack(path: Path) -> None:
     """Replace a file by its compressed copy."""
-    part = path.with_name(path.name + ".part")
+    packed_path = path.with_name(path.name + PACKED)
     try:
+        atomicfile.remove_leftovers(packed_path)
         with (
             path.open("rb") as source,
-            os.fdopen(os.open(part, WRITE, 0o600), "wb") as target,
+            atomicfile.replacing(packed_path, atomicfile.PRIVATE) as target,
             gzip.open(target, "wb") as packed,
         ):
             shutil.copyfileobj(source, packed)
-        part.rename(path.with_name(path.name + PACKED))
         path.unlink()
     except OSError as error:
         logger.error("%s cannot be packed: %s", path, error)

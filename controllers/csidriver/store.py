@@ -15,6 +15,7 @@ from pathlib import Path
 
 import orjson
 
+from apimachinery import atomicfile
 from componentbase import linux
 from componentbase.mountinfo import mounted_below, unmount
 
@@ -92,9 +93,7 @@ class Store:
             raise NoSuchVolume(f"volume {name} does not exist") from error
 
     def _write(self, name: str, about: Volume) -> Volume:
-        fresh = self._folder(name) / f".{FILE}"
-        fresh.write_bytes(orjson.dumps(asdict(about)))
-        fresh.replace(self._folder(name) / FILE)
+        atomicfile.write(self._folder(name) / FILE, orjson.dumps(asdict(about)))
         return about
 
     def delete(self, name: str) -> None:

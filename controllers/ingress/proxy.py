@@ -17,6 +17,7 @@ import re
 import time
 from pathlib import Path
 
+from apimachinery import atomicfile
 from componentbase.backoff import Backoff
 from componentbase.tasks import deadline
 from controllers.ingress.config import FILE, GRACE, MASTER, Config
@@ -57,10 +58,7 @@ class Proxy:
         """The file always has the present servers too, since HAProxy may be started again at any time."""
         new = {name: content for name, content in config.files.items() if not (self._folder / name).exists()}
         for name, content in (*new.items(), (FILE, config.text.encode())):
-            unfinished = self._folder / "unfinished"
-            unfinished.touch(0o600)
-            unfinished.write_bytes(content)
-            unfinished.replace(self._folder / name)
+            atomicfile.write(self._folder / name, content, atomicfile.PRIVATE)
 
     def _remove_unused(self, config: Config) -> None:
         for path in self._folder.iterdir():

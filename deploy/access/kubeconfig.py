@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from apimachinery import yamldoc
+from apimachinery import atomicfile, yamldoc
 from deploy.system import invoker
 from pki import kubeconfig
 
@@ -65,14 +65,8 @@ def _read(file: Path) -> Document:
 
 def _write(file: Path, document: Document) -> None:
     """Replace the file atomically, readable by the user only. A symbolic link stays."""
-    target = file.resolve()
-    target.parent.mkdir(parents=True, exist_ok=True)
-    fresh = target.with_name(f".{target.name}.hardway")
-    fresh.unlink(missing_ok=True)
-    descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    with os.fdopen(descriptor, "wb") as stream:
-        stream.write(yamldoc.write(document))  # it quotes text that kubectl would read as a number
-    fresh.replace(target)
+    content = yamldoc.write(document)  # it quotes text that kubectl would read as a number
+    atomicfile.write(file.resolve(), content, atomicfile.PRIVATE)
 
 
 def merge(admin: Path, cluster: str) -> tuple[Path, str]:

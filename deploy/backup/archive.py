@@ -27,6 +27,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import IO, Any
 
+from apimachinery import atomicfile
 from ociimage import streams
 from ociimage.errors import BadImage
 
@@ -132,23 +133,16 @@ def writing(path: Path) -> Iterator[Writer]:
     """Write a backup that only its owner can read, whole or not at all. Raises BackupError."""
     if path.exists() and not path.is_file():
         raise BackupError(f"{path}: is no ordinary file, so a backup cannot take its place")
-    fresh = path.with_name(f".{path.name}.new")
     try:
-        fresh.unlink(missing_ok=True)  # in a shared folder, it may belong to another user
-        made = os.open(fresh, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
-    except OSError as error:
-        raise BackupError(f"{path}: cannot be written: {error.strerror}") from None
-    try:
-        with os.fdopen(made, "r+b") as file:
+        atomicfile.remove_leftovers(path)
+        with atomicfile.replacing(path, atomicfile.PRIVATE) as file:
             writer = Writer(file)
             yield writer
             writer.finish()
-            os.fsync(made)
-        fresh.replace(path)
     except OSError as error:
+        if error.filename == str(path):
+            raise BackupError(f"{path}: cannot be written: {error.strerror}") from None
         raise BackupError(f"{error.filename or path}: {error.strerror or error}") from None
-    finally:
-        fresh.unlink(missing_ok=True)
 
 
 @dataclass(frozen=True)

@@ -9,13 +9,13 @@ import email.utils
 import functools
 import hashlib
 import io
-import os
 import platform
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy.bare.openpgp import Signer
 from deploy.images.oci import Entry, write_layer
 from ociimage import platforms
@@ -54,15 +54,12 @@ def pack(program: Path, folder: Path) -> None:
         "data.tar": _tar(Entry(f"./usr/bin/{name}", source=program)),
     }
     folder.mkdir(exist_ok=True)
-    unfinished = folder / ".new"
-    with unfinished.open("wb") as file:
+    with atomicfile.replacing(package, modified_ns=modified) as file:
         file.write(b"!<arch>\n")
         for member, content in members.items():
             # Name, time, owner, group, mode and size. Each size is even, so no member needs padding.
             file.write(f"{member:16}{0:<12}{0:<6}{0:<6}{100644:<8}{len(content):<10}`\n".encode())
             file.write(content)
-    os.utime(unfinished, ns=(modified, modified))
-    unfinished.replace(package)
 
 
 @functools.lru_cache(maxsize=256)

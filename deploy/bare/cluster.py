@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
+from apimachinery import atomicfile
 from componentbase import version
 from deploy.bare import layout, up
 from deploy.bare.access import BareHost
@@ -23,7 +24,6 @@ from deploy.hosts import start as hosts
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import API_PORT, Host
-from pki.files import write_atomic
 
 FORMAT = 1
 NEWEST = version.SOURCE_VERSION.partition("+")[0]
@@ -80,7 +80,7 @@ def recorded(state: State) -> Cluster | None:
 
 
 def _remember(state: State, cluster: Cluster) -> None:
-    write_atomic(_record(state), json.dumps({"format": FORMAT, **asdict(cluster)}).encode())
+    atomicfile.write(_record(state), json.dumps({"format": FORMAT, **asdict(cluster)}).encode())
 
 
 def erase_nodes(state: State, cluster: Cluster) -> None:

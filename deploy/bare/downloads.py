@@ -12,6 +12,7 @@ import tempfile
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
+from apimachinery import atomicfile
 from componentbase import installed, version
 from deploy import systemd
 from deploy.bare import access, apt, layout
@@ -187,15 +188,12 @@ def offer(
 
 def _put(file: Path, source: Path | str) -> None:
     file.parent.mkdir(exist_ok=True)
-    fresh = file.with_name(".new")
     if isinstance(source, str):
-        fresh.write_text(source)
-    elif file.exists() and _stamp(file) == _stamp(source):
-        return
-    else:
-        shutil.copy2(source, fresh)
-    fresh.chmod(0o755)
-    fresh.replace(file)
+        atomicfile.write(file, source.encode(), 0o755)
+    elif not file.exists() or _stamp(file) != _stamp(source):
+        modified = source.stat().st_mtime_ns
+        with source.open("rb") as original, atomicfile.replacing(file, 0o755, modified_ns=modified) as copy:
+            shutil.copyfileobj(original, copy)
 
 
 def _stamp(file: Path) -> tuple[int, int]:

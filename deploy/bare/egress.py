@@ -8,20 +8,22 @@ import ssl
 from collections.abc import Mapping
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy.bare import layout
 from deploy.gateway import plan, router
 from deploy.hosts.start import HostPlan
 from deploy.images.substitutes import AUTHORITIES
 from deploy.plan.state import State
 from deploy.topology import Topology
-from pki.files import write_if_changed
 
 
 def prepare(state: State, topology: Topology, keys: Path) -> list[HostPlan]:
     """Open or close egress. Returns the router's plan if it must start. Raises NetworkError, ValueError."""
-    write_if_changed(keys / layout.TRUSTED, (keys / "ca.pem").read_bytes() + _public_authorities())
+    atomicfile.write_if_changed(keys / layout.TRUSTED, (keys / "ca.pem").read_bytes() + _public_authorities())
     drop_in = proxy_drop_in(plan.proxy_environment(topology, os.environ))
-    write_if_changed(keys / layout.PROXY_DROP_IN, drop_in.encode(), 0o600)  # a URL may have a password
+    atomicfile.write_if_changed(
+        keys / layout.PROXY_DROP_IN, drop_in.encode(), 0o600
+    )  # a URL may have a password
     router.stop_if_changed(state, topology)
     if not topology.network.is_open or router.control(state).is_up():
         return []

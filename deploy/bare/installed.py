@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy import systemd
 from deploy.bare import layout, up
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 from pki import kubeconfig
-from pki.files import write_if_changed
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 DAEMONS = (*CONTROL_PLANE, "containerd", "kubelet", "kube-proxy")
@@ -76,5 +76,5 @@ def export_kubeconfig(state: State) -> None:
             document = kubeconfig.build(state.name, found.outside_server, *credentials, user="admin")
             document["clusters"][0]["cluster"]["tls-server-name"] = SERVER_NAME
             admin_kubeconfig(state).parent.mkdir(mode=0o700, exist_ok=True)
-            write_if_changed(admin_kubeconfig(state), kubeconfig.dump(document), 0o600)
+            atomicfile.write_if_changed(admin_kubeconfig(state), kubeconfig.dump(document), 0o600)
             return

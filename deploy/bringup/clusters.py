@@ -12,6 +12,7 @@ from typing import Any
 
 import yaml
 
+from apimachinery import atomicfile
 from apimachinery.userfiles.nodes import Node
 from deploy import topology
 from deploy.plan import folder, sizes
@@ -50,9 +51,7 @@ def write(root: Path, document: sizes.Document) -> Path:
     topology.parse(document)
     folder.claim(root)
     path = root / KEPT
-    fresh = path.with_suffix(".new")
-    fresh.write_bytes(HEAD + yaml.safe_dump(document, sort_keys=False).encode())
-    fresh.replace(path)
+    atomicfile.write(path, HEAD + yaml.safe_dump(document, sort_keys=False).encode())
     return path
 
 

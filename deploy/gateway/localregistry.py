@@ -21,6 +21,7 @@ from starlette.requests import Request
 from starlette.responses import StreamingResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from apimachinery import atomicfile
 from componentbase import portguard
 from componentbase.backoff import Backoff
 from deploy.gateway import relay
@@ -169,7 +170,6 @@ class LocalRegistry:
             return
         self._problem = problem
         log.log(logging.WARNING if problem else logging.INFO, "registry %s: %s", self.name, problem or "open")
-        fresh = self._report.with_suffix(".new")
+        report = json.dumps({"name": self.name, "problem": problem})
         with contextlib.suppress(OSError):  # a full disk must not stop the gateway
-            fresh.write_text(json.dumps({"name": self.name, "problem": problem}))
-            fresh.replace(self._report)
+            atomicfile.write(self._report, report.encode(), durable=False)

@@ -17,6 +17,7 @@ import struct
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
+from apimachinery import atomicfile
 from componentbase import udp
 from componentbase.tasks import Background
 from deploy.gateway import datagrams, relay
@@ -181,6 +182,4 @@ class PortForwarder:
                     "problem": self._problems.get(front, ""),
                 }
             )
-        fresh = self._report.with_suffix(".new")
-        fresh.write_text(json.dumps(rows))
-        fresh.replace(self._report)
+        atomicfile.write(self._report, json.dumps(rows).encode(), durable=False)

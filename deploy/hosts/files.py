@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy import systemd
 from deploy.hosts.edits import Edits, Files
 from deploy.plan.state import State
@@ -22,15 +22,10 @@ def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
             raise OSError(f"{folder} is a link with a full path; make it a relative one, or a folder")
         if folder.is_char_device():  # an overlay's note that the host has removed the folder
             folder.unlink()
-    path.parent.mkdir(parents=True, exist_ok=True)
     with contextlib.suppress(FileNotFoundError):
         if path.is_file() and path.read_bytes() == content and path.stat().st_mode & 0o777 == mode:
             return
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.unlink(missing_ok=True)
-    with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-        file.write(content)
-    temporary.replace(path)
+    atomicfile.write(path, content, mode)
 
 
 def write_unedited(edits: Edits, files: Files, gone: Iterable[str] = ()) -> None:

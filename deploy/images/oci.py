@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from apimachinery import atomicfile
 from ociimage import platforms
 from ociimage.layout import CONFIG, LAYER, MANIFEST, NAME, REF_NAME, blob_path, descriptor, digest_of, encoded
 
@@ -140,7 +141,7 @@ def write_archive(images: Sequence[Image], path: Path) -> list[str]:
     """Write the images as one OCI archive at `path`, whole or not at all; return the manifests' digests."""
     path.parent.mkdir(parents=True, exist_ok=True)
     layers = [path.with_name(f"{path.name}.layer{number}") for number in range(len(images))]
-    unfinished = path.with_name(path.name + ".part")
+    atomicfile.remove_leftovers(path)
     manifests: list[dict[str, Any]] = []
     blobs: list[Entry] = []
     try:
@@ -153,12 +154,11 @@ def write_archive(images: Sequence[Image], path: Path) -> list[str]:
             Entry("oci-layout", 0o644, content=encoded({"imageLayoutVersion": "1.0.0"})),
             Entry("index.json", 0o644, content=index),
         ]
-        with unfinished.open("wb") as file:
+        with atomicfile.replacing(path) as file:
             write_layer([*head, *blobs], file)
-        unfinished.replace(path)
     finally:
-        for litter in (*layers, unfinished):
-            litter.unlink(missing_ok=True)
+        for layer in layers:
+            layer.unlink(missing_ok=True)
     return list(dict.fromkeys(manifest["digest"] for manifest in manifests))
 
 

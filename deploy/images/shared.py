@@ -7,22 +7,20 @@ content.
 from __future__ import annotations
 
 import contextlib
-import os
 import shutil
 import sys
 from pathlib import Path
+
+from apimachinery import atomicfile
 
 FOLDER = Path(sys.prefix) / "share/hardway/images"
 
 
 def fetch(archive: Path) -> bool:
     """Copy the archive of this name to its place in a cluster. False if there is none to read."""
-    unfinished = archive.with_name(f"{archive.name}.part")
     try:
-        shutil.copyfile(FOLDER / archive.name, unfinished)
-        unfinished.replace(archive)
+        _copy(FOLDER / archive.name, archive)
     except OSError:
-        unfinished.unlink(missing_ok=True)
         return False
     return True
 
@@ -35,16 +33,14 @@ def keep(archive: Path) -> None:
     """
     if sys.prefix == sys.base_prefix:
         return
-    unfinished = FOLDER / f"{archive.name}.{os.getpid()}"
     with contextlib.suppress(OSError):
         FOLDER.mkdir(parents=True, exist_ok=True)
-        try:
-            shutil.copyfile(archive, unfinished)
-            with unfinished.open("rb") as file:
-                os.fsync(file.fileno())  # after a crash, all new clusters would copy half a file
-            unfinished.replace(FOLDER / archive.name)
-        finally:
-            unfinished.unlink(missing_ok=True)
+        _copy(archive, FOLDER / archive.name)
         for other in FOLDER.glob(f"{archive.name.partition('-')[0]}-*"):
             if other.name != archive.name:
                 other.unlink(missing_ok=True)
+
+
+def _copy(source: Path, target: Path) -> None:
+    with source.open("rb") as original, atomicfile.replacing(target) as copy:
+        shutil.copyfileobj(original, copy)

@@ -22,6 +22,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
+from apimachinery import atomicfile
 from deploy.images.errors import LoadError
 from ociimage import files
 from ociimage.errors import BadImage
@@ -75,7 +76,7 @@ def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
         except BlockingIOError:
             on_wait()
             fcntl.flock(lock, fcntl.LOCK_EX)
-        for litter in directory.glob(f"{PATTERN}.part"):
+        for litter in directory.glob(f".{PATTERN}.*"):
             litter.unlink(missing_ok=True)
         for litter in directory.glob(f"{SCRATCH}*"):
             shutil.rmtree(litter, ignore_errors=True)
@@ -90,25 +91,21 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None]) -> Stor
     mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
     archive = Stored(image.references, digest, path, _pinned(_names(image)))
+    newest = _time_after_all_archives(directory)
     if path.exists():
-        _make_newest(path)
+        os.utime(path, ns=(newest, newest))
         return archive
-    unfinished = path.with_name(f"{path.name}.part")
     try:
-        with unfinished.open("wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
+        with (
+            atomicfile.replacing(path, modified_ns=newest) as file,
+            tarfile.open(fileobj=file, mode="w") as tar,
+        ):
             _write(image, tar, on_bytes)
-            tar.close()
-            file.flush()
-            os.fsync(file.fileno())
-        _make_newest(unfinished)
-        unfinished.replace(path)
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             size = sum(int(blob.descriptor["size"]) for blob in image.blobs) / 1e6
             raise LoadError(f"the disk of {directory} is full: {image.title} needs {size:.0f} MB") from error
         raise
-    finally:
-        unfinished.unlink(missing_ok=True)
     return archive
 
 
@@ -122,12 +119,10 @@ def _pinned(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(name for name in names if "@" in name)
 
 
-def _make_newest(path: Path) -> None:
-    """Give a file a later time than all archives have. The clock of files is coarse, and can be set back."""
-    stamp = max(
-        [time.time_ns(), *(each.stat().st_mtime_ns + 1_000_000 for each in path.parent.glob(PATTERN))]
-    )
-    os.utime(path, ns=(stamp, stamp))
+def _time_after_all_archives(directory: Path) -> int:
+    """A later time than all archives have. The clock of files is coarse, and can be set back."""
+    just_after = [archive.stat().st_mtime_ns + 1_000_000 for archive in directory.glob(PATTERN)]
+    return max([time.time_ns(), *just_after])
 
 
 def _write(image: Image, tar: tarfile.TarFile, on_bytes: Callable[[int], None]) -> None:

@@ -7,7 +7,6 @@ either, because lessons use such tags to show a rollout that fails.
 from __future__ import annotations
 
 import hashlib
-import os
 import platform
 import re
 import subprocess
@@ -167,9 +166,8 @@ def _fingerprint() -> str:
 
 def _write(image: Image, archive: Path) -> None:
     archive.parent.mkdir(parents=True, exist_ok=True)
+    # Two processes may build one image at once, so each keeps its layers in a folder of its own.
     with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as folder:
         made = Path(folder) / archive.name
         write_archive([image], made)
-        with made.open("rb") as file:
-            os.fsync(file.fileno())  # after a crash, half an archive would count as built
         made.replace(archive)

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import gzip
 import hashlib
-import os
 import tomllib
 from dataclasses import replace
 from importlib import metadata
 from pathlib import Path
 from typing import BinaryIO, cast
 
+from apimachinery import atomicfile
 from deploy.images import oci, python
 from deploy.images.oci import Entry
 
@@ -80,8 +80,6 @@ def build(directory: Path, root: Path) -> Path:
     directory.mkdir(parents=True, exist_ok=True)
     for other in directory.iterdir():
         other.unlink()
-    fresh = directory / f".{archive.name}.{os.getpid()}"
-    with gzip.open(fresh, "wb", compresslevel=1) as file:
-        oci.write_layer(_entries(root), cast(BinaryIO, file))
-    fresh.replace(archive)
+    with atomicfile.replacing(archive) as file, gzip.open(file, "wb", compresslevel=1) as packed:
+        oci.write_layer(_entries(root), cast(BinaryIO, packed))
     return archive

@@ -24,6 +24,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import IO, Any, cast
 
+from apimachinery import atomicfile
 from componentbase import log
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.machines import approval, facts, joined, scripts
@@ -50,10 +51,11 @@ def environment(folder: Path) -> Path:
     archive = folder / digest
     if not archive.exists():
         folder.mkdir(parents=True, exist_ok=True)
-        fresh = folder / f".{digest}.new"
-        with tarfile.open(fresh, "w:gz", compresslevel=1) as tar:
+        with (
+            atomicfile.replacing(archive) as file,
+            tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as tar,
+        ):
             tar.add(machine.HOME / digest, arcname=".")
-        fresh.replace(archive)
         for other in folder.iterdir():
             if other != archive:
                 other.unlink()

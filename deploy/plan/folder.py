@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import errno
 import json
-import os
 import shutil
 import stat
 from collections.abc import Iterator, Mapping
@@ -17,6 +16,7 @@ from dataclasses import asdict, dataclass, replace
 from fnmatch import fnmatch
 from pathlib import Path
 
+from apimachinery import atomicfile
 from componentbase import mountinfo
 
 MARK = "hardway-state.json"
@@ -181,12 +181,7 @@ def claim(root: Path, *, machines: bool = False) -> None:
 def _write(root: Path, mark: Mark) -> None:
     if mark == _marked(root):
         return
-    fresh = root / f".{MARK}.{os.getpid()}"
-    with fresh.open("w") as file:
-        json.dump({"format": FORMAT, **asdict(mark)}, file)
-        file.flush()
-        os.fsync(file.fileno())
-    fresh.replace(root / MARK)
+    atomicfile.write(root / MARK, json.dumps({"format": FORMAT, **asdict(mark)}).encode())
 
 
 def refuse_mounts(*paths: Path) -> None:
@@ -210,7 +205,8 @@ def _removable(root: Path, mark: Mark) -> Iterator[Path]:
     for name in _names(root):
         if name == "topology.yaml" and _is_doubtful(root / name):
             continue  # the user has put it there, so that commands find it
-        if fnmatch(name, f".{MARK}.*") or (name in OWN and name not in mark.foreign):
+        is_leftover = fnmatch(name, f".{MARK}.*") or atomicfile.target_of(name) in OWN
+        if is_leftover or (name in OWN and name not in mark.foreign):
             if any(path.startswith(f"{name}/") for path in mark.foreign):
                 inner = (f"{name}/{each}" for each in _names(root / name))
                 yield from (root / path for path in inner if path not in mark.foreign)

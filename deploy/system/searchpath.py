@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from apimachinery import atomicfile
 from componentbase import installed
 from deploy.system import debs
 
@@ -79,10 +80,8 @@ def _recorded(folder: Path) -> set[str]:
 
 
 def _record(folder: Path, names: set[str]) -> None:
-    record = folder / RECORD
-    fresh = record.with_name(f"{RECORD}.{os.getpid()}")
-    fresh.write_text("".join(f"{name}\n" for name in sorted(names)))
-    fresh.replace(record)
+    lines = "".join(f"{name}\n" for name in sorted(names))
+    atomicfile.write(folder / RECORD, lines.encode())
 
 
 def _programs(tree: Path) -> Iterator[tuple[str, Path]]:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from apimachinery import atomicfile
 from etcdlite.mvcc.backend import Backend, Batch
 from etcdlite.pb import kv_pb2
 from etcdlite.snapshot import file
@@ -47,14 +47,9 @@ def _database(snapshot: Path, scratch: Path) -> Iterator[Backend]:
 
 
 def _save(backend: Backend, target: Path) -> None:
-    unfinished = backend.path.with_name("snapshot")
-    unfinished.touch(mode=0o600)
     _, chunks = backend.stream(file.encode)
-    with contextlib.closing(chunks), unfinished.open("wb") as output:
+    with contextlib.closing(chunks), atomicfile.replacing(target, atomicfile.PRIVATE) as output:
         output.writelines(chunks)
-        output.flush()
-        os.fsync(output.fileno())
-    unfinished.replace(target)
 
 
 def _newest(backend: Backend, prefixes: tuple[bytes, ...]) -> dict[bytes, tuple[int, kv_pb2.KeyValue]]:

@@ -23,6 +23,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from apimachinery import atomicfile
 from hardway.chaos import catalogue, disks
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import Fault
@@ -116,10 +117,7 @@ def active(cluster: Cluster) -> list[Record]:
 
 def _write(cluster: Cluster, record: Record) -> None:
     path = folder(cluster) / f"{record.id}.json"
-    path.parent.mkdir(parents=True, exist_ok=True)
-    fresh = path.with_suffix(".new")
-    fresh.write_text(json.dumps(asdict(record)))
-    fresh.replace(path)
+    atomicfile.write(path, json.dumps(asdict(record)).encode())
 
 
 def _build(cluster: Cluster, record: Record) -> Fault:

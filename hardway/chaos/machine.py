@@ -6,6 +6,7 @@ import json
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy.system import cgroups, cpulimits
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import Fault, FaultError
@@ -31,9 +32,7 @@ def _stacked(
     record, (key, limit) = cluster.state.run / f"chaos-{name}.json", own
 
     def change(file: Path, settings: Settings) -> None:
-        fresh = record.with_suffix(".new")
-        fresh.write_text(json.dumps(settings))
-        fresh.replace(record)
+        atomicfile.write(record, json.dumps(settings).encode(), durable=False)
         write(file, min((each for each in settings.values() if each is not None), default=None))
         if settings.keys() == {BEFORE}:
             record.unlink()

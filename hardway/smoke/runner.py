@@ -14,6 +14,8 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from apimachinery import atomicfile
+from apimachinery.atomicfile import PRIVATE
 from deploy.access.api import Api, Unreachable
 from deploy.access.control import Control, HostDown
 from deploy.addons import leftout
@@ -25,7 +27,6 @@ from hardway.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, ru
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem, load_certificate, load_key
 from pki.certs import Profile
-from pki.files import PRIVATE, write_if_changed
 
 UNBOUND_USER = "nobody-in-particular"
 
@@ -45,7 +46,7 @@ def unbound_kubeconfig(state: State, topology: Topology) -> Path:
     )
     path = state.root / "smoke" / "unbound.kubeconfig"
     path.parent.mkdir(mode=0o700, exist_ok=True)
-    write_if_changed(path, kubeconfig.dump(document), PRIVATE)
+    atomicfile.write_if_changed(path, kubeconfig.dump(document), PRIVATE)
     return path
 
 

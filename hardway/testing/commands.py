@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from types import FrameType
 
+from apimachinery import atomicfile
 from componentbase import pipes
 from hardway.testing import envtest, waiting
 from hardway.testing.controlplane.access import NotAvailable
@@ -102,7 +103,7 @@ def _api(arguments: argparse.Namespace) -> int:
             cluster.install(arguments.install)
         kubeconfig = cluster.kubeconfig.read_text()
         if ready is not None:
-            _write_private(ready, kubeconfig)
+            atomicfile.write(ready, kubeconfig.encode(), atomicfile.PRIVATE, durable=False)
         if arguments.command:
             code = _run(arguments.command, {"KUBECONFIG": str(cluster.kubeconfig)})
             waiting.check()
@@ -119,15 +120,6 @@ def _api(arguments: argparse.Namespace) -> int:
             ready.unlink(missing_ok=True)
         cluster.close()
     return 0
-
-
-def _write_private(path: Path, text: str) -> None:
-    """Write a file atomically, so that waiting programs never see a part of it."""
-    draft = path.with_name(f".{path.name}.{os.getpid()}")
-    descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    with os.fdopen(descriptor, "w") as file:
-        file.write(text)
-    draft.replace(path)
 
 
 def _envtest(arguments: argparse.Namespace) -> int:

@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from apimachinery import atomicfile
 from hardway import importpath
 
 DAEMONS = {"etcd": "etcdlite", "kube-apiserver": "apiserver"}
@@ -102,7 +103,5 @@ def _path_without(place: Path) -> str:
 
 def _write(path: Path, command: str) -> None:
     """Replace a program atomically, because another test suite may start it at this moment."""
-    draft = path.with_name(f".{path.name}.{os.getpid()}")
-    draft.write_text(f"#!/bin/sh\nunset PYTHONHOME PYTHONSTARTUP PYTHONWARNINGS\n{command}\n")
-    draft.chmod(0o700)
-    draft.replace(path)
+    script = f"#!/bin/sh\nunset PYTHONHOME PYTHONSTARTUP PYTHONWARNINGS\n{command}\n"
+    atomicfile.write(path, script.encode(), 0o700)

@@ -13,7 +13,6 @@ import hashlib
 import ipaddress
 import logging
 import math
-import os
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -27,6 +26,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from apimachinery import atomicfile
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
@@ -164,7 +164,7 @@ class CertificateStore:
             log.info("making a new private key")
         made = ec.generate_private_key(ec.SECP256R1())
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o755)
-        _write_secret(self._pending, _private_pem(made))
+        atomicfile.write(self._pending, _private_pem(made), atomicfile.PRIVATE)
         return made
 
     def drop_pending(self) -> None:
@@ -177,11 +177,12 @@ class CertificateStore:
             raise ValueError("the certificate is for another key")
         stamp = datetime.fromtimestamp(now, UTC).strftime("%Y-%m-%d-%H-%M-%S")
         dated = self.directory / f"{self.purpose.prefix}-{stamp}.pem"
-        _write_secret(dated, chain.rstrip() + b"\n" + _private_pem(key))
+        atomicfile.write(dated, chain.rstrip() + b"\n" + _private_pem(key), atomicfile.PRIVATE)
         link = self.current.with_name(f".{self.current.name}")
         link.unlink(missing_ok=True)
         link.symlink_to(dated.name)
         link.replace(self.current)
+        atomicfile.sync_folder(self.directory)
         self.drop_pending()
 
 
@@ -191,16 +192,6 @@ def _private_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
         serialization.PrivateFormat.TraditionalOpenSSL,
         serialization.NoEncryption(),
     )
-
-
-def _write_secret(path: Path, content: bytes) -> None:
-    fresh = path.with_name(f".{path.name}.new")
-    descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    fresh.replace(path)
 
 
 def kubeconfig_for(bootstrap: dict[str, Any], current: Path) -> dict[str, Any]:
@@ -270,7 +261,7 @@ def write_kubeconfig(bootstrap: Path, kubeconfig: Path, store: CertificateStore)
     if authority := cluster.get("certificate-authority"):  # a relative path starts at its kubeconfig
         cluster["certificate-authority"] = str(bootstrap.absolute().parent / authority)
     kubeconfig.parent.mkdir(parents=True, exist_ok=True)
-    _write_secret(kubeconfig, yaml.safe_dump(document, sort_keys=False).encode())
+    atomicfile.write(kubeconfig, yaml.safe_dump(document, sort_keys=False).encode(), atomicfile.PRIVATE)
 
 
 async def renew(

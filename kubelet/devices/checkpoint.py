@@ -16,9 +16,9 @@ from typing import Any, TypeVar
 import orjson
 from google.protobuf import json_format
 
+from apimachinery import atomicfile
 from kubelet.devices.plugin import DeviceError
 from kubelet.pb import deviceplugin_pb2 as pb
-from pki.files import write_atomic
 
 FILE = "device_checkpoint.json"  # in the kubelet's root, because plugins can write to their own directory
 VERSION = 1
@@ -86,7 +86,7 @@ class CheckpointFile:
         with self._writing:
             content = self._newest
             if content != self._on_disk:
-                write_atomic(self._path, content, 0o600)
+                atomicfile.write(self._path, content, 0o600)
                 self._on_disk = content
 
 

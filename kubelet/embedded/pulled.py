@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from apimachinery import atomicfile
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded.local import LocalImage
 from ociimage import layout
@@ -136,10 +137,8 @@ class Pulled:
 
     def _save(self, images: list[Listed]) -> None:
         """Write the index with one rename. Raises OSError, and then nothing has changed."""
-        unfinished = self.root / "index.json.part"
         index = {"schemaVersion": 2, "manifests": [each.entry for each in images]}
-        unfinished.write_text(json.dumps(index))
-        unfinished.rename(self.root / "index.json")
+        atomicfile.write(self.root / "index.json", json.dumps(index).encode())
         (self.root / "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
         self._images = images
 

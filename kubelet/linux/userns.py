@@ -12,6 +12,7 @@ from pathlib import Path
 
 import orjson
 
+from apimachinery import atomicfile
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.environment import ConfigError
 
@@ -40,11 +41,8 @@ class UserRanges:
         if first is None:
             raise ConfigError("could not find an empty slot to allocate a user namespace")
         mapping = [{"hostId": first, "containerId": 0, "length": self._size}]
-        file = self._pods / uid / FILE
-        file.parent.mkdir(parents=True, exist_ok=True)
-        fresh = file.with_name(f".{FILE}")
-        fresh.write_bytes(orjson.dumps({"uidMappings": mapping, "gidMappings": mapping}))
-        fresh.replace(file)
+        content = orjson.dumps({"uidMappings": mapping, "gidMappings": mapping})
+        atomicfile.write(self._pods / uid / FILE, content)
         return first
 
     def _read(self, uid: str) -> int | None:

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from apimachinery import atomicfile
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
@@ -152,10 +153,7 @@ class DirectedRuntime(HollowRuntime):
             with path.open("ab") as file:
                 file.write(content)
             return
-        path.parent.mkdir(parents=True, exist_ok=True)
-        fresh = path.with_name(f".{path.name}")  # clients that follow the log notice the new file
-        fresh.write_bytes(content)
-        fresh.replace(path)
+        atomicfile.write(path, content, durable=False)  # clients that follow the log notice the new file
 
     async def pull_image(
         self, reference: str, auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig

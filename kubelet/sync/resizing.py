@@ -10,6 +10,7 @@ from typing import Any
 
 import orjson
 
+from apimachinery import atomicfile
 from apimachinery.api import Pod
 from componentbase.clock import Clock
 from componentbase.log import V2
@@ -209,7 +210,7 @@ class Resizer:
         uid = pod["metadata"]["uid"]
         if self._directory is not None:
             await asyncio.to_thread(
-                _write_whole, self._directory(uid) / "resources" / name, orjson.dumps(given)
+                atomicfile.write, self._directory(uid) / "resources" / name, orjson.dumps(given)
             )
         self._given.setdefault(uid, {})[name] = given
 
@@ -221,11 +222,3 @@ def _restart_plan(restarts: list[Resize], view: PodView) -> PodActions:
         kill=tuple(KillContainer(each.id, each.name, text.format(each.name)) for each in restarts),
         start=tuple(StartContainer(each.name, attempts[each.id] + 1) for each in restarts),
     )
-
-
-def _write_whole(file: Path, content: bytes) -> None:
-    """Replace a file atomically: after a crash it has either the old or the new content."""
-    file.parent.mkdir(parents=True, exist_ok=True)
-    fresh = file.with_name(f".{file.name}")
-    fresh.write_bytes(content)
-    fresh.replace(file)

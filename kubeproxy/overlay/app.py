@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from apimachinery import atomicfile
 from apimachinery.objects import Object
 from componentbase import flags, tasks, version
 from componentbase import log as logs
@@ -28,7 +29,6 @@ from kubeclient.resources import NODES
 from kubeclient.rest import RestClient
 from kubeproxy.overlay.device import Device
 from kubeproxy.overlay.plan import compute_tables, place
-from pki.files import write_if_changed
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class CniConfig(NamedTuple):
     def write(self, pod_cidr: str) -> None:
         """Blocks. Raises OSError."""
         content = self.template.read_bytes().replace(b"$POD_CIDR", pod_cidr.encode())
-        write_if_changed(self.folder / self.template.name, content)
+        atomicfile.write_if_changed(self.folder / self.template.name, content)
 
 
 def declare_flags() -> flags.Flags:

@@ -272,7 +272,7 @@ def test_a_name_can_be_given(images: Path, tmp_path: Path) -> None:
 
 def test_what_a_killed_load_left_is_removed(images: Path, tmp_path: Path) -> None:
     images.mkdir()
-    (images / "loaded-0123.tar.part").touch()
+    (images / ".loaded-0123.tar.0123abcd.tmp").touch()
     assert load(images, archives.oci(tmp_path / "web.tar")) == 0
     assert len(list(images.iterdir())) == 1
 

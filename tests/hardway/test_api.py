@@ -13,6 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from apimachinery import atomicfile
 from hardway.testing import ApiError, Cluster, commands, start
 from hardway.testing.cluster import eventually
 from hardway.testing.controlplane import access, supervisor
@@ -168,7 +169,7 @@ def test_the_command_is_ready_when_pods_can_be_created(
     """Without the ServiceAccount `default`, pods of manifests and of the first client are refused."""
     steps: list[str] = []
 
-    def ready(*_: object) -> None:
+    def ready(*_: object, **__: object) -> None:
         steps.append("ready")
         raise KeyboardInterrupt
 
@@ -180,7 +181,7 @@ def test_the_command_is_ready_when_pods_can_be_created(
         close=lambda: steps.append("end"),
     )
     monkeypatch.setattr(commands, "start", lambda *_, **__: fake)
-    monkeypatch.setattr(commands, "_write_private", ready)
+    monkeypatch.setattr(atomicfile, "write", ready)
     monkeypatch.setattr("signal.signal", lambda *_: None)
     assert commands.main(["api", "--level=nodes", "--ready-file=x", "--install=y"]) == 0
     assert steps == ["account of default", "manifests", "ready", "end"]

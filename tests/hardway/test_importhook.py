@@ -54,8 +54,8 @@ def test_it_wins_from_the_end_of_the_search_path(interpreter: str, tmp_path: Pat
 
 
 def test_ours_are_found_beside_scripts_and_data(interpreter: str, tmp_path: Path) -> None:
-    files = ["deploy/build.py", "deploy/topology/lab.yaml", "pki/files/ca.crt"]
-    program = "from deploy.topology import load; from pki.files import PRIVATE; import deploy.build"
+    files = ["deploy/build.py", "deploy/topology/lab.yaml", "pki/ca/ca.crt"]
+    program = "from deploy.topology import load; from pki.ca import Authority; import deploy.build"
     assert run_in_project(interpreter, tmp_path, files, "-c", program) == "the user has deploy.build\n"
 
 

@@ -40,7 +40,10 @@ def read(path: Path, default: Any = None) -> Any:
 
 
 def write(path: Path, content: bytes, mode: int = 0o600) -> None:
-    """Replace a file atomically, unless it is right already."""
+    """Replace a file atomically, unless it is right already.
+
+    The installer is one script that runs before Hardway is on the machine, so it lacks `atomicfile`.
+    """
     with contextlib.suppress(FileNotFoundError):
         if path.read_bytes() == content and path.stat().st_mode & 0o777 == mode:
             return
@@ -49,6 +52,7 @@ def write(path: Path, content: bytes, mode: int = 0o600) -> None:
     fresh.unlink(missing_ok=True)
     with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(content)
+        file.flush()
         os.fchmod(file.fileno(), mode)
         os.fsync(file.fileno())
     fresh.replace(path)

@@ -24,13 +24,13 @@ import signal
 import socket
 import struct
 import sys
-import threading
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
 
+from apimachinery import atomicfile
 from hardway.chaos.faults.fault import Fault
 
 # <asm/unistd_64.h>: fsync, fdatasync, msync, sync_file_range, syncfs
@@ -71,9 +71,7 @@ def _ruled(name: str, path: str | Path, rule: dict[str, float | int]) -> Fault:
     target = Path(path)
 
     def apply() -> None:
-        fresh = target.with_name(f"{target.name}.{threading.get_native_id()}")  # two faults may begin at once
-        fresh.write_text(json.dumps(rule))
-        fresh.replace(target)
+        atomicfile.write(target, json.dumps(rule).encode(), durable=False)
 
     return Fault(name, apply, lambda: target.unlink(missing_ok=True))
 

@@ -10,11 +10,11 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from apimachinery.atomicfile import PRIVATE
 from hardway.testing.controlplane.files import ETCD_HOST
 from pki import kubeconfig
 from pki.ca import Authority, Key, certificate_pem, ensure_public_key, key_pem, load_certificate, load_key
 from pki.certs import Profile, Usage
-from pki.files import PRIVATE
 from pki.layout import AUTHORITIES, ClusterNames, leaves
 
 USERS = ("admin", "scheduler")

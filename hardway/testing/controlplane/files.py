@@ -12,6 +12,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import IO
 
+from apimachinery import atomicfile
+
 READY = "ready"
 """The supervisor prints this when the control plane responds."""
 
@@ -89,9 +91,7 @@ class RunDirectory:
 
     def report(self, deaths: str) -> None:
         """Leave the message about daemons that have exited."""
-        draft = self.folder / "deaths.new"
-        draft.write_text(deaths, encoding="utf-8")
-        draft.rename(self.folder / "deaths")
+        atomicfile.write(self.folder / "deaths", deaths.encode(), durable=False)
 
     def deaths(self) -> str:
         """The message about daemons that have exited; "" if all run."""
@@ -109,9 +109,7 @@ class RunDirectory:
             os.kill(process, MOVED)
 
     def announce(self, running: Running) -> None:
-        draft = self._running.with_suffix(".new")
-        draft.write_text(json.dumps(asdict(running)))
-        draft.rename(self._running)
+        atomicfile.write(self._running, json.dumps(asdict(running)).encode(), durable=False)
 
     def running(self) -> Running | None:
         """The control plane of this run, if its supervisor has announced one."""

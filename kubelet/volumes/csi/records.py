@@ -20,6 +20,7 @@ from pathlib import Path
 
 import orjson
 
+from apimachinery import atomicfile
 from componentbase.mountinfo import mounted_below
 from kubelet.volumes.csi.model import CsiVolume
 
@@ -75,17 +76,16 @@ class Records:
             **({UNFINISHED: "true"} if unfinished else {}),
         }
         directory.mkdir(mode=0o750, parents=True, exist_ok=True)
-        fresh = directory / f".{FILE}"
-        fresh.write_bytes(orjson.dumps(message))
-        fresh.replace(directory / FILE)
+        atomicfile.write(directory / FILE, orjson.dumps(message))
 
     def clear(self, directory: Path) -> None:
         """Remove an unmounted volume's directory. Raises OSError if the driver left something there."""
         for name in (PUBLISHED, STAGED):
             with contextlib.suppress(FileNotFoundError):  # a raw block volume was mounted on a file
                 (directory / name).rmdir() if (directory / name).is_dir() else (directory / name).unlink()
-        for name in (FILE, f".{FILE}"):
-            (directory / name).unlink(missing_ok=True)
+        # A kubelet that was killed in a write has left a temporary file.
+        for file in (directory / FILE, *directory.glob(f".{FILE}*")):
+            file.unlink(missing_ok=True)
         with contextlib.suppress(FileNotFoundError):
             directory.rmdir()
 

@@ -15,8 +15,8 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
+from apimachinery import atomicfile
 from kubelet.volumes.intree.tools import Source, ToolError, Use, run
-from pki.files import write_atomic
 
 SESSIONS = Path("/sys/class/iscsi_session")
 DEVICES = Path("/dev")
@@ -50,7 +50,7 @@ def _own_id(use: Use) -> str:
     file = use.directory.with_suffix(".id")
     with use.lock(file.name):
         if not file.exists():
-            write_atomic(file, secrets.token_hex(16).encode())
+            atomicfile.write(file, secrets.token_hex(16).encode())
         return file.read_text()
 
 

@@ -106,7 +106,7 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Old:
         member.stop()
     made = Old(State("lab", folder / "state"), folder / "snapshot", folder / "lab.tar")
     _fill(made.state, folder)
-    (folder / ".lab.tar.new").write_text("another user can read this file")
+    (folder / ".lab.tar.0123abcd.tmp").write_text("another user can read this file")
     made.save(made.file)
     return made
 

@@ -1,0 +1,103 @@
+"""Replaces a file so that a reader, or a crash, sees the old content or the new one, never a part.
+
+The content goes into a temporary file beside the target, which is synced and then renamed. Without the sync,
+a power loss can leave the new name on an empty file. The folder is synced last, because the rename is a
+change of the folder.
+
+All functions block, and raise OSError.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import BinaryIO
+
+PRIVATE = 0o600
+PUBLIC = 0o644
+
+_TEMPORARY_NAME = re.compile(r"\.(?P<target>.+)\.[0-9a-f]{8}\.tmp")
+
+
+def write(path: Path, content: bytes, mode: int = PUBLIC, *, durable: bool = True) -> None:
+    """Replace the content of `path`. Missing folders are created. `replacing` explains the options."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with replacing(path, mode, durable=durable) as file:
+        file.write(content)
+
+
+def write_if_changed(path: Path, content: bytes, mode: int = PUBLIC) -> bool:
+    """Like `write`, but an identical file is only given the right mode. True if it was written."""
+    if path.is_file() and path.read_bytes() == content:
+        path.chmod(mode)
+        return False
+    write(path, content, mode)
+    return True
+
+
+@contextlib.contextmanager
+def replacing(
+    path: Path, mode: int = PUBLIC, *, durable: bool = True, modified_ns: int | None = None
+) -> Iterator[BinaryIO]:
+    """Yield a new file, which takes the place of `path` if the block raises nothing.
+
+    The file gets `mode` whatever the umask is, and `modified_ns` as its modification time. `durable=False`
+    does not wait for the disk. That suits a file which only describes running processes.
+    """
+    # Each writer has a name of its own, so that two at once do not mix their content.
+    temporary = path.with_name(f".{path.name}.{os.urandom(4).hex()}.tmp")
+    try:
+        descriptor = os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_EXCL, PRIVATE)
+    except OSError as error:
+        error.filename = str(path)  # the user knows only this name
+        raise
+    try:
+        with os.fdopen(descriptor, "r+b") as file:
+            yield file
+            file.flush()
+            os.fchmod(descriptor, mode)
+            if modified_ns is not None:
+                os.utime(descriptor, ns=(modified_ns, modified_ns))
+            if durable:
+                os.fsync(descriptor)
+        temporary.replace(path)
+    except BaseException:
+        temporary.unlink(missing_ok=True)
+        raise
+    if durable:
+        sync_folder(path.parent)
+
+
+def sync_folder(folder: Path) -> None:
+    """Make the names in a folder durable, where that is possible."""
+    try:
+        descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    except PermissionError:
+        return  # a folder may let us write, but not read
+    try:
+        os.fsync(descriptor)
+    except OSError as error:
+        # The folders that a virtual machine shares with its host often cannot be synced.
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP):
+            raise
+    finally:
+        os.close(descriptor)
+
+
+def target_of(name: str) -> str | None:
+    """The name that a temporary file was meant to get. None if `name` is not that of a temporary file."""
+    found = _TEMPORARY_NAME.fullmatch(name)
+    return found["target"] if found else None
+
+
+def remove_leftovers(path: Path) -> None:
+    """Remove the temporary files of writers of `path` that were killed. No other writer may be at work."""
+    for candidate in path.parent.glob(".*.tmp"):
+        if target_of(candidate.name) == path.name:
+            # In a shared folder, it may belong to another user.
+            with contextlib.suppress(FileNotFoundError, PermissionError):
+                candidate.unlink()
