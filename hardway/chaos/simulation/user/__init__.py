@@ -1,0 +1,7 @@
+"""A generated user, who works with the cluster while faults strike it.
+
+actions.py    one step of the user, as data
+manifests.py  the objects that the user creates
+generator.py  chooses the actions of a seed
+perform.py    sends the requests of an action
+"""

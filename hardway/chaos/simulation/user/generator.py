@@ -1,0 +1,304 @@
+"""Chooses what the user does. The same random numbers give the same actions.
+
+Each seed uses only some workloads and some activities (swarm testing). A few objects then get a long history,
+where an even mix would touch each of them once. All names come from short lists. So objects are often created
+again under an old name, and their number has a bound however long the run is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from random import Random
+from typing import NamedTuple
+
+from apimachinery.objects import Object
+from hardway.chaos.simulation import images
+from hardway.chaos.simulation.user import manifests
+from hardway.chaos.simulation.user.actions import FINALIZER, WIDGETS, Action, Verb
+
+NODES = ("worker-0", "worker-1", "worker-2")
+WORKLOADS = {
+    "Deployment": "web",
+    "StatefulSet": "db",
+    "DaemonSet": "agent",
+    "Job": "batch",
+    "CronJob": "report",
+    "ReplicaSet": "queue",
+    "ReplicationController": "legacy",
+    "Pod": "single",
+}
+COMMON_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job")
+TEAM = "team"  # the namespace that the user may delete
+VOLUMES = 6
+PRUNE_INTERVAL = 300.0  # seconds
+# Short pauses let an action meet the effects of the one before. Long ones let the cluster finish.
+PAUSES = (0.02, 0.3, 1.0, 2.0, 4.0, 10.0)
+BETWEEN_REQUESTS = 0.1  # seconds
+
+
+class Target(NamedTuple):
+    kind: str
+    name: str
+    namespace: str = ""
+
+
+DEFINITION = Target("CustomResourceDefinition", WIDGETS.qualified)
+
+
+def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODES) -> list[Action]:
+    """The actions of one run, in the order of their times."""
+    user = _User(random, nodes)
+    activities = user.set_up()
+    while user.now < seconds:
+        user.now += random.choice(PAUSES)
+        random.choice(activities)()
+    for turn in range(1, int(seconds / PRUNE_INTERVAL) + 1):
+        user.actions.append(Action(turn * PRUNE_INTERVAL, "prune", "Pod"))
+    in_time = [action for action in user.actions if action.at < seconds]
+    return sorted(in_time, key=lambda action: action.at)
+
+
+class _User:
+    """Each activity appends a few actions. The user never learns whether they succeeded."""
+
+    def __init__(self, random: Random, nodes: Sequence[str]) -> None:
+        self.random = random
+        self.nodes = nodes
+        self.now = 0.0
+        self.actions: list[Action] = []
+        self.namespace = random.choice(("default", "default", TEAM))
+        kinds = dict.fromkeys([*random.sample(COMMON_WORKLOADS, 2), *random.sample(list(WORKLOADS), 2)])
+        self.workloads = [Target(kind, WORKLOADS[kind], self.namespace) for kind in kinds]
+        if self.namespace == TEAM:
+            # The same name and labels in two namespaces must not be confused.
+            self.workloads.append(self.workloads[0]._replace(namespace="default"))
+        self.services = [Target("Service", name, self.namespace) for name in ("front", "back")]
+        self.traits = random.sample(manifests.SCHEDULING_TRAITS, 2) + random.sample(manifests.OTHER_TRAITS, 2)
+        self.owner_kinds = ["ConfigMap"]
+
+    def set_up(self) -> list[Callable[[], None]]:
+        """Create the first objects, and return the activities of this seed."""
+        optional = [self.replace_workload, self.delete_pod, self.relabel_pod, self.change_service]
+        optional += [self.drain_node, self.change_node, self.delete_owner]
+        activities = [self.change_workload, self.change_workload, *self.random.sample(optional, 4)]
+        if self.namespace == TEAM:
+            activities.append(self.change_namespace)
+        if self.chance(0.4):
+            self.set_up_storage()
+            activities.append(self.change_storage)
+        if self.chance(0.4):
+            self.add("create", DEFINITION, manifests.widget_definition(["v1alpha1"]), comment="v1alpha1")
+            self.owner_kinds += [WIDGETS.kind] * 3
+            activities += [self.change_definition, self.delete_owner]
+        if self.chance(0.4):
+            self.add("create", Target("PriorityClass", manifests.PRIORITY_CLASS), {"value": 1000})
+            self.traits.append("priority")
+        if "node selector" in self.traits:
+            self.add("patch", self.pick_node(), {"metadata": {"labels": {"disk": "ssd"}}})
+        self.create_applications()
+        return activities
+
+    # -- single actions --------------------------------------------------------------------------------------
+
+    def chance(self, probability: float) -> bool:
+        return self.random.random() < probability
+
+    def pick_node(self) -> Target:
+        return Target("Node", self.random.choice(self.nodes))
+
+    def add(self, verb: Verb, target: Target, body: Object, *, later: float = 0.0, comment: str = "") -> None:
+        """Append an action. The user goes on with other things while one waits for `later`."""
+        self.actions.append(Action(round(self.now + later, 2), verb, *target, body, comment=comment))
+        self.now += BETWEEN_REQUESTS
+
+    def add_for_pod(self, verb: Verb, body: Object) -> None:
+        _, name, namespace = self.random.choice(self.workloads)
+        number = self.random.randrange(manifests.MAX_REPLICAS)
+        self.actions.append(Action(round(self.now, 2), verb, "Pod", name, namespace, body, number))
+
+    def delete(self, target: Target, later: float = 0.0) -> None:
+        policy = self.random.choice(("Background", "Background", "Foreground", "Orphan"))
+        self.add("delete", target, {"propagationPolicy": policy}, later=later)
+
+    def pick_delay(self) -> float:
+        return self.random.choice((0.0, 1.0, 8.0, 20.0))
+
+    # -- workloads -------------------------------------------------------------------------------------------
+
+    def create_applications(self, later: float = 0.0) -> None:
+        for workload in self.workloads:
+            self.create_workload(workload, later)
+        for service in self.services:
+            self.create_service(service, later)
+
+    def create_workload(self, workload: Target, later: float = 0.0) -> None:
+        traits = [trait for trait in self.traits if self.chance(0.5)]
+        manifest = manifests.workload(self.random, workload.kind, workload.name, traits)
+        self.add("create", workload, manifest, later=later, comment=", ".join(traits))
+
+    def replace_workload(self) -> None:
+        workload = self.random.choice(self.workloads)
+        self.delete(workload)
+        self.create_workload(workload, self.pick_delay())
+
+    def change_workload(self) -> None:
+        workload = self.random.choice(self.workloads)
+        if self.chance(0.3):
+            # Its last creation may have failed.
+            self.create_workload(workload)
+        if workload.kind in ("Job", "CronJob"):
+            self.change_job(workload)
+        elif workload.kind in ("DaemonSet", "Pod") or self.chance(0.5):
+            self.roll_out(workload)
+        else:
+            self.add(
+                "scale", workload, {"spec": {"replicas": self.random.randint(0, manifests.MAX_REPLICAS)}}
+            )
+
+    def roll_out(self, workload: Target) -> None:
+        if workload.kind == "StatefulSet" and self.chance(0.3):
+            strategy = {"rollingUpdate": {"partition": self.random.randint(0, 2)}}
+            self.add("patch", workload, {"spec": {"updateStrategy": strategy}})
+        image = self.random.choice((*manifests.HEALTHY_IMAGES, images.NEVER_READY))
+        patch: Object = {"spec": {"containers": [{"name": "main", "image": image}]}}
+        if workload.kind != "Pod":
+            patch = {"spec": {"template": patch}}
+        self.add("patch", workload, patch, comment=f"set image {image}")
+        if workload.kind == "Deployment" and self.chance(0.15):
+            self.add("patch", workload, {"spec": {"paused": True}})
+            self.add("patch", workload, {"spec": {"paused": False}}, later=self.pick_delay())
+
+    def change_job(self, workload: Target) -> None:
+        if workload.kind == "Job":
+            self.delete(workload)
+            self.create_workload(workload)
+        if self.chance(0.3):
+            self.add("patch", workload, {"spec": {"suspend": True}}, later=2.0)
+            self.add("patch", workload, {"spec": {"suspend": False}}, later=2.0 + self.pick_delay())
+
+    def delete_pod(self) -> None:
+        if self.chance(0.25):
+            self.add_for_pod("evict", {})
+        else:
+            self.add_for_pod("delete", {"gracePeriodSeconds": 0} if self.chance(0.3) else {})
+
+    def relabel_pod(self) -> None:
+        """Take a pod away from its workload, or move it between Services."""
+        labels = self.random.choice(({"app": "debug"}, {"tier": "back"}, {"tier": "front"}))
+        self.add_for_pod("patch", {"metadata": {"labels": labels}})
+
+    # -- Services --------------------------------------------------------------------------------------------
+
+    def pick_selector(self) -> Object:
+        if self.chance(0.5):
+            return {"tier": "front"}
+        return {"app": self.random.choice(self.workloads).name}
+
+    def create_service(self, service: Target, later: float) -> None:
+        self.add("create", service, manifests.service(self.random, self.pick_selector()), later=later)
+
+    def change_service(self) -> None:
+        service = self.random.choice(self.services)
+        if self.chance(0.4):
+            self.add("delete", service, {})
+            self.create_service(service, self.pick_delay())
+            return
+        changes: Sequence[Object] = (
+            {"selector": {"app": None, "tier": None, **self.pick_selector()}},
+            {"ports": [*manifests.service_ports(self.random), {"$patch": "replace"}]},
+            {"type": self.random.choice(("ClusterIP", "NodePort"))},
+            {"internalTrafficPolicy": self.random.choice(("Cluster", "Local"))},
+        )
+        self.add("patch", service, {"spec": self.random.choice(changes)})
+
+    # -- nodes -----------------------------------------------------------------------------------------------
+
+    def drain_node(self) -> None:
+        budget = self.random.choice(self.workloads)._replace(kind="PodDisruptionBudget")
+        if self.chance(0.7):
+            minimum = self.random.randint(1, 3)
+            spec = {"minAvailable": minimum, "selector": {"matchLabels": {"app": budget.name}}}
+            self.add("create", budget, {"spec": spec}, comment=f"minAvailable {minimum}")
+        else:
+            self.add("delete", budget, {})
+        node = self.pick_node()
+        self.add("drain", node, {})
+        self.add(
+            "patch", node, {"spec": {"unschedulable": None}}, later=self.pick_delay(), comment="uncordon"
+        )
+
+    def change_node(self) -> None:
+        node = self.pick_node()
+        if self.chance(0.5):
+            self.add("patch", node, {"metadata": {"labels": {"disk": self.random.choice(("ssd", None))}}})
+            return
+        effect = self.random.choice(("NoSchedule", "NoExecute"))
+        self.add("taint", node, {"key": manifests.TAINT, "effect": effect})
+        self.add("taint", node, {"key": manifests.TAINT}, later=2 * self.pick_delay())
+
+    # -- storage ---------------------------------------------------------------------------------------------
+
+    def set_up_storage(self) -> None:
+        self.traits += ["claim", "claim template"]
+        for name, mode in manifests.STORAGE_CLASSES.items():
+            manifest = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": mode}
+            self.add("create", Target("StorageClass", name), manifest)
+        # The claims come first, so that they compete for each new volume.
+        for name in manifests.CLAIMS:
+            claim = Target("PersistentVolumeClaim", name, self.namespace)
+            self.add("create", claim, manifests.claim(self.random))
+        for number in range(VOLUMES):
+            volume = Target("PersistentVolume", f"disk-{number}")
+            self.add("create", volume, manifests.volume(self.random, self.nodes))
+
+    def change_storage(self) -> None:
+        if self.chance(0.5):
+            target = Target("PersistentVolumeClaim", self.random.choice(manifests.CLAIMS), self.namespace)
+            manifest = manifests.claim(self.random)
+        else:
+            target = Target("PersistentVolume", f"disk-{self.random.randrange(VOLUMES)}")
+            manifest = manifests.volume(self.random, self.nodes)
+        self.add("delete", target, {})
+        self.add("create", target, manifest, later=self.pick_delay())
+
+    # -- owners, custom resources and namespaces -------------------------------------------------------------
+
+    def delete_owner(self) -> None:
+        """Give a dependent one or two owners, and delete one of them."""
+        kind = self.random.choice(("ConfigMap", self.owner_kinds[-1]))
+        dependent = Target(kind, f"part-{self.random.randrange(6)}", self.namespace)
+        self.add("create", dependent, {})
+        for number in self.random.sample(range(3), self.random.choice((1, 1, 2))):
+            owner = Target(self.random.choice(self.owner_kinds), f"owner-{number}", self.namespace)
+            self.add("create", owner, {})
+            self.add("own", dependent, {"kind": owner.kind, "name": owner.name})
+        delay = self.pick_delay()
+        if self.chance(0.3):
+            held = self.random.choice((owner, dependent))
+            self.add("patch", held, {"metadata": {"finalizers": [FINALIZER]}})
+            self.add("patch", held, {"metadata": {"finalizers": None}}, later=delay + 10.0)
+        self.delete(owner, delay)
+        if self.chance(0.3):
+            self.add("create", owner, {}, later=delay)
+
+    def change_definition(self) -> None:
+        served = self.random.choice((["v1"], ["v2"], ["v1alpha1", "v1"], ["v1", "v2"]))
+        manifest = manifests.widget_definition(served)
+        comment = f"serve {' and '.join(served)}"
+        if self.chance(0.15):
+            self.add("delete", DEFINITION, {})
+            self.add("create", DEFINITION, manifest, later=self.pick_delay(), comment=comment)
+        elif self.chance(0.6):
+            self.add("patch", DEFINITION, manifest, comment=comment)
+        else:
+            self.add("create", DEFINITION, manifest, comment=comment)
+
+    def change_namespace(self) -> None:
+        quota = Target("ResourceQuota", "limits", TEAM)
+        if self.chance(0.3):
+            self.add("delete", Target("Namespace", TEAM), {})
+            self.create_applications(later=25.0)
+        elif self.chance(0.7):
+            self.add("create", quota, {"spec": {"hard": {"pods": "100", "configmaps": "5", "services": "2"}}})
+        else:
+            self.add("delete", quota, {})

@@ -1,0 +1,135 @@
+"""Sends the requests of an action. Under faults many of them fail, and the user does not try again."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+from apimachinery import errors
+from apimachinery import objects as o
+from apimachinery.api import CustomResourceDefinition, Node, Pod
+from apimachinery.objects import Object
+from hardway.chaos.load.api import FAILURES
+from hardway.chaos.simulation.user.actions import ORIGIN, PRUNED_KINDS, RESOURCES, WIDGETS, Action
+from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR, NAMESPACES, NODES, PODS
+from kubeclient.rest import MERGE, STRATEGIC, RestClient
+
+TIMEOUT = 10.0  # seconds for all requests of an action
+
+
+async def perform(client: RestClient, action: Action) -> str:
+    """Carry out an action. Returns why it failed, or the empty string."""
+    try:
+        async with asyncio.timeout(TIMEOUT):
+            await _send_requests(client, action)
+    except FAILURES as error:
+        return str(error) or "timed out"
+    return ""
+
+
+async def _send_requests(client: RestClient, action: Action) -> None:
+    resource = await _find_resource(client, action.kind)
+    name = await _find_name(client, action)
+    match action.verb:
+        case "create":
+            await _create(client, resource, action)
+        case "patch":
+            content_type = MERGE if action.kind == WIDGETS.kind else STRATEGIC
+            await client.patch(resource, name, action.body, action.namespace, content_type=content_type)
+        case "scale":
+            await client.patch(resource, name, action.body, action.namespace, subresource="scale")
+        case "own":
+            await _add_owner(client, resource, action)
+        case "delete":
+            await client.delete(resource, name, action.namespace, options=action.body)
+        case "evict":
+            await _evict(client, name, action.namespace)
+        case "drain":
+            await _drain(client, name)
+        case "taint":
+            await _taint(client, name, action.body)
+        case "prune":
+            await _prune(client)
+
+
+async def _find_resource(client: RestClient, kind: str) -> GVR:
+    """The resource of a kind. Widgets are used in the version that is stored now."""
+    if kind != WIDGETS.kind:
+        return RESOURCES[kind]
+    definition: CustomResourceDefinition = await client.get(CUSTOMRESOURCEDEFINITIONS, WIDGETS.qualified)
+    stored = next(version for version in definition["spec"]["versions"] if version["storage"])
+    return WIDGETS._replace(version=stored["name"])
+
+
+async def _find_name(client: RestClient, action: Action) -> str:
+    if action.pod is None:
+        return action.name
+    listed = await client.list(PODS, action.namespace, label_selector=f"{ORIGIN}={action.name}")
+    pods: list[Pod] = listed["items"]
+    if not pods:
+        raise errors.not_found("", "pods", action.name)
+    return o.name(pods[action.pod % len(pods)])
+
+
+async def _create(client: RestClient, resource: GVR, action: Action) -> None:
+    """Create an object, and its namespace if that is missing."""
+    manifest = {"apiVersion": resource.api_version, "kind": resource.kind, **action.body}
+    manifest["metadata"] = {**o.meta(action.body), "name": action.name}
+    try:
+        await client.create(resource, manifest, action.namespace)
+    except errors.StatusError as error:
+        if not errors.is_not_found(error) or not action.namespace:
+            raise
+        await client.create(NAMESPACES, {"metadata": {"name": action.namespace}})
+        await client.create(resource, manifest, action.namespace)
+
+
+async def _add_owner(client: RestClient, resource: GVR, action: Action) -> None:
+    """Add an owner reference. It replaces one to an earlier owner of that name."""
+    owner_resource = await _find_resource(client, action.body["kind"])
+    owner: Object = await client.get(owner_resource, action.body["name"], action.namespace)
+    dependent: Object = await client.get(resource, action.name, action.namespace)
+    reference = o.owner_reference(owner, owner_resource.api_version, owner_resource.kind)
+    others = [other for other in o.owner_references(dependent) if other["name"] != o.name(owner)]
+    dependent["metadata"]["ownerReferences"] = [*others, {**reference, "controller": False}]
+    await client.update(resource, dependent)
+
+
+async def _evict(client: RestClient, name: str, namespace: str) -> None:
+    """Ask for an eviction. A disruption budget may refuse it."""
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+    with contextlib.suppress(*FAILURES):
+        await client.create(PODS, eviction, namespace, name=name, subresource="eviction")
+
+
+async def _drain(client: RestClient, node: str) -> None:
+    """Cordon a node, and evict its pods all at once, as kubectl does."""
+    await client.patch(NODES, node, {"spec": {"unschedulable": True}})
+    listed = await client.list(PODS, field_selector=f"spec.nodeName={node}")
+    async with asyncio.TaskGroup() as group:
+        for pod in listed["items"]:
+            owner = o.controller_of(pod)
+            if owner is None or owner["kind"] != "DaemonSet":
+                group.create_task(_evict(client, o.name(pod), o.namespace(pod)))
+
+
+async def _taint(client: RestClient, name: str, taint: Object) -> None:
+    """Set a taint, or remove it if it has no effect. The taints of the controllers stay."""
+    node: Node = await client.get(NODES, name)
+    others = [other for other in node["spec"].get("taints", []) if other["key"] != taint["key"]]
+    patch = {
+        "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
+        "spec": {"taints": [*others, taint] if "effect" in taint else others},
+    }
+    await client.patch(NODES, name, patch)
+
+
+async def _prune(client: RestClient) -> None:
+    options = {"propagationPolicy": "Background"}
+    for kind in PRUNED_KINDS:
+        listed = await client.list(RESOURCES[kind], label_selector=ORIGIN)
+        for obj in listed["items"]:
+            is_generated = o.name(obj) != o.labels(obj)[ORIGIN]
+            if is_generated and not o.owner_references(obj):
+                with contextlib.suppress(errors.StatusError):
+                    await client.delete(RESOURCES[kind], o.name(obj), o.namespace(obj), options=options)
