@@ -52,7 +52,8 @@ def _caller(frame: FrameType | None) -> str | None:
     """The place in the product that made a call, if the nearest code of ours is product."""
     while frame is not None:
         file = frame.f_code.co_filename
-        if file.startswith(NOT_PRODUCT):
+        # asyncio itself joins its threads when it closes a loop.
+        if file.startswith(NOT_PRODUCT) or frame.f_code is asyncio.Runner.close.__code__:
             return None
         if file.startswith(ROOT) and "/site-packages/" not in file:
             return f"{file.removeprefix(ROOT)}:{frame.f_lineno}"
