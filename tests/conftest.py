@@ -21,7 +21,7 @@ from hypothesis import HealthCheck, settings
 
 import componentbase.grpcfork  # noqa: F401
 from deploy.system import invoker, packages
-from tests import blocking, needs
+from tests import blocking, durations, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 packages.extend_path()
@@ -72,6 +72,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    if config.pluginmanager.has_plugin("cacheprovider"):
+        config.pluginmanager.register(durations.Recorder())
     for name, meaning in PARTS.items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
     config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
