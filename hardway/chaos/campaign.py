@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import json
-import shlex
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from hardway.chaos import active, report
+from hardway.chaos import report
 from hardway.chaos.checker.history import to_json
-from hardway.chaos.cluster import Cluster
-from hardway.chaos.expectations import CheckResult, Evaluation, decide
-from hardway.chaos.record import Run
-from hardway.chaos.runner import run_scenario
+from hardway.chaos.expectations import Evaluation, decide
+from hardway.chaos.record import CheckResult, Run
+from hardway.chaos.runner import Say, describe_error
 from hardway.chaos.schema import Scenario
 from hardway.status.report import table
 
@@ -24,15 +22,29 @@ OVERHEAD = 15.0  # estimated seconds for the set-up, the recovery and the checks
 
 @dataclass(frozen=True)
 class Result:
-    """The outcome of one scenario. `seconds` is its total time."""
+    """The outcome of one scenario."""
 
     run: Run
     evaluation: Evaluation
-    seconds: float
 
 
-def run(cluster: Cluster, scenarios: Sequence[Scenario], *, seed: int | None, report: Path | None) -> bool:
-    """Run all scenarios on a running cluster. True if there were no violations.
+@dataclass(frozen=True)
+class Campaign:
+    """How scenarios are run, and where their report goes. `cluster` is a name for its title."""
+
+    cluster: str
+    run_scenario: Callable[[Scenario, int, Say], Run]
+    report: Path
+    in_real_time: bool = True
+
+
+def default_report(folder: Path) -> Path:
+    """The name of a new report in `folder`."""
+    return folder / time.strftime("%Y%m%d-%H%M%S.html")
+
+
+def run(campaign: Campaign, scenarios: Sequence[Scenario], *, seed: int | None) -> bool:
+    """Run all scenarios. True if there were no violations.
 
     After Ctrl-C, it reports the finished scenarios, and then passes the KeyboardInterrupt on.
     """
@@ -40,14 +52,15 @@ def run(cluster: Cluster, scenarios: Sequence[Scenario], *, seed: int | None, re
     results: list[Result] = []
     try:
         for index, scenario in enumerate(scenarios):
-            print(_remaining(scenarios[index:]), flush=True)
-            results.append(_one(cluster, scenario, scenario.seed if seed is None else seed))
+            if campaign.in_real_time:
+                print(_remaining(scenarios[index:]), flush=True)
+            results.append(_one(campaign, scenario, scenario.seed if seed is None else seed))
     except KeyboardInterrupt:
         print(f"\nInterrupted after {len(results)} of {_counted(len(scenarios))}.")
         if results:
-            _report(cluster, results, report, started)
+            _report(campaign, results, started)
         raise
-    return _report(cluster, results, report, started)
+    return _report(campaign, results, started)
 
 
 def _counted(scenarios: int) -> str:
@@ -60,14 +73,14 @@ def _remaining(scenarios: Sequence[Scenario]) -> str:
     return f"{_counted(len(scenarios))} to go, about {minutes} min. Ctrl-C reports those that are done."
 
 
-def _report(cluster: Cluster, results: Sequence[Result], report: Path | None, started: float) -> bool:
+def _report(campaign: Campaign, results: Sequence[Result], started: float) -> bool:
     """Print the table and write the report. True if there were no violations."""
     print()
     print(summary(results))
-    file = report or cluster.folder / "reports" / time.strftime("%Y%m%d-%H%M%S.html")
-    _write(file, cluster, results)
+    file = campaign.report
+    write_report(file, campaign.cluster, results)
     for result in results:
-        if result.evaluation.violations:
+        if result.evaluation.violations and result.run.simulated is None:
             kept = _keep(file, result)
             print(f"what clients of etcd did and saw in {result.run.scenario.name}: {kept}")
     held = not any(result.evaluation.violations for result in results)
@@ -76,22 +89,28 @@ def _report(cluster: Cluster, results: Sequence[Result], report: Path | None, st
     return held
 
 
-def _one(cluster: Cluster, scenario: Scenario, seed: int) -> Result:
+def _one(campaign: Campaign, scenario: Scenario, seed: int) -> Result:
     """Run one scenario. An error that stops it counts as a violation, and the next scenario still runs."""
     print(f"\n{scenario.name} (seed {seed}): {scenario.title}", flush=True)
-    started = time.monotonic()
     try:
-        done = run_scenario(cluster, scenario, seed, lambda line: print(f"  {line}", flush=True))
+        done = campaign.run_scenario(scenario, seed, lambda line: print(f"  {line}", flush=True))
     except Exception as error:
-        done = Run(scenario, seed, broken=f"{type(error).__name__}: {error}")
-    finally:
-        active.sweep(cluster)
-    evaluation = decide(done)
-    for result in evaluation.results:
-        _say(result)
-    if evaluation.violations:
-        print(f"  replay: hardway chaos run {shlex.quote(scenario.file or scenario.name)} --seed {seed}")
-    return Result(done, evaluation, time.monotonic() - started)
+        done = Run(scenario, seed, broken=describe_error(error))
+    result = Result(done, decide(done))
+    print_outcome(result)
+    return result
+
+
+def print_outcome(result: Result) -> None:
+    """Print the violations of a run, and how to repeat it."""
+    for check in result.evaluation.results:
+        _say(check)
+    if result.evaluation.violations:
+        print(f"  replay: {result.run.replay}")
+    simulated = result.run.simulated
+    if simulated is not None and simulated.history_hash:
+        print(f"simulated: {simulated.seconds:.0f} s")
+        print(f"history: {simulated.history_hash}")
 
 
 def _say(result: CheckResult) -> None:
@@ -131,8 +150,9 @@ def _keep(report: Path, result: Result) -> Path:
     return file
 
 
-def _write(file: Path, cluster: Cluster, results: Sequence[Result]) -> None:
+def write_report(file: Path, cluster: str, results: Sequence[Result]) -> None:
+    """Write the HTML report. Raises OSError."""
     file.parent.mkdir(parents=True, exist_ok=True)
     when = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())
     pairs = [(result.run, result.evaluation) for result in results]
-    file.write_text(report.page(f"{cluster.topology.name}, {when}", pairs))
+    file.write_text(report.page(f"{cluster}, {when}", pairs), encoding="utf-8")

@@ -14,8 +14,8 @@ from typing import Any
 
 from componentbase import wellknown
 from hardway.chaos import certificates, daemons, disks, hosts, links, machine
-from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults.fault import Fault
+from hardway.chaos.cluster import Cluster, Layout
+from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 
 Value = str | float
@@ -94,7 +94,7 @@ class Entry:
                 raise CatalogueError(f"{self.name}: no parameter {name!r} (there are: {there})")
         return {name: known[name].parse(given.get(name, known[name].default)) for name in known}
 
-    def check(self, cluster: Cluster, targets: tuple[Target, ...]) -> tuple[Target, ...]:
+    def check(self, cluster: Layout, targets: tuple[Target, ...]) -> tuple[Target, ...]:
         """The targets, completed with the default unit. Raises CatalogueError if the fault does not fit."""
         if self.target == CLUSTER:
             if set(targets) != {Target(host.name) for host in cluster.topology.hosts}:
@@ -104,7 +104,7 @@ class Entry:
             raise CatalogueError(f"{self.name}: strikes one target at a time, not {len(targets)}")
         return tuple(self._check_one(cluster, target) for target in targets)
 
-    def _check_one(self, cluster: Cluster, target: Target) -> Target:
+    def _check_one(self, cluster: Layout, target: Target) -> Target:
         role = cluster.topology.host(target.host).role
         if self.only is not None and role != self.only:
             raise CatalogueError(f"{self.name}: {target.host} is a {role}, not a {self.only}")
@@ -299,6 +299,25 @@ ENTRIES = (
 )
 
 FAULTS: Mapping[str, Entry] = {entry.name: entry for entry in ENTRIES}
+
+
+def _refuse(cluster: Cluster, targets: tuple[Target, ...], values: Values, key: str) -> Fault:
+    raise FaultError("this fault exists only in a simulation")
+
+
+# Scenarios with these need `--simulate`. `simulation/faults.py` makes them.
+ONLY_SIMULATED = (
+    Entry("lose-responses", "requests of the host take effect, but their responses are lost", HOST, _refuse),
+    Entry("compact", "etcd forgets its history, so watches cannot resume", CLUSTER, _refuse, lasting=False),
+    Entry(
+        "restore",
+        "a snapshot at its start; at its end etcd goes back to that, under running API servers",
+        CLUSTER,
+        _refuse,
+        (_choice("revision", "bumped", "`bumped` and marked as compacted, or `kept` as it was", "kept"),),
+    ),
+)
+SCHEDULABLE: Mapping[str, Entry] = {entry.name: entry for entry in (*ENTRIES, *ONLY_SIMULATED)}
 
 
 def entry(name: str) -> Entry:

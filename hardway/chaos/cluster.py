@@ -6,6 +6,7 @@ import http.client
 import os
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
 from componentbase import wellknown
 from deploy.access import probes
@@ -21,6 +22,17 @@ from hardway.chaos.targets import View
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 # Daemons with leader election: unit name -> lease.
 ELECTED = {"scheduler": "kube-scheduler", "controllers": "kube-controller-manager"}
+
+
+class Layout(Protocol):
+    """The hosts and units of a cluster, which may be a simulated one."""
+
+    @property
+    def topology(self) -> Topology: ...
+
+    def hosts(self, role: str) -> tuple[str, ...]: ...
+
+    def units(self, host: str) -> tuple[str, ...]: ...
 
 
 @dataclass(frozen=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import functools
 import random
 import signal
 import time
@@ -96,14 +97,22 @@ def before_down(topology: Topology, state: State, arguments: argparse.Namespace)
 
 def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
     # Imported here, because it loads the API's client, which no other command needs.
-    from hardway.chaos import campaign
+    from hardway.chaos import campaign, real
 
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
         raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
     names: Sequence[str] = arguments.scenarios
     scenarios = [schema.find(name) for name in names] if names else schema.shipped()
-    return 0 if campaign.run(cluster, scenarios, seed=arguments.seed, report=arguments.report) else 1
+    for scenario in scenarios:
+        for fault in scenario.faults:
+            if fault not in FAULTS:
+                raise ValueError(f"chaos: {scenario.name}: the fault {fault} needs --simulate")
+    report = arguments.report or campaign.default_report(cluster.folder / "reports")
+    on_cluster = campaign.Campaign(
+        cluster.topology.name, functools.partial(real.run_scenario, cluster), report
+    )
+    return 0 if campaign.run(on_cluster, scenarios, seed=arguments.seed) else 1
 
 
 def _active(cluster: Cluster, arguments: argparse.Namespace) -> int:

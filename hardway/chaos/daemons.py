@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from deploy.access.control import HostDown, Refused
-from hardway.chaos.cluster import Cluster
+from hardway.chaos.cluster import Cluster, Layout
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 
@@ -17,12 +17,13 @@ STOP_TIMEOUT = 30.0
 POLL = 0.05
 
 
-def units_of(cluster: Cluster, target: Target) -> tuple[str, ...]:
+def units_of(cluster: Layout, target: Target) -> tuple[str, ...]:
     """The target's unit, or all units of the host."""
     return (target.unit,) if target.unit is not None else cluster.units(target.host)
 
 
-def _each(cluster: Cluster, targets: tuple[Target, ...]) -> Iterator[tuple[str, str]]:
+def each_unit(cluster: Layout, targets: tuple[Target, ...]) -> Iterator[tuple[str, str]]:
+    """The host and name of every unit that the targets stand for."""
     for target in targets:
         for unit in units_of(cluster, target):
             yield target.host, unit
@@ -54,11 +55,11 @@ def killed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
     """Send SIGKILL. The units stay down until the fault is undone; without a duration that is at once."""
 
     def apply() -> None:
-        for host, unit in _each(cluster, targets):
+        for host, unit in each_unit(cluster, targets):
             cluster.control(host).call("stop", unit=unit, signal=int(signal.SIGKILL))
 
     def undo() -> None:
-        for host, unit in _each(cluster, targets):
+        for host, unit in each_unit(cluster, targets):
             with contextlib.suppress(HostDown):
                 stop(cluster, host, unit, signal.SIGKILL)
                 start(cluster, host, unit)
@@ -70,7 +71,7 @@ def paused(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
     """Send SIGSTOP, and SIGCONT to undo it."""
 
     def send(number: int) -> None:
-        for host, unit in _each(cluster, targets):
+        for host, unit in each_unit(cluster, targets):
             with contextlib.suppress(Refused):  # a unit without a process cannot be frozen
                 cluster.control(host).call("signal", unit=unit, signal=number)
 
@@ -85,11 +86,11 @@ def restarted(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str
     """Stop with SIGTERM, then start, as an operator does."""
 
     def apply() -> None:
-        for host, unit in _each(cluster, targets):
+        for host, unit in each_unit(cluster, targets):
             stop(cluster, host, unit)
 
     def undo() -> None:
-        for host, unit in _each(cluster, targets):
+        for host, unit in each_unit(cluster, targets):
             start_if_up(cluster, host, unit)
 
     return Fault("restart", apply, undo)

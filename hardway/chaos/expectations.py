@@ -9,21 +9,8 @@ from itertools import dropwhile
 from hardway.chaos.checker.checks import check_history
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.counters import longest_gap, lost_writes, stale_reads, watch_violations
-from hardway.chaos.record import Run, Strike
+from hardway.chaos.record import CheckResult, Run, Strike
 from hardway.chaos.schema import ALWAYS, ASKED
-
-
-@dataclass(frozen=True)
-class CheckResult:
-    """The result of one check, with all violations."""
-
-    check: str
-    meaning: str
-    violations: tuple[str, ...] = ()
-
-    @property
-    def holds(self) -> bool:
-        return not self.violations
 
 
 @dataclass(frozen=True)
@@ -49,6 +36,11 @@ class Evaluation:
     @property
     def violations(self) -> int:
         return sum(len(result.violations) for result in self.results)
+
+    @property
+    def violated(self) -> list[str]:
+        """The names of the checks that do not hold."""
+        return [result.check for result in self.results if not result.holds]
 
 
 def back(run: Run, after: float) -> Back:
@@ -132,7 +124,6 @@ def _bound_once(run: Run, wrong: list[Violation]) -> list[str]:
 
 def _recovered(run: Run, wrong: list[Violation]) -> list[str]:
     found = [f"{strike}: {strike.error}" for strike in run.strikes if strike.error]
-    found += [run.broken] if run.broken else []
     found += [f"not back: {run.lacking}"] if run.lacking else []
     missing = [name for name, time in back(run, run.healed).parts.items() if time is None]
     return found + ([f"after the last fault: not seen: {', '.join(missing)}"] if missing else [])
@@ -247,13 +238,22 @@ CHECKS: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
 }
 
 
-def decide(run: Run) -> Evaluation:
-    """Run all checks of the scenario."""
-    wrong = check_history(run.etcd)
+def _check_scenario(run: Run) -> list[CheckResult]:
+    # Clients that were stopped early have not read the final state, so all their writes would seem lost.
+    if run.broken:
+        return [CheckResult("recovered", ALWAYS["recovered"], (run.broken,))]
+    if run.simulated is not None and run.simulated.cut_short:
+        return []
+    checks = run.scenario.checks
+    wrong = check_history(run.etcd) if "linearizable" in checks else []
     meanings = {**ALWAYS, **ASKED}
-    results = tuple(
-        CheckResult(check, meanings[check], tuple(CHECKS[check](run, wrong))) for check in run.scenario.checks
-    )
+    return [CheckResult(check, meanings[check], tuple(CHECKS[check](run, wrong))) for check in checks]
+
+
+def decide(run: Run) -> Evaluation:
+    """Run all checks of the scenario. In a simulation, the results of its judges follow."""
+    judged = run.simulated.results if run.simulated else []
+    results = (*_check_scenario(run), *judged)
     first = min((strike.asked for strike in run.strikes), default=run.start)
     gap = longest_gap(run.etcd_acknowledged(), first, max(run.end, first))
     rollout = run.rollout.parts if "rolls-out" in run.scenario.expect else {}

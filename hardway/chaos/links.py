@@ -10,7 +10,7 @@ from typing import Literal, cast
 from componentbase import wellknown
 from deploy.access.control import HostDown
 from deploy.plan import configs
-from hardway.chaos.cluster import Cluster
+from hardway.chaos.cluster import Cluster, Layout
 from hardway.chaos.faults import network, stall
 from hardway.chaos.faults.delay import delayed as delayed_link
 from hardway.chaos.faults.fault import Fault, FaultError
@@ -43,7 +43,7 @@ def namespace(cluster: Cluster, host: str) -> str:
         return NOWHERE
 
 
-def others(cluster: Cluster, side: Iterable[str], wanted: str) -> tuple[str, ...]:
+def others(cluster: Layout, side: Iterable[str], wanted: str) -> tuple[str, ...]:
     """The hosts on the other side. `wanted` has `everyone`, roles in the plural, or names, with commas.
 
     Raises FaultError, TopologyError.

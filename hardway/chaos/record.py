@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hardway.chaos.checker.history import Call, History
 from hardway.chaos.counters import Counters
+from hardway.chaos.elections import Election
 from hardway.chaos.load.rollout import Rollout
 from hardway.chaos.load.service import Look, Seen
 from hardway.chaos.schema import Scenario
@@ -60,6 +62,32 @@ class Backup:
     damaged: str = ""  # why it does not restore
 
 
+@dataclass(frozen=True)
+class CheckResult:
+    """The result of one check, with all violations."""
+
+    check: str
+    meaning: str
+    violations: tuple[str, ...] = ()
+
+    @property
+    def holds(self) -> bool:
+        return not self.violations
+
+
+@dataclass(slots=True)
+class Simulated:
+    """What only the record of a simulated run has."""
+
+    options: tuple[str, ...] = ()  # those that a replay needs, beside the seed
+    history_hash: str = ""
+    seconds: float = 0.0  # of simulated time
+    actions: list[tuple[float, str]] = field(default_factory=list)  # what the user did, and when
+    results: list[CheckResult] = field(default_factory=list)  # of the judges
+    elections: list[Election] = field(default_factory=list)
+    cut_short: bool = False  # it ended at a violation, so the record of its clients is not complete
+
+
 @dataclass(slots=True)
 class Run:
     """The record of a scenario. `start` is when the load was steady, `end` when it was stopped."""
@@ -81,6 +109,24 @@ class Run:
     workers: tuple[str, ...] = ()
     lacking: str = ""  # the part that had not recovered when waiting ended
     broken: str = ""  # the error that stopped the scenario
+    simulated: Simulated | None = None
+
+    @property
+    def replay(self) -> str:
+        """The command that runs it again."""
+        words = ["hardway", "chaos", "run", self.scenario.file or self.scenario.name]
+        seed = ["--seed", str(self.seed)]
+        if self.simulated is None:
+            return shlex.join([*words, *seed])
+        return shlex.join([*words, "--simulate", *seed, *self.simulated.options])
+
+    def events(self) -> list[tuple[float, str]]:
+        """The faults and the user's actions in their order, with the seconds since the start."""
+        events = list(self.simulated.actions) if self.simulated else []
+        for strike in self.strikes:
+            step = self.scenario.steps[strike.step]
+            events.append((strike.asked, " ".join([str(strike), *step.options])))
+        return sorted((at - self.start, text) for at, text in events)
 
     @property
     def healed(self) -> float:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from html import escape
 
-from hardway.chaos import timeline
-from hardway.chaos.expectations import CheckResult, Evaluation
-from hardway.chaos.record import Run
+from hardway.chaos import elections, timeline
+from hardway.chaos.expectations import Evaluation
+from hardway.chaos.record import CheckResult, Run
 
 SHOWN = 30
 STYLE = """
@@ -108,18 +108,42 @@ def _strikes(run: Run) -> str:
     )
 
 
+def _simulation(run: Run) -> str:
+    if run.simulated is None:
+        return ""
+    return (
+        '<p class="simulated"><strong>This run was simulated.</strong> '
+        "The real daemons ran on a simulated clock, network and disk, and no container ran. "
+        "Its times say nothing about the speed of a real cluster. "
+        f"Seed {run.seed}, history <code>{escape(run.simulated.history_hash)}</code>.</p>"
+    )
+
+
+def _actions(run: Run) -> str:
+    if run.simulated is None or not run.simulated.actions:
+        return ""
+    lines = "\n".join(f"{at:6.1f} s  {text}" for at, text in run.events())
+    return f"<details><summary>What the user did meanwhile</summary><pre>{escape(lines)}</pre></details>"
+
+
+def _elections(run: Run) -> str:
+    if run.simulated is None:
+        return ""
+    return elections.draw(run.simulated.elections, run.members, run.start)
+
+
 def _scenario(run: Run, evaluation: Evaluation) -> str:
     scenario = run.scenario
     back = ", ".join(f"{name} {_seconds(time)}" for name, time in evaluation.back.parts.items())
-    replay = f"hardway chaos run {scenario.name} --seed {run.seed}"
     return (
         f'<section id="{escape(scenario.name)}">'
         f"<h2>{escape(scenario.title)} <small>{_mark(evaluation)}</small></h2>"
-        f"<p>{escape(scenario.why)}</p>{timeline.draw(run)}"
+        f"<p>{escape(scenario.why)}</p>{_simulation(run)}{timeline.draw(run)}"
         f'<p class="dim">After the last fault: {escape(back)}. '
         f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.</p>"
         f"<table>{''.join(_check_row(check) for check in evaluation.results)}</table>"
-        f'{_strikes(run)}<p class="dim">Again: <code>{escape(replay)}</code></p></section>'
+        f"{_strikes(run)}{_actions(run)}{_elections(run)}"
+        f'<p class="dim">Again: <code>{escape(run.replay)}</code></p></section>'
     )
 
 
@@ -136,7 +160,7 @@ def page(title: str, pairs: Sequence[tuple[Run, Evaluation]]) -> str:
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
-        f"<title>Chaos: {escape(title)}</title><style>{STYLE}</style></head><body>"
+        f"<title>Chaos: {escape(title)}</title><style>{STYLE}{elections.STYLE}</style></head><body>"
         f'<h1>Chaos</h1><p class="dim">{escape(title)}</p><p class="{kind}"><strong>{words}</strong></p>'
         f'{_overview(pairs)}<p class="small">{legend}</p>'
         f"{''.join(_scenario(run, evaluation) for run, evaluation in pairs)}</body></html>\n"

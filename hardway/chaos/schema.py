@@ -29,7 +29,7 @@ from apimachinery.userfiles.nodes import Invalid, Node, reading
 from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Parsed, Record, Text, Whole
 from componentbase.flags import parse_duration
 from hardway.chaos import targets
-from hardway.chaos.catalogue import FAULTS, CatalogueError, Entry, Value
+from hardway.chaos.catalogue import SCHEDULABLE, CatalogueError, Entry, Value
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
@@ -72,6 +72,7 @@ class Work:
     replicas: int = 3
     toleration: int = 5
     pause: float = 0.08
+    probe_interval: float = 0.5  # between two looks at the Deployment and the Service
 
 
 @dataclass(frozen=True)
@@ -86,10 +87,22 @@ class Step:
     every: float = 0.0
     times: int = 1
     until: str | None = None
+    optional: bool = False  # it is left out if its target is a leader, and there is none
 
     @property
     def entry(self) -> Entry:
-        return FAULTS[self.fault]
+        return SCHEDULABLE[self.fault]
+
+    @property
+    def options(self) -> list[str]:
+        """Its duration and parameters, as on the command line. Defaults are left out."""
+        options = [] if self.duration is None else [f"--for {self.duration:g}s"]
+        for parameter in self.entry.parameters:
+            value = self.values.get(parameter.name, parameter.default)
+            if value != parameter.default:
+                text = value if isinstance(value, str) else f"{value:g}"
+                options.append(f"--{parameter.name} {text}")
+        return options
 
     @property
     def ends(self) -> float:
@@ -114,7 +127,16 @@ class Scenario:
 
     @property
     def checks(self) -> tuple[str, ...]:
+        if (
+            "restore" in self.faults
+        ):  # it takes acknowledged writes back, so the clients' history has no order
+            return ("recovered", *self.expect)
         return (*ALWAYS, *self.expect)
+
+    @property
+    def faults(self) -> list[str]:
+        """The names of its faults, each once."""
+        return sorted({step.fault for step in (*self.prepare, *self.steps)})
 
 
 Fields = Mapping[str, Any]
@@ -130,7 +152,7 @@ def _seconds(text: str) -> float:
 
 SECONDS = Parsed("a duration such as 10s or 1m30s, from 0s to a year", _seconds)
 PREPARED = Record(
-    Field("fault", Choice(tuple(FAULTS))),
+    Field("fault", Choice(tuple(SCHEDULABLE))),
     Field("target", Text()),
     Field("with", MapOf(Parsed("a number or text", str), Text(), "PARAMETER"), {}),
 )
@@ -166,7 +188,9 @@ SCENARIO = Record(
 def _prepared(where: str, given: Fields) -> Step:
     try:
         targets.check(given["target"])
-        return Step(0.0, given["fault"], given["target"], values=FAULTS[given["fault"]].values(given["with"]))
+        return Step(
+            0.0, given["fault"], given["target"], values=SCHEDULABLE[given["fault"]].values(given["with"])
+        )
     except targets.TargetError as error:
         raise Invalid(f"{where}.target", str(error)) from None
     except CatalogueError as error:

@@ -2,6 +2,7 @@
 
 On SIGTERM it writes everything into one JSON file: the calls and the watch as a history for the checker,
 samples of the members' status, and the changes of the namespace's pods in etcd.
+A simulation runs `Load` in its own process.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import random
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -40,6 +41,7 @@ REQUEST_TIMEOUT = 8.0
 CONNECT_TIMEOUT = 60.0
 SAMPLE_INTERVAL = 0.25
 CATCH_UP = 60.0
+LOG_INTERVAL = 60.0  # API servers compact what is five minutes old, so the log must be read before that
 # After these errors a write is certainly not in etcd (rpctypes: refused before it was proposed).
 CERTAIN = frozenset(
     {
@@ -56,17 +58,15 @@ CERTAIN = frozenset(
 
 @dataclass(frozen=True)
 class Plan:
-    """The options of this process. `members` maps a host to its URL; each client prefers another one."""
+    """The options of the load. It writes below `prefix`, and watches the keys below `pods`."""
 
-    members: dict[str, str]
-    pki: Path
     prefix: str
     pods: str
     clients: int
     keys: int
     pause: float
     seed: int
-    out: Path
+    sample_interval: float = SAMPLE_INTERVAL
 
 
 @dataclass
@@ -221,7 +221,7 @@ async def follow(
 ) -> None:
     """Watch a prefix from revision `start` until `done`, and pass every batch to `take`.
 
-    A broken watch continues where it ended.
+    A broken watch continues where it ended, or after what is compacted. The checker finds any gap.
     """
     backoff, following = Backoff(0.05, 0.5), start
     while not done():
@@ -232,7 +232,8 @@ async def follow(
             async with watch:
                 async for batch in watch:
                     if batch.compacted:
-                        raise RuntimeError(f"the watch of {prefix} was compacted away at {batch.compacted}")
+                        following = batch.compacted
+                        break
                     take(batch)
                     following = max(following, batch.revision + 1) if batch.events else following
                     backoff.reset()
@@ -241,9 +242,8 @@ async def follow(
         await asyncio.sleep(backoff.next())
 
 
-async def sample(plan: Plan, recorder: Recorder, host: str, etcd: EtcdClient) -> None:
+async def sample(plan: Plan, recorder: Recorder, host: str, url: str, etcd: EtcdClient) -> None:
     """Record one member's leader, term and applied index, again and again."""
-    url = plan.members[host]
     numbers: tuple[int, int, int]
     while True:
         try:
@@ -258,7 +258,7 @@ async def sample(plan: Plan, recorder: Recorder, host: str, etcd: EtcdClient) ->
         except EtcdError:
             numbers = (-2, 0, 0)  # no response
         recorder.samples.append((time.monotonic(), host, *numbers))
-        await asyncio.sleep(SAMPLE_INTERVAL)
+        await asyncio.sleep(plan.sample_interval)
 
 
 def binding(event: Any) -> tuple[int, str, str] | None:
@@ -271,10 +271,17 @@ def binding(event: Any) -> tuple[int, str, str] | None:
 
 
 class Load:
-    """The load of this process."""
+    """All clients. `members` maps a host to its URL, and `connect` makes a client of some URLs."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(
+        self, plan: Plan, members: Mapping[str, str], connect: Callable[[list[str]], EtcdClient]
+    ) -> None:
         self.plan = plan
+        self.members = members
+        self.connect = connect
+        self.log: list[Event] = []
+        self.logged = 0  # the log is complete up to this revision
+        self.ready = asyncio.Event()
         self.recorder = Recorder()
         self.stop = asyncio.Event()
         self.progress = asyncio.Event()
@@ -283,15 +290,9 @@ class Load:
 
     def etcd(self, first: int = 0, *, only: bool = False) -> EtcdClient:
         """A client of all members, starting with number `first`, or of that one only."""
-        urls = list(self.plan.members.values())
+        urls = list(self.members.values())
         urls = urls[first % len(urls) :] + urls[: first % len(urls)]
-        pki = self.plan.pki
-        return EtcdClient(
-            urls[:1] if only else urls,
-            ca=pki / "etcd-ca.pem",
-            cert=pki / "etcd-client.pem",
-            key=pki / "etcd-client-key.pem",
-        )
+        return self.connect(urls[:1] if only else urls)
 
     def take_batch(self, batch: Any) -> None:
         self.reached = max(self.reached, batch.revision)
@@ -304,14 +305,14 @@ class Load:
         self.recorder.bindings += [one for one in found if one is not None]
 
     async def run(self) -> History:
-        """Run until SIGTERM, let the watch catch up, read every key once more, and fetch the log."""
-        loop = asyncio.get_running_loop()
-        loop.add_signal_handler(signal.SIGTERM, self.stop.set)
+        """Run until `stop` is set, let the watch catch up, read every key once more, and fetch the log."""
         async with contextlib.AsyncExitStack() as stack:
             watcher = await stack.enter_async_context(self.etcd(1))
             base = (await watcher.range(self.plan.prefix.encode(), timeout=30.0)).header.revision
+            self.logged = base
             async with asyncio.TaskGroup() as background:
                 watching = [
+                    background.create_task(self.keep_reading_log(watcher)),
                     background.create_task(
                         follow(watcher, self.plan.prefix, base + 1, self.take_batch, self.caught_up)
                     ),
@@ -319,18 +320,18 @@ class Load:
                         follow(watcher, self.plan.pods, base + 1, self.take_pods, lambda: False)
                     ),
                     *[
-                        background.create_task(sample(self.plan, self.recorder, host, watcher))
-                        for host in self.plan.members
+                        background.create_task(sample(self.plan, self.recorder, host, url, watcher))
+                        for host, url in self.members.items()
                     ],
                 ]
                 await self.work(stack)
                 await self.wait_caught_up(watcher)
                 for task in watching:
                     task.cancel()
-            log = await self.read_log(watcher, base)
+            await self.read_log(watcher, self.final)
             with contextlib.suppress(EtcdError):  # it does no harm if the keys stay
                 await watcher.delete(self.plan.prefix.encode(), prefix_end(self.plan.prefix.encode()))
-        return self.history(base, log)
+        return self.history(base)
 
     def caught_up(self) -> bool:
         return bool(self.final) and self.reached >= self.final
@@ -340,14 +341,14 @@ class Load:
         for number in range(self.plan.clients):
             etcd = await stack.enter_async_context(self.etcd(number))
             clients.append(Client(f"c{number}", self.plan, self.recorder, etcd))
-        for number, host in enumerate(self.plan.members):
+        for number, host in enumerate(self.members):
             etcd = await stack.enter_async_context(self.etcd(number, only=True))
             clients.append(Reader(f"reader of {host}", self.plan, self.recorder, etcd))
         # One after another: on a busy machine, many handshakes at once would fail.
         for client in clients:
             with contextlib.suppress(EtcdError):
                 await client.etcd.range(client.keys[0].encode(), timeout=CONNECT_TIMEOUT)
-        print("ready", flush=True)
+        self.ready.set()
         async with asyncio.TaskGroup() as working:
             for client in clients:
                 working.create_task(client.run(self.stop), name=client.name)
@@ -366,23 +367,26 @@ class Load:
                     await self.progress.wait()
                     self.progress.clear()
 
-    async def read_log(self, etcd: EtcdClient, base: int) -> list[Event]:
-        """All changes of the load's keys, from a second watch that begins in the past."""
-        log: list[Event] = []
+    async def keep_reading_log(self, etcd: EtcdClient) -> None:
+        while True:
+            await asyncio.sleep(LOG_INTERVAL)
+            await self.read_log(etcd, self.reached)
 
-        def done() -> bool:
-            return bool(log) and log[-1].revision >= self.final
+    async def read_log(self, etcd: EtcdClient, revision: int) -> None:
+        """Add the changes of the load's keys up to `revision`, from a watch that begins in the past."""
 
         def take(batch: Any) -> None:
-            log.extend(_event(event) for event in batch.events)
+            # Another call may read the same part meanwhile.
+            events = [_event(event) for event in batch.events if event.kv.mod_revision > self.logged]
+            if events:
+                self.log += events
+                self.logged = events[-1].revision
 
-        if self.final > base:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(CATCH_UP):
-                    await follow(etcd, self.plan.prefix, base + 1, take, done)
-        return log
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(CATCH_UP):
+                await follow(etcd, self.plan.prefix, self.logged + 1, take, lambda: self.logged >= revision)
 
-    def history(self, base: int, log: Sequence[Event]) -> History:
+    def history(self, base: int) -> History:
         prefix = self.plan.prefix
         watch = Watch(
             name="watch",
@@ -395,15 +399,14 @@ class Load:
         return History(
             calls=self.recorder.calls,
             watches=[watch],
-            log=list(log),
+            log=self.log,
             base=base,
             final=self.final,
             whole=False,
         )
 
 
-def parse(argv: Sequence[str]) -> tuple[Plan, str]:
-    """Parse the arguments into a plan and the path of the network namespace."""
+def _parse(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser()
     for name in ("namespace", "pki", "prefix", "pods", "out"):
         parser.add_argument(f"--{name}", required=True)
@@ -411,34 +414,42 @@ def parse(argv: Sequence[str]) -> tuple[Plan, str]:
     for name in ("clients", "keys", "seed"):
         parser.add_argument(f"--{name}", type=int, required=True)
     parser.add_argument("--pause", type=float, required=True)
-    given = parser.parse_args(argv)
-    members = dict(pair.split("=", 1) for pair in given.member)
-    plan = Plan(
-        members,
-        Path(given.pki),
-        given.prefix,
-        given.pods,
-        given.clients,
-        given.keys,
-        given.pause,
-        given.seed,
-        Path(given.out),
-    )
-    return plan, given.namespace
+    parser.add_argument("--sample-interval", type=float, default=SAMPLE_INTERVAL)
+    return parser.parse_args(argv)
+
+
+async def _run_until_terminated(load: Load) -> History:
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, load.stop.set)
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(load.run(), name="load")
+        await load.ready.wait()
+        print("ready", flush=True)
+    return running.result()
 
 
 def main(argv: Sequence[str]) -> int:
     """Run the load and write its file. The namespace is entered before any thread or channel exists."""
-    plan, namespace = parse(argv)
-    namespaces.enter_network(namespace)
-    load = Load(plan)
-    history = asyncio.run(load.run())
+    given = _parse(argv)
+    namespaces.enter_network(given.namespace)
+    pki = Path(given.pki)
+
+    def connect(urls: list[str]) -> EtcdClient:
+        return EtcdClient(
+            urls, ca=pki / "etcd-ca.pem", cert=pki / "etcd-client.pem", key=pki / "etcd-client-key.pem"
+        )
+
+    plan = Plan(
+        given.prefix, given.pods, given.clients, given.keys, given.pause, given.seed, given.sample_interval
+    )
+    members = dict(pair.split("=", 1) for pair in given.member)
+    load = Load(plan, members, connect)
+    history = asyncio.run(_run_until_terminated(load))
     document = {
         "history": to_json(history),
         "samples": load.recorder.samples,
         "bindings": load.recorder.bindings,
     }
-    plan.out.write_text(json.dumps(document))
+    Path(given.out).write_text(json.dumps(document))
     return 0
 
 

@@ -8,24 +8,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import http.client
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import errors
-from deploy.access import probes
-from deploy.access.control import HostDown
-from hardway.chaos.cluster import Cluster
 from hardway.chaos.load.setup import create
+from hardway.chaos.schema import Work
 from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
 from kubeclient.rest import ConnectionFailed, RestClient
 
 NAME = "web"
 LABELS = {"app": NAME}
 PORT = 8080
-INTERVAL = 0.5
+SERVICE_PORT = 80
 FAILURES = (errors.StatusError, ConnectionFailed, TimeoutError)
 
 
@@ -92,7 +89,7 @@ def service(namespace: str) -> dict[str, Any]:
         "apiVersion": "v1",
         "kind": "Service",
         "metadata": {"name": NAME, "namespace": namespace},
-        "spec": {"selector": LABELS, "ports": [{"port": 80, "targetPort": PORT}]},
+        "spec": {"selector": LABELS, "ports": [{"port": SERVICE_PORT, "targetPort": PORT}]},
     }
 
 
@@ -109,23 +106,28 @@ class Load:
 
     def __init__(
         self,
-        cluster: Cluster,
         client: RestClient,
         namespace: str,
+        work: Work,
         *,
-        replicas: int,
-        toleration: int,
+        workers: Sequence[str],
+        responds: Callable[[str, str], Awaitable[bool]],
         liveness: bool = False,
     ) -> None:
+        """`responds` sends one request from a worker to an address."""
         self.seen = Seen()
-        self.replicas = replicas
-        self._cluster, self._client, self._namespace = cluster, client, namespace
-        self._toleration, self._liveness = toleration, liveness
+        self.replicas = work.replicas
+        self._client = client
+        self._namespace = namespace
+        self._work = work
+        self._workers = workers
+        self._responds = responds
+        self._liveness = liveness
         self._address = ""
 
     async def prepare(self) -> None:
         """Create the Deployment and the Service."""
-        wanted = deployment(self._namespace, self.replicas, self._toleration, liveness=self._liveness)
+        wanted = deployment(self._namespace, self.replicas, self._work.toleration, liveness=self._liveness)
         await create(self._client, DEPLOYMENTS, wanted, self._namespace)
         made = await create(self._client, SERVICES, service(self._namespace), self._namespace)
         self._address = str(made["spec"]["clusterIP"])
@@ -138,7 +140,7 @@ class Load:
             tasks = [looking.create_task(self._look_on(), name="deployment")]
             tasks += [
                 looking.create_task(self._knock_on(worker), name=f"service from {worker}")
-                for worker in self._cluster.hosts("worker")
+                for worker in self._workers
             ]
             try:
                 yield
@@ -154,7 +156,7 @@ class Load:
                     self.seen.looks.append(await self.look())
             except FAILURES:
                 self.seen.looks.append(Look(time.monotonic(), 0, None))
-            await asyncio.sleep(max(0.05, INTERVAL - (time.monotonic() - began)))
+            await asyncio.sleep(max(0.05, self._work.probe_interval - (time.monotonic() - began)))
 
     async def look(self) -> Look:
         """Read the state of the Deployment once. Raises the client's errors."""
@@ -177,17 +179,9 @@ class Load:
     async def _knock_on(self, worker: str) -> None:
         while True:
             began = time.monotonic()
-            responded = await asyncio.to_thread(self._knock, worker)
+            responded = await self._responds(worker, self._address)
             self.seen.responses.append((time.monotonic(), worker, responded))
-            await asyncio.sleep(max(0.05, INTERVAL - (time.monotonic() - began)))
-
-    def _knock(self, worker: str) -> bool:
-        """Send one request to the Service, through this worker's kube-proxy. True if it responded."""
-        try:
-            status, body = probes.fetch(self._cluster.network(worker), self._address, 80, "/")
-        except (OSError, http.client.HTTPException, HostDown):
-            return False
-        return status == 200 and body.startswith(NAME.encode())
+            await asyncio.sleep(max(0.05, self._work.probe_interval - (time.monotonic() - began)))
 
     def whole(self, look: Look) -> bool:
         """True if both the Deployment's status and its pods show the wanted number of ready replicas."""

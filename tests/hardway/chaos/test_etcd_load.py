@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from componentbase.grpcwire.status import Code
-from etcdlite.client import OutcomeUnknown, RequestFailed, Unavailable
+from etcdlite.client import EtcdClient, OutcomeUnknown, RequestFailed, Unavailable
 from hardway.chaos.checker.model import Get, Put, Response
 from hardway.chaos.load import etcd
 from hardway.chaos.load.etcd import Client, Plan, Recorder
 
-PLAN = Plan({"c0": "https://x"}, Path("/pki"), "/p/", "/pods/", 1, 2, 0.0, 1, Path("/out"))
+PLAN = Plan("/p/", "/pods/", 1, 2, 0.0, 1)
+MEMBERS = {"c0": "https://x"}
 KV = SimpleNamespace(key=b"/p/k0", value=b"v", create_revision=3, mod_revision=5, version=2, lease=0)
 
 
@@ -118,12 +118,12 @@ def test_the_load_is_ready_when_every_client_has_had_a_response(monkeypatch: pyt
             return await self._respond()
 
     async def main() -> None:
-        load = etcd.Load(PLAN)
+        load = etcd.Load(PLAN, MEMBERS, EtcdClient)
+        monkeypatch.setattr(load.ready, "set", lambda: seen.append("ready"))
         load.stop.set()
         monkeypatch.setattr(load, "etcd", lambda *_, **__: contextlib.nullcontext(Counting()))
         async with contextlib.AsyncExitStack() as stack:
             await load.work(stack)
 
-    monkeypatch.setattr(etcd, "print", lambda text, **_: seen.append(text), raising=False)
     asyncio.run(main())
-    assert seen.index("ready") == PLAN.clients + len(PLAN.members)
+    assert seen.index("ready") == PLAN.clients + len(MEMBERS)

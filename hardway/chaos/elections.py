@@ -1,0 +1,116 @@
+"""Raft around an election, step by step: the record of it, and its table in the report. Pure.
+
+A step is one input of one member, such as a message or a timeout. Its row has every member's state after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from html import escape
+
+SHOWN_ENTRIES = 5
+STYLE = """
+.simulated { border-left: 3px solid var(--etcd); padding-left: .7rem; } summary { cursor: pointer; }
+h3 { font-size: 1rem; margin: 1rem 0 0; } .steps { max-height: 85vh; overflow: auto; margin-bottom: .6rem; }
+.steps table { font-size: 12.5px; line-height: 1.4; margin: 0; }
+.steps th { position: sticky; top: 0; z-index: 1; background: var(--card); }
+.steps td, .steps th { padding: .25rem .4rem; } .steps .n, .member { white-space: nowrap; }
+.member { opacity: .6; } .member.acts { opacity: 1; background: var(--bg); }
+.member mark { background: #d9921a55; color: inherit; border-radius: 3px; }
+.entry { display: inline-block; min-width: 2.9em; margin: 2px 2px 0 0; padding: 0 1px; text-align: center;
+  font-size: 11px; border: 1px dashed var(--term); border-radius: 3px; } .entry sub { line-height: 0; }
+.entry.committed { background: var(--term); border-style: solid; color: #fff; }
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """The state of one member. `log` has the index and term of its last entries."""
+
+    role: str
+    term: int
+    commit: int
+    log: tuple[tuple[int, int], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RaftStep:
+    """One input of the member on `host`. Only a message has a `sender`. `members` are those that run."""
+
+    at: float
+    host: str
+    sender: str
+    name: str
+    detail: str
+    members: Mapping[str, Member]
+
+
+@dataclass(frozen=True, slots=True)
+class Election:
+    """The steps before and after `leader` won `term`, which it did at the time `at`."""
+
+    at: float
+    leader: str
+    term: int
+    steps: list[RaftStep]
+
+
+def _log(member: Member) -> str:
+    boxes = []
+    for index, term in member.log:
+        kind = "entry committed" if index <= member.commit else "entry"
+        boxes.append(
+            f'<span class="{kind}" style="--term: var(--h{term % 5})">{index}<sub>{term}</sub></span>'
+        )
+    return "".join(boxes)
+
+
+def _facts(member: Member) -> list[str]:
+    return [escape(member.role), f"term {member.term}", f"commit {member.commit}"]
+
+
+def _cell(host: str, step: RaftStep, previous: RaftStep) -> str:
+    kind = "member acts" if host == step.host else "member"
+    member = step.members.get(host)
+    if member is None:
+        return f'<td class="{kind} violated">down</td>'
+    before = _facts(previous.members.get(host, member))
+    facts = [fact if fact in before else f"<mark>{fact}</mark>" for fact in _facts(member)]
+    return f'<td class="{kind}">{", ".join(facts)}<br>{_log(member)}</td>'
+
+
+def _row(step: RaftStep, previous: RaftStep, hosts: Sequence[str], start: float) -> str:
+    who = escape(step.host)
+    if step.sender:
+        who = f"{escape(step.sender)} &rarr; {who}"
+    what = f'<strong>{escape(step.name)}</strong> {who}<br><span class="dim">{escape(step.detail)}</span>'
+    cells = "".join(_cell(host, step, previous) for host in hosts)
+    return f'<tr><td class="n">{step.at - start:.3f} s</td><td>{what}</td>{cells}</tr>'
+
+
+def _table(election: Election, hosts: Sequence[str], start: float) -> str:
+    rows = []
+    previous = election.steps[0]
+    for step in election.steps:
+        rows.append(_row(step, previous, hosts, start))
+        previous = step
+    names = "".join(f"<th>{escape(host)}</th>" for host in hosts)
+    head = f'<thead><tr><th class="n">at</th><th>message or event</th>{names}</tr></thead>'
+    return f'<div class="steps" tabindex="0"><table>{head}<tbody>{"".join(rows)}</tbody></table></div>'
+
+
+def draw(elections: Sequence[Election], hosts: Sequence[str], start: float) -> str:
+    """A table for each election, of which the first is open. Times are counted from `start`."""
+    if not elections:
+        return '<h3>Raft, step by step</h3><p class="dim">The faults caused no election.</p>'
+    parts = [
+        '<h3>Raft, step by step</h3><p class="dim">Each row shows all members after one step, and marks what '
+        "has changed. The boxes are the last entries of a member's log, as index<sub>term</sub>. "
+        "Those up to its commit index are filled. Heartbeats that change nothing are left out.</p>"
+    ]
+    for number, election in enumerate(elections):
+        title = f"{election.at - start:.1f} s: {election.leader} wins the election for term {election.term}"
+        parts.append(f'<details class="election"{" open" if number == 0 else ""}>')
+        parts.append(f"<summary>{escape(title)}</summary>{_table(election, hosts, start)}</details>")
+    return "".join(parts)
