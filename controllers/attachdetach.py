@@ -27,7 +27,7 @@ from controllers.volumeprotection import claims_of
 from controllers.volumes import iscsi
 from controllers.volumes.iscsi import SHARED
 from controllers.volumes.model import refers_to
-from kubeclient.informer import Informer
+from kubeclient.informer import Informer, Write
 from kubeclient.resources import (
     CSIDRIVERS,
     NODES,
@@ -173,7 +173,7 @@ class AttachDetachController(Controller):
         self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
         self.volumes = self.watch(PERSISTENTVOLUMES, self._on_volume)
         self.drivers = self.watch(CSIDRIVERS, self._on_driver)
-        self._created: list[Object] = []
+        self._created: list[tuple[Object, Write]] = []
         self.attachments = ctx.informers.informer(VOLUMEATTACHMENTS)
         self.attachments.add_handler(self._on_attachment, self._on_attachment_update, self._on_detached)
 
@@ -209,9 +209,9 @@ class AttachDetachController(Controller):
 
     def _all_attachments(self) -> list[Object]:
         """The cached attachments and those just created. Without them a taken volume would seem free."""
-        cached = int(self.attachments.resource_version or 0)
-        self._created = [each for each in self._created if o.revision_of(each) > cached]
-        return [each for each in (*self.attachments.store.list(), *self._created) if is_csi(each)]
+        self._created = [(obj, write) for obj, write in self._created if not self.attachments.has_seen(write)]
+        created = [attachment for attachment, _ in self._created]
+        return [each for each in (*self.attachments.store.list(), *created) if is_csi(each)]
 
     def _report_blocked(self, node: str, volume: Object) -> None:
         """Name the pods that use the volume on other nodes. They are in the namespace of its claim."""
@@ -264,7 +264,8 @@ class AttachDetachController(Controller):
         }
         body = {"metadata": {"name": attachment_name(volume, node)}, "spec": spec}
         try:
-            self._created.append(await self.client.create(VOLUMEATTACHMENTS, body))
+            created = await self.client.create(VOLUMEATTACHMENTS, body)
+            self._created.append((created, self.attachments.expect(created)))
             self.log.log(V2, "attacherDetacher.AttachVolume started", extra=_log_fields(body))
         except errors.StatusError as error:
             if not errors.is_already_exists(error):

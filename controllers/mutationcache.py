@@ -12,19 +12,20 @@ from collections.abc import Iterator
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from kubeclient.manager.written import Source
+from kubeclient.informer import Informer, Write
 
 
 class MutationCache:
     """Reads from one informer's store, combined with this process' own updates."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Informer) -> None:
         self._source = source
-        self._written: dict[str, Object] = {}  # store key -> the response to the last update
+        self._written: dict[str, tuple[Object, Write]] = {}  # store key -> the response to the last update
+        source.add_handler(on_delete=self._forget)
 
     def wrote(self, obj: Object) -> Object:
         """Record the API's response to an update, and return it."""
-        self._written[o.key(obj)] = obj
+        self._written[o.key(obj)] = obj, self._source.expect(obj)
         return obj
 
     def get(self, key: str) -> Object | None:
@@ -38,12 +39,16 @@ class MutationCache:
             if current is not None and current is not cached:
                 yield key, current
 
+    def _forget(self, deleted: Object) -> None:
+        self._written.pop(o.key(deleted), None)
+
     def _newer(self, key: str, cached: Object | None) -> Object | None:
-        written = self._written.get(key)
-        if written is None:
+        if key not in self._written:
             return cached
-        same = cached is not None and o.uid(cached) == o.uid(written)
-        if same and cached is not None and o.revision_of(cached) < o.revision_of(written):
-            return written
+        written, write = self._written[key]
+        if cached is not None and o.uid(cached) == o.uid(written):
+            is_behind = o.revision_of(cached) < write.revision
+            if is_behind and not self._source.has_listed_since(write):
+                return written
         del self._written[key]
         return cached

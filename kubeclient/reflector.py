@@ -10,8 +10,8 @@ order. So the store misses nothing, and the server sends each object only when i
 Invariants:
 
 - The store has every change up to `resource_version`.
-- The store never goes back in time. A list names no resourceVersion, so even another API server must answer
-  with the newest state.
+- The store goes back in time only if etcd does, in a restore. A list names no resourceVersion, so even
+  another API server must answer with the newest state.
 
 Upstream: client-go's `tools/cache/reflector.go`. There a queue (DeltaFIFO) stands between the reflector and
 the store, because they run in different goroutines. One event loop needs none.
@@ -27,7 +27,7 @@ from collections.abc import Callable
 from typing import Generic, NamedTuple, cast
 
 from apimachinery import objects
-from apimachinery.errors import StatusError, is_gone
+from apimachinery.errors import StatusError, is_gone, is_not_found
 from apimachinery.objects import Object, ObjectT
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
@@ -56,6 +56,15 @@ class _State(enum.Enum):
     WATCHING = enum.auto()
 
 
+def _needs_new_list(error: StatusError) -> bool:
+    """True if a watch that has failed like this can never be resumed."""
+    causes = (error.status.get("details") or {}).get("causes") or ()
+    # After a restore of etcd, our version lies in the server's future.
+    is_too_new = any(cause.get("reason") == "ResourceVersionTooLarge" for cause in causes)
+    # 404: the resource is not served now. If it returns, it may have another history.
+    return is_gone(error) or is_too_new or is_not_found(error)
+
+
 class Reflector(Generic[ObjectT]):
     """The only writer of its store. It calls `on_change` after each change that it has made there."""
 
@@ -65,6 +74,8 @@ class Reflector(Generic[ObjectT]):
         selection: Selection,
         *,
         on_change: Callable[[Change[ObjectT]], None],
+        before_list: Callable[[], None],
+        after_list: Callable[[], None],
         clock: Clock,
         rng: Callable[[], float],
     ) -> None:
@@ -74,9 +85,19 @@ class Reflector(Generic[ObjectT]):
         self._client = client
         self._selection = selection
         self._on_change = on_change
+        self._before_list = before_list
+        self._after_list = after_list
         self._clock = clock
         # When an API server dies, all its watches fail at once. The jitter spreads their return.
         self._backoff = Backoff(0.2, 5.0, jitter=0.5, rng=rng)
+        self._state = _State.LISTING
+
+    @property
+    def is_listing(self) -> bool:
+        return self._state is _State.LISTING
+
+    def list_again(self) -> None:
+        """Give up the watch at its next event or bookmark."""
         self._state = _State.LISTING
 
     async def run(self) -> None:
@@ -86,7 +107,6 @@ class Reflector(Generic[ObjectT]):
             try:
                 if self._state is _State.LISTING:
                     await self._replace_store_with_list()
-                    self._state = _State.WATCHING
                 await self._apply_events_until_watch_ends()
             except (StatusError, ConnectionFailed, OSError) as error:
                 await self._recover_from(error, lasted=self._clock.monotonic() - started)
@@ -100,9 +120,12 @@ class Reflector(Generic[ObjectT]):
     async def _recover_from(self, error: Exception, *, lasted: float) -> None:
         """Go back to listing if the watch cannot be resumed. Otherwise wait before the next try."""
         resource = self._selection.gvr.qualified
-        if self._state is _State.WATCHING and isinstance(error, StatusError) and is_gone(error):
-            log.info("Watch expired, listing again", extra={"resource": resource})
+        if self._state is _State.WATCHING and isinstance(error, StatusError) and _needs_new_list(error):
+            log.info("Watch expired, listing again", extra={"resource": resource, "err": str(error)})
             self._state = _State.LISTING
+            if not is_gone(error):
+                # The next watch may fail in the same way, and lists are costly.
+                await self._clock.sleep(self._backoff.next())
             return
         if lasted > _HEALTHY_WATCH_SECONDS:
             # This is a new failure, so it does not inherit the delay of earlier ones.
@@ -116,6 +139,7 @@ class Reflector(Generic[ObjectT]):
     # -- listing ---------------------------------------------------------------------------------------------
 
     async def _replace_store_with_list(self) -> None:
+        self._before_list()
         items, version = await self._list_all_pages()
         gvr = self._selection.gvr
         for item in items:
@@ -125,6 +149,8 @@ class Reflector(Generic[ObjectT]):
         for change in self.store.replace(cast("list[ObjectT]", items)):
             self._on_change(change)
         self.resource_version = version
+        self._state = _State.WATCHING
+        self._after_list()
         self.has_listed.set()
 
     async def _list_all_pages(self) -> tuple[list[Object], str]:
@@ -167,12 +193,17 @@ class Reflector(Generic[ObjectT]):
         async with contextlib.aclosing(events):
             async for event in events:
                 self._apply_event(event)
+                if self.is_listing:
+                    return
 
     def _apply_event(self, event: WatchEvent) -> None:
         obj = cast("ObjectT", event.object)
         match event.type:
             case "ADDED" | "MODIFIED":
                 replaced = self.store.put(obj)
+                if replaced is not None and objects.uid(replaced) != objects.uid(obj):
+                    self._on_change(Change(old=replaced, new=None))
+                    replaced = None
                 self._on_change(Change(old=replaced, new=obj))
             case "DELETED":
                 # The event has the object's final state, which may be newer than the stored one.

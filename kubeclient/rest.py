@@ -454,8 +454,7 @@ def _failure(status: int, headers: Mapping[str, str], response: bytes) -> Status
     if reason := _PLAIN_REASONS.get(status):
         made.status.update(reason=reason, message=text)
     made.status["code"] = status
-    made.headers.update(headers)
-    return made
+    return StatusError(made.status, {**made.headers, **headers})
 
 
 async def retry_on_conflict(attempt: Callable[[], Any], *, attempts: int = 5) -> Any:

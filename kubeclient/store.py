@@ -23,7 +23,7 @@ from typing import Generic, NamedTuple
 import orjson
 
 from apimachinery import objects
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import ObjectT
 
 _List = list  # inside Store, the name `list` is the method
 IndexFunc = Callable[[ObjectT], Iterable[str]]
@@ -139,7 +139,8 @@ class Store(Generic[ObjectT]):
                 changes.append(Change(old=stored, new=None))
         for key, obj in listed_by_key.items():
             previous = self.get(key)
-            if previous is None or _version_of(previous) != _version_of(obj):
+            # Equal versions would prove nothing: after a restore, etcd uses its revisions a second time.
+            if previous != obj:
                 self.put(obj)
                 changes.append(Change(old=previous, new=obj))
         return changes
@@ -183,7 +184,3 @@ class _Index(Generic[ObjectT]):
             if not keys:
                 # Values such as UIDs never come back, so their empty entries would pile up.
                 del self.keys_by_value[value]
-
-
-def _version_of(obj: AnyObject) -> str | None:
-    return objects.meta(obj).get("resourceVersion")

@@ -31,7 +31,7 @@ from kubeproxy.reconcile import Reconciler
 
 log = logging.getLogger(__name__)
 
-Signature = tuple[str, ...]
+Signature = tuple[str, Object, list[Object]]  # what rules are made from: zone, Service and EndpointSlices
 ZONE_LABEL = "topology.kubernetes.io/zone"
 UNSYNCED_IS_SICK = 60.0
 """Seconds a change may wait for its rules before the proxy reports unhealthy (twice the sync period)."""
@@ -229,7 +229,8 @@ class Proxy:
             mine = slices.get(name, [])
             if len(mine) > 1:
                 mine.sort(key=key)
-            signature = (here.zone, *(_version(each) for each in (service, *mine)))
+            # An unchanged object is the very same dict, so the comparison is quick.
+            signature = (here.zone, service, mine)
             known = self._cache.get(name)
             if known is None or known[0] != signature:
                 ports = service_ports(service, mine, here)
@@ -268,8 +269,3 @@ def _zone(node: Object) -> str:
 
 def _age(service: Object) -> tuple[str, str]:
     return service["metadata"].get("creationTimestamp") or "", key(service)
-
-
-def _version(obj: Object) -> str:
-    metadata = obj["metadata"]
-    return f"{metadata.get('uid')}/{metadata['resourceVersion']}"

@@ -198,6 +198,9 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
     nodes.add_handler(cluster.add_node, cluster.update_node, cluster.delete_node)
     pods: Informer[Pod] = factory.informer(PODS)
     pods.add_handler(cluster.add_pod, cluster.update_pod, cluster.delete_pod)
+    pods.add_handler(
+        before_list=cluster.before_pod_list, after_list=partial(cluster.after_pod_list, pods.store.get)
+    )
     factory.informer(PODDISRUPTIONBUDGETS).add_handler(
         cluster.set_budget, lambda _, new: cluster.set_budget(new), cluster.delete_budget
     )
@@ -223,6 +226,9 @@ def _watch_devices(factory: InformerFactory, devices: Inventory) -> None:
     slices.add_handler(devices.set_slice, lambda _, new: devices.set_slice(new), devices.delete_slice)
     claims: Informer[ResourceClaim] = factory.informer(RESOURCECLAIMS)
     claims.add_handler(devices.set_claim, lambda _, new: devices.set_claim(new), devices.delete_claim)
+    claims.add_handler(
+        before_list=devices.before_claim_list, after_list=partial(devices.after_claim_list, claims.store.get)
+    )
 
 
 def _watch_workloads(factory: InformerFactory, workloads: Workloads) -> None:

@@ -80,6 +80,7 @@ class Cluster:
         self.queue = queue
         self._scheduler_names = responsible_for
         self._assumed_uids: dict[str, str] = {}  # by the pod's key
+        self._bound_before_list: dict[str, str] = {}  # those of them whose binding a new list must show
         self._nominations: dict[str, tuple[PodInfo, str]] = {}  # the pod and its node, by the pod's key
         self.on_change: Callable[[ClusterEvent], None] = lambda event: None  # wakes the scheduling loop
         columns.devices.on_change = self._announce_devices
@@ -160,8 +161,9 @@ class Cluster:
 
     def update_pod(self, old: Pod, new: Pod) -> None:
         """Take in a new version of a pod."""
-        if objects.uid(old) != objects.uid(new):
-            # The pod was deleted and created again while the watch was broken.
+        has_lost_node = objects.spec(old).get("nodeName") and not objects.spec(new).get("nodeName")
+        if objects.uid(old) != objects.uid(new) or has_lost_node:
+            # The pod was deleted and created again, or a restore of etcd has undone its binding.
             self.delete_pod(old)
             self.add_pod(new)
         else:
@@ -181,6 +183,20 @@ class Cluster:
             self._sync_assumed_pod(info)
         elif info.scheduler_name in self._scheduler_names:
             self._sync_pending_pod(info, old_nominated_node)
+
+    def before_pod_list(self) -> None:
+        """Note the assumed pods whose binding has succeeded. They have left the queue."""
+        assumed = self._assumed_uids.items()
+        self._bound_before_list = {key: uid for key, uid in assumed if self.queue.get(key) is None}
+
+    def after_pod_list(self, listed: Callable[[str], Pod | None]) -> None:
+        """Schedule those of them again that the list shows without a node: etcd has been restored."""
+        for key, uid in self._bound_before_list.items():
+            pod = listed(key)
+            if pod is not None and self._assumed_uids.get(key) == uid:
+                self.delete_pod(pod)
+                self.add_pod(pod)
+        self._bound_before_list = {}
 
     def _sync_pending_pod(self, pod: PodInfo, old_nominated_node: str) -> None:
         """Queue the pod, and adopt a nomination from its status, such as that of an earlier leader."""

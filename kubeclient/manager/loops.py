@@ -190,12 +190,29 @@ class Controller(Loop[OptionsT]):
                 handle(old)
             handle(new)
 
-        informer.add_handler(on_add=handle, on_update=on_update, on_delete=handle)
+        def after_list() -> None:
+            # A restore of etcd may have undone a write that the watch never showed. No event tells of that.
+            if informer.synced:
+                for obj in informer.store.list():
+                    handle(obj)
+
+        informer.add_handler(on_add=handle, on_update=on_update, on_delete=handle, after_list=after_list)
+        if handle == self.enqueue:
+            # A successor of the same name must not inherit the back-off.
+            informer.add_handler(on_delete=lambda obj: self.queue.forget(objects.key(obj)))
         return informer
 
     def written_to(self, gvr: GVR) -> Written:
         """Read-your-own-writes for one resource (see `kubeclient.manager.written`)."""
-        return Written(self.ctx.informers.informer(gvr))
+        informer: Informer = self.ctx.informers.informer(gvr)
+        written = Written(informer)
+
+        def sync_writers() -> None:
+            for key in written.pending_keys():
+                self.queue.add(key)
+
+        informer.add_handler(after_list=sync_writers)
+        return written
 
     async def _run_worker(self) -> None:
         while True:

@@ -8,7 +8,7 @@ store shows them:
   A watch delivers in the order of revisions, and a list states its revision.
 - A delete is observed once the store no longer has that UID, or has it with a deletionTimestamp.
 
-Both happen as long as the informer makes progress, so no record needs to expire.
+Neither happens if a restore of etcd has undone the write. So a later list ends each wait too.
 
 Upstream: `ControllerExpectations`, which counts the awaited events and gives up after five minutes, and
 `pkg/controller/util/consistency`.
@@ -17,69 +17,54 @@ Upstream: `ControllerExpectations`, which counts the awaited events and gives up
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Any
 
 from apimachinery import objects
-from apimachinery.objects import AnyObject, Object
-
-
-class Reader(Protocol):
-    """The part of an informer's store that this module needs."""
-
-    def get(self, key: str, /) -> Object | None: ...
-
-
-class Source(Protocol):
-    """The part of an informer that this module needs."""
-
-    @property
-    def store(self) -> Reader: ...
-
-    @property
-    def resource_version(self) -> str:
-        """The version up to which the store is complete."""
-        ...
+from apimachinery.objects import AnyObject
+from kubeclient.informer import Informer, Write
 
 
 @dataclass(slots=True)
 class _Pending:
     """What the store must show before the next sync of one key."""
 
-    revision: int = 0  # of the newest create or update
-    deleted: dict[str, str] = field(default_factory=dict)  # uid -> store key
+    writes: list[Write] = field(default_factory=list)  # creates and updates
+    deleted: dict[tuple[str, str], Write] = field(default_factory=dict)  # by uid and store key
 
 
 class Written:
     """Writes of this process to one resource that its informer does not show yet, by work-queue key."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Informer[Any]) -> None:
         self._source = source
         self._pending: dict[str, _Pending] = {}
 
     def wrote(self, key: str, obj: AnyObject) -> None:
         """Record the API's response to a create or update."""
         pending = self._pending.setdefault(key, _Pending())
-        pending.revision = max(pending.revision, objects.revision_of(obj))
+        pending.writes.append(self._source.expect(obj))
 
     def deleted(self, key: str, obj: AnyObject) -> None:
         """Record an accepted delete of this cached object."""
         pending = self._pending.setdefault(key, _Pending())
-        pending.deleted[objects.uid(obj)] = objects.key(obj)
+        pending.deleted[objects.uid(obj), objects.key(obj)] = self._source.expect(obj)
 
     def settled(self, key: str) -> bool:
         """True when the store shows everything written for `key`."""
         pending = self._pending.get(key)
         if pending is None:
             return True
-        pending.deleted = {
-            uid: store_key for uid, store_key in pending.deleted.items() if self._looks_alive(uid, store_key)
-        }
-        if pending.deleted:
-            return False
-        if pending.revision > int(self._source.resource_version or 0):
+        pending.writes = [write for write in pending.writes if not self._source.has_seen(write)]
+        for (uid, store_key), write in list(pending.deleted.items()):
+            if not self._looks_alive(uid, store_key) or self._source.has_listed_since(write):
+                del pending.deleted[uid, store_key]
+        if pending.writes or pending.deleted:
             return False
         del self._pending[key]
         return True
+
+    def pending_keys(self) -> list[str]:
+        return list(self._pending)
 
     def forget(self, key: str) -> None:
         """Drop the record of a key whose object was deleted."""

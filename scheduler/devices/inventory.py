@@ -89,6 +89,7 @@ class Inventory:
         self._slices: dict[str, Slice] = {}
         self._slices_by_pool: dict[str, list[Slice]] = {}
         self._slices_by_node: dict[str, list[Slice]] = {}
+        self._written_before_list: dict[str, int] = {}
         self._written_revisions: dict[str, int] = {}  # of the claims whose watch is behind our own write
 
     # -- classes and slices ----------------------------------------------------------------------------------
@@ -142,9 +143,23 @@ class Inventory:
         """Take in the response to our own write, unless the watch was faster."""
         key = objects.key(claim)
         known = self.claims.get(key)
-        if known is not None and objects.revision_of(known) < objects.revision_of(claim):
+        if known is None or objects.uid(known) != objects.uid(claim):
+            return
+        if objects.revision_of(known) < objects.revision_of(claim):
             self._written_revisions[key] = objects.revision_of(claim)
             self._store_claim(claim)
+
+    def before_claim_list(self) -> None:
+        self._written_before_list = dict(self._written_revisions)
+
+    def after_claim_list(self, listed: Callable[[str], ResourceClaim | None]) -> None:
+        """Give up each earlier write that the list does not show: a restore of etcd has undone it."""
+        for key, revision in self._written_before_list.items():
+            claim = listed(key)
+            if claim is not None and self._written_revisions.get(key) == revision:
+                del self._written_revisions[key]
+                self._store_claim(claim)
+        self._written_before_list = {}
 
     def _store_claim(self, claim: ResourceClaim) -> None:
         old = self.claims.get(objects.key(claim))

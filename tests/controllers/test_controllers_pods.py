@@ -102,12 +102,17 @@ def test_claims_leave_what_others_manage() -> None:
 
 class _Store:
     def __init__(self) -> None:
-        self.objects: dict[str, Object] = {}
+        self.store = self.objects = {}
         self.resource_version = "5"
 
-    @property
-    def store(self) -> dict[str, Object]:
-        return self.objects
+    def expect(self, response: Object) -> int:
+        return int(response["metadata"].get("resourceVersion", 0))
+
+    def has_seen(self, write: int) -> bool:
+        return write <= int(self.resource_version)
+
+    def has_listed_since(self, write: int) -> bool:
+        return False
 
 
 def test_own_writes_are_waited_for() -> None:

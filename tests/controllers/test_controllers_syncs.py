@@ -39,8 +39,9 @@ class Informer:
         self.store = Store()
         self.add_index = self.store.add_index
 
-    def add_handler(self, on_add: Any, on_update: Any, on_delete: Any = None) -> None:
-        self.updated = on_update
+    def add_handler(self, on_add: Any = None, on_update: Any = None, on_delete: Any = None, **_: Any) -> None:
+        if on_update:
+            self.updated = on_update
 
 
 class Bench:

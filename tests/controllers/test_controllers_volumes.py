@@ -15,6 +15,10 @@ from controllers.volumes import plan as p
 from controllers.volumes.expander import RESIZER
 from controllers.volumes.matching import find, mismatch
 from kubeclient import resources as r
+from kubeclient.informer import Informer
+from kubeclient.resources import PERSISTENTVOLUMES
+from kubeclient.rest import RestClient
+from kubeclient.transport import Target
 from tests.controllers import make
 from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
@@ -388,24 +392,19 @@ def test_the_expander_calls_whoever_made_the_volume() -> None:
 
 
 def test_what_was_written_stands_in_until_the_store_has_it() -> None:
-    class Source:
-        def __init__(self) -> None:
-            self.store: dict[str, Object] = {}
-            self.resource_version = "1"
-
-    source = Source()
+    source = Informer(RestClient(Target("http://api")), PERSISTENTVOLUMES)
     old = {"metadata": {"name": "a", "uid": "1", "resourceVersion": "5"}}
     new = {"metadata": {"name": "a", "uid": "1", "resourceVersion": "7"}}
     newer = {"metadata": {"name": "a", "uid": "1", "resourceVersion": "9"}}
     reborn = {"metadata": {"name": "a", "uid": "2", "resourceVersion": "6"}}
     latest = MutationCache(source)
-    source.store["a"] = old
+    source.store.put(old)
     latest.wrote(new)
     assert latest.get("a") is new and dict(latest.pending()) == {"a": new}
-    source.store["a"] = newer
+    source.store.put(newer)
     assert latest.get("a") is newer and not dict(latest.pending())
     latest.wrote(new)
-    source.store["a"] = reborn
+    source.store.put(reborn)
     assert latest.get("a") is reborn
 
 

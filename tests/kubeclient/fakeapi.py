@@ -65,7 +65,8 @@ class FakeApi:
     def _record(self, path: str, kind: str, obj: Object) -> Object:
         self.version += 1
         metadata = {**obj["metadata"], "resourceVersion": str(self.version)}
-        metadata.setdefault("uid", f"uid-{self.version}")
+        known = self.objects.get(path)
+        metadata.setdefault("uid", known["metadata"]["uid"] if known else f"uid-{self.version}")
         obj = {**obj, "metadata": metadata}
         self.history.append((self.version, kind, path, obj))
         self._changed.set()

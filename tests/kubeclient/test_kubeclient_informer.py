@@ -289,3 +289,63 @@ def test_a_slow_first_list_is_logged_and_waited_for(
             informers.cancel()
 
     on_loop(test)
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        {"code": 504, "details": {"causes": [{"reason": "ResourceVersionTooLarge"}]}},
+        {"code": 404, "reason": "NotFound"},
+    ],
+)
+def test_after_a_restore_it_lists_again_and_awaits_no_lost_write(status: dict[str, Any]) -> None:
+    async def test() -> None:
+        async with running() as (api, client):
+            before = api.put(ROOT, pod("a"))
+            async with informing(client) as (informer, journal):
+                await eventually(lambda: api.watchers == 1)
+                lost = informer.expect(stored("b", "u", "999"))
+                assert not informer.has_seen(lost)
+                api.objects[f"{ROOT}/a"] = {**before, "spec": {"nodeName": "under the same version"}}
+                api.responses.append((status["code"], {}, {"kind": "Status", **status}))
+                api.cut()
+                await eventually(lambda: journal.entries == ["+a", "~a"])
+                assert informer.has_seen(lost)
+                assert not informer.has_seen(informer.expect(stored("b", "u", "999")))
+
+    on_loop(test)
+
+
+def test_a_list_decides_about_an_overdue_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kubeclient.informer.WRITE_TIMEOUT", -1)
+
+    async def test() -> None:
+        async with running() as (api, client), informing(client) as (informer, _):
+            lost = informer.expect(stored("b", "u", "999"))
+            assert not informer.has_seen(lost)
+            api.put(ROOT, pod("a"))
+            await eventually(lambda: informer.has_seen(lost))
+            assert api.lists == 2
+
+    on_loop(test)
+
+
+def test_an_informer_stops_with_its_last_user() -> None:
+    async def test() -> None:
+        async with running() as (api, client), asyncio.TaskGroup() as group:
+            shared = InformerFactory(client)
+            task = group.create_task(shared.run())
+            first, second = InformerFactory(client, parent=shared), InformerFactory(client, parent=shared)
+            informer = first.informer(PODS)
+            assert second.informer(PODS) is informer
+            await eventually(lambda: api.watchers == 1)
+            first.release(informer)
+            api.put(ROOT, pod("a"))
+            await eventually(lambda: len(informer.store) == 1)
+            second.release(informer)
+            await eventually(lambda: api.watchers == 0)
+            assert first.informer(PODS) is not informer
+            await first.wait_synced(5)
+            task.cancel()
+
+    on_loop(test)

@@ -181,3 +181,29 @@ def test_room_that_a_resize_frees_wakes_waiting_pods() -> None:
     made.queue.park(queued, ClusterEvent.POD_REMOVED)
     made.update_pod(before, resized("1", "1", "1"))
     assert queued.place is not Place.UNSCHEDULABLE
+
+
+def test_a_pod_whose_binding_a_restore_has_undone_gives_back_its_room() -> None:
+    made = cluster()
+    bound = pod("p", cpu="1", node_name="n1")
+    made.add_pod(bound)
+    made.update_pod(bound, {**bound, "spec": {**bound["spec"], "nodeName": ""}})
+    assert not made.columns.requested.any()
+    assert made.queue.get("default/p") is not None
+
+
+@pytest.mark.parametrize("bound_before_list", [True, False])
+def test_only_a_list_that_began_after_the_binding_ends_an_assumption(bound_before_list: bool) -> None:
+    made = cluster()
+    waiting = pod("p", cpu="1")
+    made.add_pod(waiting)
+    queued = made.queue.pop()
+    assert queued is not None
+    made.assume_pod(queued.info, "n1")
+    made.before_pod_list()
+    made.queue.finish(queued)
+    if bound_before_list:
+        made.before_pod_list()
+    made.after_pod_list(lambda _: waiting)
+    assert made.columns.requested.any() != bound_before_list
+    assert (made.queue.get("default/p") is not None) == bound_before_list
