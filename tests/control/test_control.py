@@ -57,6 +57,8 @@ def test_scenarios_are_well_formed() -> None:
         assert verbs <= steps.VERBS.keys() - {"show"}, each.name
         assert verbs & CHECKS, f"{each.name} checks nothing"
         assert bool(each.differs) == any("side" in step.options for step in each.steps), each.name
+        checks_ours = any(step.verb in CHECKS and step.options.get("side") == "ours" for step in each.steps)
+        assert checks_ours or not each.differs, f"{each.name} does not state our result"
 
 
 @pytest.mark.parametrize(

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
+from apimachinery.objects import Object
 from tests.real.crds import cases, compare
 from tests.real.crds.examples import EXAMPLES
 
 pytestmark = [pytest.mark.real, pytest.mark.needs("etcd", "kube-apiserver")]
+
+KNOWN = yaml.safe_load((Path(__file__).parent / "crds/known.yaml").read_text())
 
 
 @pytest.fixture(scope="module")
@@ -18,9 +24,23 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[compare.Server
         yield both
 
 
+def check(servers: compare.Servers, named_cases: dict[Any, Object], known: dict[Any, Object]) -> None:
+    differences = servers.differences([{"title": name, **case} for name, case in named_cases.items()])
+    assert [difference for difference in differences if not difference.explanation] == []
+    found = {
+        difference.case["title"]: {
+            "step": difference.step,
+            "why": difference.explanation,
+            "ours": difference.ours,
+        }
+        for difference in differences
+    }
+    assert found == known
+
+
 def test_the_examples(servers: compare.Servers) -> None:
-    assert servers.unexplained([example.case for example in EXAMPLES.values()]) == []
+    check(servers, {name: example.case for name, example in EXAMPLES.items()}, KNOWN["examples"])
 
 
 def test_generated_schemas(servers: compare.Servers) -> None:
-    assert servers.unexplained([cases.generate(seed) for seed in range(80)]) == []
+    check(servers, {seed: cases.generate(seed) for seed in range(80)}, KNOWN["seeds"])

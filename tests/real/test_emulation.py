@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import hashlib
 import re
 import subprocess
 from pathlib import Path
@@ -28,10 +30,21 @@ FLAG = "--feature-gates=" + ",".join(f"{name}=false" for name in ON_IN_1_34)
 # 1.34 has these, and 1.36 has removed them.
 GONE = {"InTreePluginPortworxUnregister", "UserNamespacesPodSecurityStandards"}
 # The real one stores these in a beta version, and ours in v1. So the hash of that version differs.
-STORED_AS_BETA = {
-    *("customresourcedefinitions", "volumeattributesclasses", "deviceclasses"),
-    *("resourceclaims", "resourceclaimtemplates", "resourceslices"),
-}
+STORED_AS_BETA = (
+    "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+    "/apis/storage.k8s.io/v1/volumeattributesclasses",
+    "/apis/resource.k8s.io/v1/deviceclasses",
+    "/apis/resource.k8s.io/v1/resourceclaims",
+    "/apis/resource.k8s.io/v1/resourceclaimtemplates",
+    "/apis/resource.k8s.io/v1/resourceslices",
+)
+
+
+def storage_version_hash(path: str, kind: str) -> str:
+    """The hash of a resource that is stored in the version of its path."""
+    _, _, group, version, _ = path.split("/")
+    digest = hashlib.sha256(f"{group}/{version}/{kind}".encode()).digest()
+    return base64.b64encode(digest[:8]).decode()
 
 
 async def describe(server: Running) -> dict[str, Any]:
@@ -44,8 +57,6 @@ async def describe(server: Running) -> dict[str, Any]:
         paths = [f"/apis/{version['groupVersion']}" for group in groups for version in group["versions"]]
         for path in ("/api/v1", *paths):
             for resource in (await http.get(path)).json()["resources"]:
-                if resource["name"] in STORED_AS_BETA:
-                    del resource["storageVersionHash"]
                 facts[f"{path}/{resource['name']}"] = resource
         version = (await http.get("/version")).json()
         facts["version"] = (version["emulationMinor"], version["minCompatibilityMinor"])
@@ -57,6 +68,10 @@ def test_discovery_and_gates_are_those_of_the_real_one(tmp_path: Path) -> None:
         real = asyncio.run(describe(server))
     with servers.ours(tmp_path / "ours", FLAG, "--emulated-version=1.34") as server:
         ours = asyncio.run(describe(server))
+    for path in STORED_AS_BETA:
+        our_hash = storage_version_hash(path, real[path]["kind"])
+        assert real[path]["storageVersionHash"] != our_hash, f"{path} no longer differs"
+        real[path]["storageVersionHash"] = our_hash
     differences = [
         f"{key}: {real.get(key)} / {ours.get(key)}" for key in real | ours if real.get(key) != ours.get(key)
     ]

@@ -48,6 +48,7 @@ a-custom-kind-that-is-newer-than-the-quota:
   - create ResourceQuota/q: {spec.hard: {count/things.$ns.example.com: 1, pods: 1}}
   - expect ResourceQuota/q: {status.used.pods: "*"}
   - {expect ResourceQuota/q: {status.used.count/things.$ns.example.com: "!*"}, side: real}
+  - {expect ResourceQuota/q: {status.used.count/things.$ns.example.com: "0"}, side: ours}
   - create CustomResourceDefinition/things.$ns.example.com:
       spec: {group: $ns.example.com, scope: Namespaced, names: {plural: things, kind: Thing}}
       spec.versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]

@@ -71,6 +71,7 @@ an-added-affinity:
   - create Pod/p: {pod.schedulerName: fenced}
   - expect Pod/p: {refusal: "*node(s) didn't match scheduler-enforced node affinity*"}
   - patch Node/$ns-a: {labels.fence: ""}
+  - {expect Pod/p: {node: $ns-a}, side: ours}
   - {nodes: {b: {labels.fence: ""}}, side: real}
   - expect Pod/p: {ready: true}
 

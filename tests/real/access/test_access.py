@@ -1,7 +1,7 @@
 """Our apiserver and the real one decide the same on generated requests.
 
 Code, message, warnings and Pod Security's audit annotations count. The real one is version 1.34 and ours is
-1.36, so `NEWER` lists what changed since. The quick tables in tests/apiserver have our side of those cases.
+1.36, so `newer.yaml` lists what changed since, with our results.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
 from apimachinery.objects import Object
 from tests.real import servers
@@ -25,22 +26,7 @@ Scenario = Callable[[Client], None]
 Pair = tuple[Client, Client]  # for the real server and for ours
 
 GATES = "--feature-gates=ImageVolume=true,DRAExtendedResource=true"  # off in 1.34, on in 1.36
-# For each scenario: a pattern for the names of the cases that differ, and the change that explains them.
-NEWER: dict[Scenario, dict[str, str]] = {
-    podsecurity.controls: {
-        r'^(latest|v1\.3[5-7]|v1\.99) .*"pod:hostUsers": false': "1.35 relaxes controls for user namespaces",
-    },
-    nodes.authorizer: {
-        r"^(create|update|patch) events\.events\.k8s\.io$": "1.35 adds the group events.k8s.io"
-    },
-    rbac.bootstrap_policy: {
-        r"/system:(aggregate-to-\w+|node) events\.events\.k8s\.io$": "1.35 adds the group events.k8s.io",
-        r"/system:monitoring /(flagz|statusz)$": "1.36 turns these endpoints on",
-        r"/system:controller:device-taint-eviction-controller": "1.36 turns device taints on",
-        r"/system:kube-scheduler resourceclaims/binding": "1.36 authorizes the parts of a claim's status",
-        r":(expand-controller|persistent-volume-binder) services\.$": "later versions drop this unused rule",
-    },
-}
+NEWER = yaml.safe_load(Path(__file__).with_name("newer.yaml").read_text())
 # Parts of the real server's messages that show its insides, and what ours has in their place.
 GO_DETAILS = (
     (re.compile(r"(and status\.conditions): @@.*", re.DOTALL), r"\1"),  # a diff of Go structs
@@ -99,12 +85,12 @@ def compare(pair: Pair, scenario: Scenario) -> None:
         for pattern, replacement in GO_DETAILS if "message" in result else ():
             result["message"] = pattern.sub(replacement, result["message"])
     differing = [case for case in {**real, **ours} if real.get(case) != ours.get(case)]
-    listed = NEWER.get(scenario, {})
-    unexplained = [case for case in differing if not any(re.search(pattern, case) for pattern in listed)]
+    changes = NEWER.get(scenario.__name__, {})
+    listed = {case: result for cases in changes.values() for case, result in cases.items()}
+    unexplained = [case for case in differing if case not in listed]
     report = [f"{case}\n  real: {real.get(case)}\n  ours: {ours.get(case)}" for case in unexplained[:10]]
     assert not unexplained, "\n".join([f"{len(unexplained)} of {len(real)} cases differ", *report])
-    outdated = [pattern for pattern in listed if not any(re.search(pattern, case) for case in differing)]
-    assert not outdated, "these no longer differ"
+    assert {case: ours.get(case) for case in differing} == listed
 
 
 @pytest.mark.parametrize(

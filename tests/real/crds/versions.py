@@ -1,11 +1,14 @@
 """The differences between the real server of the tests (1.34) and the version that we follow (1.36).
 
-Each names the place in 1.36's source. Our side is tested by rows of `examples.py`.
+Each names the place in 1.36's source. These rules sort the differences of any seed. For the seeds and
+examples of the tests, `known.yaml` has our exact responses.
 """
 
 from __future__ import annotations
 
+import itertools
 import re
+from collections.abc import Iterator
 from typing import Any
 
 from apimachinery.objects import Object
@@ -22,6 +25,11 @@ _VALUE_OF_TYPE = {
 }
 _FAILED_RULE = re.compile(r'(.*(?:Invalid|Duplicate) value): "(\w*)"(|: no|: so|: failed rule: .*)')
 _DEFAULT = re.compile(r"FieldValueInvalid \S+\.default(?=:)")
+_RULES_SKIPPED = "some validation rules were not checked"
+_PANIC = "hash of unhashable type"
+
+# The keys that lead to a value. Lists add nothing to it, since an apply may move their items.
+FieldPath = tuple[str, ...]
 
 
 def with_values_of_rules(real: list[str], ours: list[str]) -> list[str]:
@@ -49,7 +57,7 @@ def explanation(steps: list[Object], ours: Object, real: Object) -> str:
         return "1.36 enforces the formats of numbers"
     if _keeps_emptied_value(steps, ours, real):
         return "1.36 keeps a map or list that an apply has emptied"
-    if any("hash of unhashable type" in cause for cause in real.get("causes", ())):
+    if ours["code"] in (200, 201, 422) and any(_PANIC in cause for cause in real.get("causes", ())):
         return "1.34 and 1.36 panic on a set of lists or objects (`unstructuredSetList`), which we compare"
     return ""
 
@@ -61,28 +69,63 @@ def _keeps_emptied_value(steps: list[Object], ours: Object, real: Object) -> boo
         return False
     part = "status" if last["verb"].endswith("status") else "spec"
     applied_before = [step for step in earlier if step["verb"] == last["verb"] and "name" not in step]
-    refuses_null = any('Invalid value: "null"' in cause for cause in real.get("causes", ()))
-    return any(
-        _is_emptied(step["body"].get(part), last["body"].get(part), by_omission=refuses_null)
+    emptied = {
+        path
         for step in applied_before
-    )
-
-
-def _is_emptied(before: Any, after: Any, *, by_omission: bool) -> bool:
-    """True if a configuration has nothing in a map or list in which an earlier one had something.
-
-    An omitted map or list stays only if it has another owner. The real server then shows its null.
-    """
-    if not isinstance(before, (dict, list)) or not before:
+        for path in _emptied_paths(step["body"].get(part), last["body"].get(part), (part,))
+    }
+    if "causes" in ours or "causes" in real:
+        return _causes_differ_only_at(emptied, ours, real)
+    # One server may count the emptying as a change where the other does not.
+    generations_apart = abs(ours.get("generation", 0) - real.get("generation", 0))
+    if generations_apart > 1 or ours.get(part) == real.get(part):
         return False
+    return _differs_only_at(emptied, {**ours, "generation": None}, {**real, "generation": None}, ())
+
+
+def _emptied_paths(before: Any, after: Any, path: FieldPath) -> Iterator[FieldPath]:
+    """The maps and lists in which a configuration has nothing, and an earlier one had something."""
+    if not isinstance(before, (dict, list)) or not before:
+        return
     if after in (None, {}, []):
+        yield path
+    if isinstance(before, dict):
+        for name, old in before.items():
+            new = after.get(name) if isinstance(after, dict) else None
+            yield from _emptied_paths(old, new, (*path, name))
+    elif isinstance(after, list):
+        for old, new in itertools.product(before, after):
+            yield from _emptied_paths(old, new, path)
+
+
+def _differs_only_at(emptied: set[FieldPath], ours: Any, real: Any, path: FieldPath) -> bool:
+    """True if two values are equal, but for our empty maps and lists where the real one has nothing."""
+    if path in emptied and real is None and ours in ({}, []):
         return True
-    if isinstance(before, dict) and isinstance(after, dict):
-        names = before.keys() if by_omission else before.keys() & after.keys()
-        return any(_is_emptied(before[name], after.get(name), by_omission=by_omission) for name in names)
-    if isinstance(before, list) and isinstance(after, list):
-        return any(_is_emptied(old, new, by_omission=by_omission) for old in before for new in after)
-    return False
+    if isinstance(ours, dict) and isinstance(real, dict):
+        if any((*path, name) not in emptied for name in ours.keys() ^ real.keys()):
+            return False
+        return all(
+            _differs_only_at(emptied, ours.get(name), real.get(name), (*path, name)) for name in ours | real
+        )
+    if isinstance(ours, list) and isinstance(real, list) and len(ours) == len(real):
+        return all(_differs_only_at(emptied, *items, path) for items in zip(ours, real, strict=True))
+    return ours == real
+
+
+def _causes_differ_only_at(emptied: set[FieldPath], ours: Object, real: Object) -> bool:
+    """True if each cause that only one server gives is about an emptied value, or a field that it lacks."""
+    differing = set(ours.get("causes", ())) ^ set(real.get("causes", ()))
+    fields = [_field_of(cause) for cause in differing if _RULES_SKIPPED not in cause]
+    prefixes = tuple(".".join(path) + "." for path in emptied)
+    return bool(fields) and all(f"{field}.".startswith(prefixes) for field in fields)
+
+
+def _field_of(cause: str) -> str:
+    """`spec.a.k` for the cause `FieldValueInvalid spec.a[0][k]: ...`."""
+    field = cause.partition(": ")[0].partition(" ")[2]
+    without_indexes = re.sub(r"\[\d+\]", "", field)
+    return re.sub(r"\[(.*?)\]", r".\1", without_indexes).lstrip(".")
 
 
 def _enforces_number_format(ours: Object, real: Object) -> bool:
