@@ -10,6 +10,7 @@ from apimachinery import errors
 from kubeclient.resources import GVR
 from kubeclient.rest import RestClient
 
+PERIOD = 30.0  # seconds after which a controller that holds a result reads it again
 _AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
 
@@ -27,6 +28,7 @@ class Surface:
 
     resources: list[Discovered] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
+    failed_groups: set[str] = field(default_factory=set)
 
     def by_kind(self, api_version: str, kind: str) -> GVR | None:
         """The resource for the kind in an owner reference. The version of its group does not matter."""
@@ -34,12 +36,18 @@ class Surface:
         return next((r.gvr for r in self.resources if r.gvr.group == group and r.gvr.kind == kind), None)
 
 
-async def discover(client: RestClient) -> Surface:
+def is_not_served(error: errors.StatusError) -> bool:
+    """True for a 404 that is about the path. It says nothing of the object, whose own 404 has its name."""
+    return errors.is_not_found(error) and not (error.status.get("details") or {}).get("name")
+
+
+async def discover(client: RestClient, *, previous: Surface | None = None) -> Surface:
     """Read `/api` and `/apis` in the aggregated format (KEP-3352), which takes two requests.
 
     A server that responds in the older format gets one more request per group, for its preferred
-    version. A group that fails is listed in `failures` and does not affect the others. Raises the
-    errors of the first two requests.
+    version. A group that fails is listed in `failures` and does not affect the others. It keeps the
+    resources that it has in `previous`, since they may still exist. Raises the errors of the first two
+    requests.
     """
     surface = Surface()
     for path in ("/api", "/apis"):
@@ -54,6 +62,11 @@ async def discover(client: RestClient) -> Surface:
             for group in found.get("groups") or ():
                 version = (group.get("preferredVersion") or group["versions"][0])["version"]
                 await _add(client, surface, group["name"], version, f"/apis/{group['name']}/{version}")
+    if previous is not None:
+        current = {resource.gvr.qualified for resource in surface.resources}
+        for resource in previous.resources:
+            if resource.gvr.group in surface.failed_groups and resource.gvr.qualified not in current:
+                surface.resources.append(resource)
     return surface
 
 
@@ -68,6 +81,7 @@ def _add_group(surface: Surface, group: dict[str, Any]) -> None:
         version = listed["version"]
         if listed.get("freshness") == "Stale":
             surface.failures.append(f"/apis/{name}/{version}: stale GroupVersion discovery: {name}/{version}")
+            surface.failed_groups.add(name)
             continue
         for entry in listed.get("resources") or ():
             kind = (entry.get("responseKind") or {}).get("kind", "")
@@ -81,6 +95,7 @@ async def _add(client: RestClient, surface: Surface, group: str, version: str, p
         found = await fetch(client, path)
     except errors.StatusError as error:
         surface.failures.append(f"{path}: {error}")
+        surface.failed_groups.add(group)
         return
     for entry in found.get("resources") or ():
         if "/" in entry["name"]:

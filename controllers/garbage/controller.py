@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from typing import ClassVar
 
@@ -12,24 +11,13 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase.log import V2, kobj
-from controllers.discovery import Surface, discover
+from controllers import discovery
 from controllers.garbage.graph import FOREGROUND, ORPHAN, Graph, Identity, Node, Work, decide
+from controllers.garbage.monitors import Monitors
 from controllers.runtime import Context, TryAgain, gather_limited, ignore_not_found
-from kubeclient.resources import EVENTS, GVR
+from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed
 from kubeclient.workqueue import WorkQueue
-
-DISCOVERY_PERIOD = 30.0
-ABSENT_CACHE = 500  # absent owners that are remembered; a UID is never used again
-IGNORED = {(EVENTS.group, "events"), ("events.k8s.io", "events")}
-CRDS = ("apiextensions.k8s.io", "customresourcedefinitions")
-Coordinates = tuple[GVR, str, str, str]  # resource, namespace, name and UID
-
-
-def _is_served(crd: Object) -> bool:
-    conditions = (crd.get("status") or {}).get("conditions") or []
-    established = any(each["type"] == "Established" and each["status"] == "True" for each in conditions)
-    return established and any(each["served"] for each in crd["spec"]["versions"])
 
 
 class GarbageCollector:
@@ -43,22 +31,21 @@ class GarbageCollector:
         self.client = ctx.client_for(self.account)
         self.clock = ctx.clock
         self.graph = Graph()
-        self.surface = Surface()
         self.to_delete: WorkQueue[str] = WorkQueue(ctx.clock, name="garbage_collector_attempt_to_delete")
         self.to_orphan: WorkQueue[str] = WorkQueue(ctx.clock, name="garbage_collector_attempt_to_orphan")
         self.to_discover: WorkQueue[str] = WorkQueue(ctx.clock, name="garbage_collector_attempt_to_discover")
         self.recorder = ctx.recorder("garbage-collector-controller")
         self.log = logging.getLogger(f"controllers.{self.name}")
-        self._watched: set[tuple[str, str]] = set()
-        self._crds: dict[str, tuple[str, str]] = {}  # group and kind, by the UID of their CRD
-        self._absent: OrderedDict[Coordinates, None] = OrderedDict()
+        self.monitors = Monitors(
+            self.client, ctx.informers, self.graph, enqueue=self._enqueue, on_crd_change=self.to_discover.add
+        )
 
     async def run(self) -> None:
         await self._discover_with_retries()
         await self._all_synced()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow_discovery(), name=f"{self.name}-discovery")
-            group.create_task(self._worker(self.to_discover, self._discover), name="gc-crds")
+            group.create_task(self._worker(self.to_discover, self.monitors.follow_crd), name="gc-crds")
             for number in range(self.ctx.options.concurrent_gc_syncs):
                 group.create_task(
                     self._worker(self.to_delete, self.attempt_to_delete), name=f"gc-delete-{number}"
@@ -70,55 +57,16 @@ class GarbageCollector:
 
     # -- discovery -------------------------------------------------------------------------------------------
 
-    async def refresh(self) -> None:
-        """Discover the served resources and watch the new ones."""
-        surface = await discover(self.client)
-        for failure in surface.failures:
-            self.log.warning("discovery incomplete: %s", failure)
-        if surface.failures:  # the kinds of a group that has failed may still exist
-            surface.resources += [each for each in self.surface.resources if each not in surface.resources]
-        self.surface = surface
-        for resource in surface.resources:
-            at = (resource.gvr.group, resource.gvr.resource)
-            if (
-                {"list", "watch", "delete"} <= resource.verbs
-                and at not in IGNORED
-                and at not in self._watched
-            ):
-                self._watched.add(at)
-                self._watch(resource.gvr)
-
-    def _watch(self, gvr: GVR) -> None:
-        def put(obj: Object) -> None:
-            self._enqueue(self.graph.put(gvr, obj))
-            if (gvr.group, gvr.resource) == CRDS and _is_served(obj):
-                self._crds[o.uid(obj)] = f"{obj['spec']['group']}/", obj["spec"]["names"]["kind"]
-                self.to_discover.add(o.uid(obj))
-
-        def gone(obj: Object) -> None:
-            self._crds.pop(o.uid(obj), None)
-            self._note_absent((gvr, o.namespace(obj), o.name(obj), o.uid(obj)))
-            self._enqueue(self.graph.remove(o.uid(obj)))
-
-        self.ctx.informers.informer(gvr).add_handler(put, lambda _old, new: put(new), gone)
-
     def _enqueue(self, work: Work) -> None:
         for uid in work.delete:
             self.to_delete.add(uid)
         for uid in work.orphan:
             self.to_orphan.add(uid)
 
-    async def _discover(self, uid: str) -> None:
-        """Learn the kind of a new CRD now, and not with the next period."""
-        if (kind := self._crds.get(uid)) and self.surface.by_kind(*kind) is None:
-            await self.refresh()
-            if self.surface.by_kind(*kind) is None:
-                raise TryAgain(f"discovery does not list the kind {kind[1]} yet")
-
     async def _discover_with_retries(self) -> None:
         while True:
             try:
-                await self.refresh()
+                await self.monitors.resync()
                 return
             except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
                 self.log.warning("discovery failed, trying again: %s", error)
@@ -126,7 +74,7 @@ class GarbageCollector:
 
     async def _follow_discovery(self) -> None:
         while True:
-            await self.clock.sleep(DISCOVERY_PERIOD)
+            await self.clock.sleep(discovery.PERIOD)
             await self._discover_with_retries()
 
     async def _all_synced(self) -> None:
@@ -216,7 +164,7 @@ class GarbageCollector:
         It comes from the remembered absent owners, or from the API. A wrong reference to an existing UID must
         not affect the right ones, so all coordinates are remembered.
         """
-        gvr = self.surface.by_kind(reference["apiVersion"], reference["kind"])
+        gvr = self.monitors.surface.by_kind(reference["apiVersion"], reference["kind"])
         gvr = gvr or self._former_resource(reference)
         if gvr is None:
             # Perhaps a custom kind that is not discovered yet: an unknown owner never leads to a deletion.
@@ -226,11 +174,16 @@ class GarbageCollector:
             raise TryAgain("a cluster-scoped object cannot have a namespaced owner")
         namespace, uid = node.identity.namespace if gvr.namespaced else "", reference["uid"]
         coordinates = gvr, namespace, reference["name"], uid
-        if coordinates not in self._absent:
-            owner = await ignore_not_found(self.client.get(gvr, reference["name"], namespace))
+        if coordinates not in self.monitors.absent:
+            try:
+                owner = await self._get(gvr, reference["name"], namespace)
+            except TryAgain:
+                if self._former_resource(reference) is None:
+                    raise
+                owner = None
             if owner is not None and o.uid(owner) == uid:
                 return "waiting" if o.is_terminating(owner) and FOREGROUND in o.finalizers(owner) else "solid"
-            self._note_absent(coordinates)
+            self.monitors.absent.add(coordinates)
         known = self.graph.node(uid)
         if known is not None and not known.virtual and known.identity.namespace not in ("", namespace):
             self._warn_namespace(node, reference)
@@ -246,11 +199,6 @@ class GarbageCollector:
         text = f"ownerRef [{reference['apiVersion']}/{reference['kind']}, namespace: {namespace}, name: "
         text += f'{reference["name"]}, uid: {reference["uid"]}] does not exist in namespace "{namespace}"'
         self.recorder.event(_involved(node.identity), "Warning", "OwnerRefInvalidNamespace", text)
-
-    def _note_absent(self, coordinates: Coordinates) -> None:
-        self._absent[coordinates] = None
-        while len(self._absent) > ABSENT_CACHE:
-            self._absent.popitem(last=False)
 
     # -- orphaning -------------------------------------------------------------------------------------------
 
@@ -282,10 +230,19 @@ class GarbageCollector:
     async def _live(self, identity: Identity) -> Object | None:
         """The current object from the API; None when it was deleted or another object has its name."""
         assert identity.resource is not None
-        found = await ignore_not_found(
-            self.client.get(identity.resource, identity.name, identity.namespace or None)
-        )
+        found = await self._get(identity.resource, identity.name, identity.namespace)
         return found if found is not None and o.uid(found) == identity.uid else None
+
+    async def _get(self, gvr: GVR, name: str, namespace: str) -> Object | None:
+        """None if the API says that this object does not exist. Raises TryAgain if it cannot tell."""
+        try:
+            return await self.client.get(gvr, name, namespace or None)
+        except errors.StatusError as error:
+            if discovery.is_not_served(error):
+                raise TryAgain(f"{gvr.qualified} is not served in {gvr.version}") from error
+            if errors.is_not_found(error):
+                return None
+            raise
 
     async def _write_owners(self, gvr: GVR, live: Object, references: list[Object]) -> Object | None:
         """Replace the owner references of exactly this version of the object. A conflict is retried."""

@@ -10,7 +10,7 @@ at least one dependent.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -129,6 +129,32 @@ class Graph:
             virtual = self._nodes[uid] = Node(node.identity, virtual=True)
             virtual.dependents = node.dependents
         return Work(frozenset(check))
+
+    def remove_kind(self, resource: GVR, *, deleted: bool) -> Work:
+        """Remove all objects of a kind that is no longer served. Unless `deleted`, they may still exist."""
+        check: set[str] = set()
+        for node in self._nodes_of(resource):
+            if node.virtual:
+                continue
+            if not deleted:
+                node.identity = replace(node.identity, resource=None)
+            check |= self.remove(node.identity.uid).delete
+        return Work(frozenset(check))
+
+    def finish_list(self, resource: GVR) -> Work:
+        """All objects of a resource have just been put. Those that are missing were deleted unseen."""
+        check: set[str] = set()
+        for node in self._nodes_of(resource):
+            if node.virtual:
+                check.update(node.dependents)
+            elif node.identity.resource != resource:  # only the monitor of an earlier version has seen it
+                check |= self.remove(node.identity.uid).delete
+        return Work(frozenset(check))
+
+    def _nodes_of(self, resource: GVR) -> list[Node]:
+        """The nodes of the resource's kind, in any version."""
+        same_kind = (node for node in self._nodes.values() if node.identity.kind == resource.kind)
+        return [node for node in same_kind if node.identity.api_version.rpartition("/")[0] == resource.group]
 
     def _relink(self, node: Node, before: Sequence[Object]) -> set[str]:
         """Update the links between a node and its owners.

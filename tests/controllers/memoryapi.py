@@ -45,6 +45,7 @@ class MemoryApi:
         self.before: Callable[[str, str], None] = lambda method, path: None
         self.after: Callable[[str, str], None] = lambda method, path: None
         self.revision = 10
+        self.kinds = KINDS
         self._uid = itertools.count(1)
         self._changed = asyncio.Event()
         self.dead = False  # the process under test was killed: its requests get no response
@@ -265,13 +266,13 @@ class MemoryApi:
         return gvr.qualified, namespace if gvr.namespaced else "", name
 
     def _group_versions(self) -> set[str]:
-        return {f"/apis/{g}/{v}" if g else f"/api/{v}" for g, v, _ in KINDS}
+        return {f"/apis/{g}/{v}" if g else f"/api/{v}" for g, v, _ in self.kinds}
 
     def _discovery(self, path: str) -> Object:
         if path == "/api":
             return {"kind": "APIVersions", "versions": ["v1"]}
         if path == "/apis":
-            groups = sorted({(g, v) for g, v, _ in KINDS if g})
+            groups = sorted({(g, v) for g, v, _ in self.kinds if g})
             return {
                 "kind": "APIGroupList",
                 "groups": [
@@ -280,7 +281,7 @@ class MemoryApi:
                 ],
             }
         verbs = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"]
-        mine = [k for (g, v, _), k in KINDS.items() if (f"/apis/{g}/{v}" if g else f"/api/{v}") == path]
+        mine = [k for (g, v, _), k in self.kinds.items() if (f"/apis/{g}/{v}" if g else f"/api/{v}") == path]
         found = [
             {"name": k.resource, "namespaced": k.namespaced, "kind": k.kind, "verbs": verbs} for k in mine
         ]
@@ -289,16 +290,15 @@ class MemoryApi:
             "resources": [r for r in found if not str(r["kind"]).endswith("Review")],
         }
 
-    @staticmethod
-    def _route(path: str) -> tuple[GVR, str, str, str]:
+    def _route(self, path: str) -> tuple[GVR, str, str, str]:
         parts = path.strip("/").split("/")
         group, version, rest = (
             ("", parts[1], parts[2:]) if parts[0] == "api" else (parts[1], parts[2], parts[3:])
         )
         namespace = ""
-        if len(rest) > 2 and rest[0] == "namespaces" and (group, version, rest[2]) in KINDS:
+        if len(rest) > 2 and rest[0] == "namespaces" and (group, version, rest[2]) in self.kinds:
             namespace, rest = rest[1], rest[2:]
-        gvr = KINDS[(group, version, rest[0])]
+        gvr = self.kinds[(group, version, rest[0])]
         name = rest[1] if len(rest) > 1 else ""
         return gvr, namespace, name, rest[2] if len(rest) > 2 else ""
 

@@ -148,7 +148,7 @@ async def survives(build: Callable[[Context], Any], key: str, stored: list[Store
             world.api.put(gvr, change(obj))
         with contextlib.suppress(errors.StatusError):  # a worker would try again, with a newer cache
             if isinstance(controller, GarbageCollector):
-                await controller.refresh()
+                await controller.monitors.resync()
                 await controller.attempt_to_delete(key)
             else:
                 await (controller.sync(key) if key else controller.step())

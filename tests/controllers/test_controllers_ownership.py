@@ -96,7 +96,7 @@ def test_a_wrong_reference_does_not_make_its_owner_absent_for_others() -> None:
         uid = world.api.put(CONFIGMAPS, child("a"))["metadata"]["uid"]
         async with world.running(GarbageCollector) as (collector,):
             assert isinstance(collector, GarbageCollector)
-            await collector.refresh()
+            await collector.monitors.resync()
             collector.graph = Graph()  # it has not seen the owner yet
             node = Node(Identity(PODS, "v1", "Pod", "d", "p", "p"))
             right = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a", "uid": uid}

@@ -1,0 +1,111 @@
+"""The API in memory, with CRDs that come and go, and with restores of its store."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from copy import deepcopy
+
+import orjson
+
+from apimachinery import errors
+from apimachinery.objects import Object
+from componentbase.tasks import Background
+from controllers.options import Options
+from controllers.runtime import Context, Runnable
+from kubeclient.http1.message import Request, Response
+from kubeclient.manager.loops import run_controllers
+from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR
+from kubeclient.rest import RestClient
+from kubeclient.transport import Target
+from tests.controllers.memoryapi import MemoryApi
+
+Snapshot = tuple[int, dict[tuple[str, str, str], Object]]
+
+
+def shops(version: str, number: int = 0) -> GVR:
+    return GVR(f"g{number}.example.com", version, "shops", True, "Shop")
+
+
+class ChangingApi(MemoryApi):
+    def __init__(self) -> None:
+        super().__init__()
+        self.requests = 0
+        self.watches: list[GVR] = []  # the open ones
+        self.failing_groups: set[str] = set()  # as with a dead APIService
+        self.lagging: set[GVR] = set()  # their watches deliver nothing
+        self._restores = 0
+
+    def serve(self, gvr: GVR, *, with_crd: bool = True) -> None:
+        """Serve a resource in this version only."""
+        self.stop_serving(gvr)
+        self.kinds[gvr[:3]] = gvr
+        if with_crd:
+            versions = [{"name": gvr.version, "served": True}]
+            spec = {"group": gvr.group, "names": {"kind": gvr.kind}, "versions": versions}
+            status = {"conditions": [{"type": "Established", "status": "True"}]}
+            self.put(
+                CUSTOMRESOURCEDEFINITIONS,
+                {"metadata": {"name": gvr.qualified}, "spec": spec, "status": status},
+            )
+
+    def stop_serving(self, gvr: GVR) -> None:
+        self.kinds = {key: other for key, other in self.kinds.items() if other.qualified != gvr.qualified}
+        self.wake_watches()
+
+    def delete_crd(self, gvr: GVR) -> None:
+        for obj in self.all(gvr):
+            self.drop(gvr, obj["metadata"]["name"], obj["metadata"]["namespace"])
+        self.stop_serving(gvr)
+        self.drop(CUSTOMRESOURCEDEFINITIONS, gvr.qualified)
+
+    def snapshot(self) -> Snapshot:
+        return self.revision, deepcopy(self.objects)
+
+    def restore(self, snapshot: Snapshot) -> None:
+        self.revision, self.objects = deepcopy(snapshot)
+        self.log = []
+        self._restores += 1
+        self.wake_watches()
+
+    def wake_watches(self) -> None:
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+    async def send(self, request: Request) -> Response:
+        self.requests += 1
+        if any(request.target.startswith(f"/apis/{group}/".encode()) for group in self.failing_groups):
+            return Response(503, content=b"service unavailable")
+        try:
+            return await super().send(request)
+        except (KeyError, IndexError):  # no route
+            return Response(404, content=b"404 page not found\n")
+
+    async def _watch(self, gvr: GVR, namespace: str, since: int) -> AsyncGenerator[bytes, None]:
+        restores, position = self._restores, 0
+        self.watches.append(gvr)
+        try:
+            while gvr[:3] in self.kinds:
+                changed = self._changed
+                if gvr not in self.lagging:
+                    if restores != self._restores:
+                        yield (
+                            orjson.dumps({"type": "ERROR", "object": errors.gone("restored").status}) + b"\n"
+                        )
+                    news, position = self.log[position:], len(self.log)
+                    for revision, kind, resource, obj in news:
+                        if revision > since and resource == gvr.qualified:
+                            yield orjson.dumps({"type": kind, "object": obj}) + b"\n"
+                await changed.wait()
+        finally:
+            self.watches.remove(gvr)
+
+
+@contextlib.asynccontextmanager
+async def managing(api: MemoryApi, *builders: Callable[[Context], Runnable]) -> AsyncIterator[None]:
+    """Run controllers as the manager does. It is meant for virtual time."""
+    async with RestClient(Target("http://api"), transport=api) as client, Background("test") as background:
+        background.spawn("manager", run_controllers(client, Options(), builders))
+        await asyncio.sleep(2)
+        yield
