@@ -40,7 +40,7 @@ from kubelet.linux.driver import CgroupDriver
 from kubelet.linux.userns import UserRanges
 from kubelet.node.agent import NodeAgent
 from kubelet.node.describe import describe_for_api, describe_for_pods
-from kubelet.node.evictionmanager import EvictionManager
+from kubelet.node.evictionmanager import EvictionManager, configured_thresholds
 from kubelet.node.imagegc import Policy
 from kubelet.node.inhibitor import ShutdownManager
 from kubelet.node.machine import Machine, inspect, security_modules
@@ -220,7 +220,7 @@ class Parts(ABC):
             self.machine,
             self.settings.root,
             self.workers,
-            hard=config.eviction_hard,
+            thresholds=configured_thresholds(config),
             hold=config.eviction_hold,
             images=images,
             record_event=lambda reason, message: self.record_node_event("Warning", reason, message),

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from componentbase import ciphers, commonflags, wellknown
 from componentbase.flags import parse_duration
+from kubelet.config import thresholds
 
 Reader = Callable[[Any], Any]
 """Checks and converts a value. Raises TypeError, ValueError."""
@@ -74,6 +75,23 @@ def table(value: Any) -> dict[str, str]:
     if not isinstance(value, Mapping):
         raise TypeError(f"expected dict, got {value!r}")
     return {text(key): str(each) for key, each in value.items()}
+
+
+def by_signal(check: Reader) -> Reader:
+    """Reads a table whose keys are eviction signals. Its values stay text."""
+
+    def read(value: Any) -> dict[str, str]:
+        given = table(value)
+        for signal, entry in given.items():
+            if signal not in (*thresholds.SIGNALS, *thresholds.FOLLOWING):
+                raise ValueError(f"unknown eviction signal {signal}")
+            try:
+                check(entry)
+            except ValueError as error:
+                raise ValueError(f"{signal}: {error}") from error
+        return given
+
+    return read
 
 
 def one_of(*choices: str) -> Reader:
@@ -141,6 +159,10 @@ USED: Mapping[str, Field] = {
     "serializeImagePulls": Field("serialize_pulls", flag, True),
     "maxParallelImagePulls": Field("parallel_pulls", number(1), True),
     "evictionPressureTransitionPeriod": Field("eviction_hold", seconds()),
+    "evictionSoft": Field("eviction_soft", by_signal(thresholds.check_threshold)),
+    "evictionSoftGracePeriod": Field("eviction_soft_grace", by_signal(seconds())),
+    "evictionMaxPodGracePeriod": Field("eviction_max_pod_grace", number(-(2**31), 2**31 - 1)),
+    "evictionMinimumReclaim": Field("eviction_minimum_reclaim", by_signal(thresholds.check_reclaim)),
     "podsPerCore": Field("pods_per_core", number(0)),
     "enableControllerAttachDetach": Field("controller_attaches", flag, True),
     "protectKernelDefaults": Field("protect_kernel_defaults", flag),
@@ -193,10 +215,6 @@ FIXED: Mapping[str, Only] = {
     "topologyManagerPolicyOptions": EMPTY,
     "qosReserved": EMPTY,
     "runOnce": Only((False,)),
-    "evictionSoft": EMPTY,
-    "evictionSoftGracePeriod": EMPTY,
-    "evictionMaxPodGracePeriod": Only((0,)),
-    "evictionMinimumReclaim": EMPTY,
     "reservedSystemCPUs": NONE,
     "showHiddenMetricsForVersion": NONE,
     "systemReservedCgroup": NONE,

@@ -15,7 +15,7 @@ from componentbase import gates, logconfig, tracing, wellknown
 from kubelet.base import defaults
 from kubelet.config.fields import FIXED, MOOT, MOOT_VALUES, USED, flag, number, seconds, text
 from kubelet.config.graceperiods import GracePeriod, grace_periods
-from kubelet.config.thresholds import DEFAULT_HARD, FOLLOWING, SIGNALS, amount
+from kubelet.config.thresholds import DEFAULT_HARD, FOLLOWING, SIGNALS, amount, in_effect
 from kubelet.pods.resources import CPU_PERIOD
 
 GROUP_VERSION = "kubelet.config.k8s.io/v1beta1"
@@ -101,6 +101,10 @@ class KubeletConfig:
     rotate_certificates: bool = False
     server_tls_bootstrap: bool = False
     eviction_hard: Mapping[str, str] = field(default_factory=lambda: dict(DEFAULT_HARD))
+    eviction_soft: Mapping[str, str] = field(default_factory=dict)
+    eviction_soft_grace: Mapping[str, str] = field(default_factory=dict)  # as text, such as "1m30s"
+    eviction_max_pod_grace: int = 0
+    eviction_minimum_reclaim: Mapping[str, str] = field(default_factory=dict)
     eviction_hold: float = 300.0
     image_gc_high: int = defaults.IMAGE_GC_HIGH
     image_gc_low: int = defaults.IMAGE_GC_LOW
@@ -207,8 +211,9 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
     _depend(document, values)
     notes += logconfig.notes(document.get("logging") or {})
     notes += gates.notes(document.get("featureGates") or {})
-    ignored = (signal for signal in FOLLOWING if signal in (document.get("evictionHard") or {}))
-    notes += [f"evictionHard: {signal} changes nothing: it follows nodefs or imagefs" for signal in ignored]
+    for name in ("evictionHard", "evictionSoft"):
+        ignored = (signal for signal in FOLLOWING if signal in (document.get(name) or {}))
+        notes += [f"{name}: {signal} changes nothing: it follows nodefs or imagefs" for signal in ignored]
     return KubeletConfig(**values, notes=tuple(notes))
 
 
@@ -259,6 +264,9 @@ def _depend(document: Mapping[str, Any], values: dict[str, Any]) -> None:
     ):
         raise ConfigurationError("imageGCLowThresholdPercent: must be less than imageGCHighThresholdPercent")
     values["eviction_hard"] = _thresholds(document)
+    for signal in in_effect(values.get("eviction_soft", {})):
+        if signal not in values.get("eviction_soft_grace", {}):
+            raise ConfigurationError(f"evictionSoftGracePeriod: the soft threshold {signal} needs one")
     values["shutdown_periods"] = _shutdown(document)
 
 
@@ -314,7 +322,7 @@ def _thresholds(document: Mapping[str, Any]) -> dict[str, str]:
         except ValueError as error:
             raise ConfigurationError(f"evictionHard: {signal}: {error}") from error
         out[signal] = str(threshold)
-    return {signal: threshold for signal, threshold in out.items() if threshold not in ("0%", "100%")}
+    return in_effect(out)
 
 
 def _leaves(prefix: str, tree: Mapping[str, Any]) -> dict[str, Any]:

@@ -31,3 +31,28 @@ def amount(threshold: str, capacity: int) -> int:
     if threshold.endswith("%"):
         return int(capacity * float(threshold[:-1]) / 100)
     return whole(threshold)
+
+
+def in_effect(thresholds: Mapping[str, str]) -> dict[str, str]:
+    """Without the signals that follow others, and those that 0% or 100% turns off."""
+    return {
+        signal: threshold
+        for signal, threshold in thresholds.items()
+        if signal in SIGNALS and threshold not in ("0%", "100%")
+    }
+
+
+def check_threshold(threshold: str) -> None:
+    """Raises ValueError."""
+    check_reclaim(threshold)
+    if not threshold.endswith("%") and whole(threshold) == 0:
+        raise ValueError(f"{threshold} must be positive")
+
+
+def check_reclaim(reclaim: str) -> None:
+    """Raises ValueError."""
+    if reclaim.endswith("%"):
+        if not 0 <= float(reclaim[:-1]) <= 100:
+            raise ValueError(f"{reclaim} is not between 0% and 100%")
+    elif whole(reclaim) < 0:
+        raise ValueError(f"{reclaim} must not be negative")

@@ -4,12 +4,15 @@ Signals, default thresholds, order and messages are those of Kubernetes (node-pr
 use more than they requested go first, then those of lower priority, then those that exceed their request
 most. Critical pods (system priority, static pods) are never evicted. A condition stays for a transition
 period after it was last observed, so that it does not flap.
+
+A hard threshold evicts at once. A soft one sets the node's condition at once, but evicts only after it has
+been crossed for its whole grace period. Then the pod gets time to stop.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from apimachinery import quantity
@@ -39,6 +42,8 @@ class Crossed:
     signal: str
     quantity: int
     available: int
+    pod_grace: float = 0.0
+    """The most seconds that a pod gets to stop, if it is evicted for this."""
 
     @property
     def condition(self) -> str:
@@ -57,8 +62,10 @@ class Usage:
     containers: Mapping[str, int] = field(default_factory=dict)
 
 
-def crossed(hard: Mapping[str, str], machine: Machine, free: Free) -> list[Crossed]:
-    """The thresholds that are crossed at present, memory first."""
+def crossed(
+    thresholds: Mapping[str, str], machine: Machine, free: Free, margins: Mapping[str, str] | None = None
+) -> list[Crossed]:
+    """The thresholds that are crossed at present, memory first. `margins` must be free beyond them."""
     stats = {
         "memory.available": (free.memory, machine.memory),
         "nodefs.available": (free.disk, machine.disk),
@@ -70,9 +77,45 @@ def crossed(hard: Mapping[str, str], machine: Machine, free: Free) -> list[Cross
     out = []
     for signal in SIGNALS:
         available, capacity = stats[signal]
-        if signal in hard and capacity and available < (wanted := amount(hard[signal], capacity)):
+        if signal not in thresholds or not capacity:
+            continue
+        wanted = amount(thresholds[signal], capacity)
+        margin = amount((margins or {}).get(signal, "0"), capacity)
+        if available < wanted + margin:
             out.append(Crossed(signal, wanted, available))
     return out
+
+
+@dataclass
+class Thresholds:
+    """Follows the hard or the soft thresholds over time. All tables are by signal."""
+
+    values: Mapping[str, str]
+    minimum_reclaim: Mapping[str, str] = field(default_factory=dict)
+    grace_periods: Mapping[str, float] = field(default_factory=dict)
+    max_pod_grace: float = 0.0
+    met: list[Crossed] = field(default_factory=list)
+    """Those that were crossed at the last observation. They set the node's conditions."""
+    due: list[Crossed] = field(default_factory=list)
+    """Those of `met` whose grace period is over. They evict."""
+    _met_since: dict[str, float] = field(default_factory=dict)
+
+    def observe(self, machine: Machine, free: Free, now: float) -> None:
+        # Once evictions have begun, they go on beyond the threshold, or it would soon be crossed again.
+        margins = {found.signal: self.minimum_reclaim.get(found.signal, "0") for found in self.due}
+        self.met = crossed(self.values, machine, free, margins)
+        self._met_since = {found.signal: self._met_since.get(found.signal, now) for found in self.met}
+        self.due = []
+        for found in self.met:
+            period = self.grace_periods.get(found.signal, 0.0)
+            if now - self._met_since[found.signal] >= period:
+                # A soft threshold with a grace period of zero is a hard one.
+                self.due.append(replace(found, pod_grace=self.max_pod_grace if period else 0.0))
+
+
+def most_urgent(due: Iterable[Crossed]) -> Crossed:
+    """Memory comes first, because the kernel kills when it runs out. Then hard comes before soft."""
+    return min(due, key=lambda found: (found.condition != MEMORY, found.pod_grace))
 
 
 @dataclass

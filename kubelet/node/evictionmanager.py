@@ -15,19 +15,22 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from componentbase.clock import Clock
+from componentbase.flags import parse_duration
 from kubelet.base import metrics
 from kubelet.base.directories import tree_size
-from kubelet.config.thresholds import DISK
+from kubelet.config.file import KubeletConfig
+from kubelet.config.thresholds import DISK, in_effect
 from kubelet.cri.interface import Filesystems, Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.node.eviction import (
     Crossed,
     Pressures,
+    Thresholds,
     Usage,
     critical,
-    crossed,
     disk_usage,
     eviction_message,
+    most_urgent,
     rank,
     reclaims_images,
     storage_excess,
@@ -57,6 +60,16 @@ class Pods(Protocol):
     def evict_pod(self, pod: Pod, message: str, grace: float, *, over_limit: bool = ...) -> None: ...
 
 
+def configured_thresholds(config: KubeletConfig) -> list[Thresholds]:
+    """The hard thresholds, and the soft ones."""
+    reclaim = config.eviction_minimum_reclaim
+    periods = {signal: parse_duration(text) for signal, text in config.eviction_soft_grace.items()}
+    return [
+        Thresholds(config.eviction_hard, reclaim),
+        Thresholds(in_effect(config.eviction_soft), reclaim, periods, max(0, config.eviction_max_pod_grace)),
+    ]
+
+
 class EvictionManager:
     """Measures the node's resources and frees some when they run out."""
 
@@ -69,14 +82,14 @@ class EvictionManager:
         root: Path,
         pods: Pods,
         *,
-        hard: Mapping[str, str],
+        thresholds: Sequence[Thresholds],
         hold: float,
         images: Policy,
         record_event: RecordEvent,
         measure: Callable[[Path, Filesystems], Free] = free,
     ) -> None:
         self._runtime, self._cache, self._clock, self._machine = runtime, cache, clock, machine
-        self._root, self._pods, self._hard, self._policy = root, pods, hard, images
+        self._root, self._pods, self._thresholds, self._policy = root, pods, thresholds, images
         self._measure, self._record_event = measure, record_event
         self._pressures = Pressures(hold)
         self._images = ImageRecords()
@@ -92,8 +105,9 @@ class EvictionManager:
         settled = not self._terminating  # true: all evicted pods have stopped, which new measurements show
         self._terminating = {uid for uid in self._terminating if self._cache.view(uid).alive}
         left = await self._observe()
-        found = crossed(self._hard, self._machine, left)
-        self.conditions = self._pressures.observe(found, self._clock.monotonic())
+        found = self._find_due_thresholds(left)
+        met = [threshold for kind in self._thresholds for threshold in kind.met]
+        self.conditions = self._pressures.observe(met, self._clock.monotonic())
         try:
             await self._collect_images(left, found)
         except RuntimeFailure as error:  # evicting pods can still free space
@@ -103,9 +117,14 @@ class EvictionManager:
         over = [pod for pod in pods if await self._exceeds(pod, stats)]
         if found and settled and not over:
             left = await self._observe()
-            found = crossed(self._hard, self._machine, left)
+            found = self._find_due_thresholds(left)
             if found:
-                await self._relieve(found[0], pods, stats, left)
+                await self._relieve(most_urgent(found), pods, stats, left)
+
+    def _find_due_thresholds(self, left: Free) -> list[Crossed]:
+        for kind in self._thresholds:
+            kind.observe(self._machine, left, self._clock.monotonic())
+        return [threshold for kind in self._thresholds for threshold in kind.due]
 
     async def _observe(self) -> Free:
         if self._disks is None:
@@ -203,7 +222,8 @@ class EvictionManager:
         )
         self._record_event("EvictionThresholdMet", f"Attempting to reclaim {threshold.resource}")
         for pod in rank(pods, usage, threshold.resource)[:1]:
-            self._pods.evict_pod(pod, eviction_message(threshold, pod, usage[pod["metadata"]["uid"]]), 0.0)
+            message = eviction_message(threshold, pod, usage[pod["metadata"]["uid"]])
+            self._pods.evict_pod(pod, message, threshold.pod_grace)
             metrics.EVICTIONS.labels(threshold.signal).inc()
             self._terminating.add(pod["metadata"]["uid"])
 

@@ -12,17 +12,17 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from prometheus_client import REGISTRY
 
-from componentbase.clock import FakeClock
-from kubelet.config.thresholds import DEFAULT_HARD
+from kubelet.config.file import GROUP_VERSION, ConfigurationError, parse
 from kubelet.cri.interface import Filesystems
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.node.evictionmanager import EvictionManager, empty_dirs
+from kubelet.node.evictionmanager import EvictionManager, configured_thresholds, empty_dirs
 from kubelet.node.imagegc import Policy
 from kubelet.node.machine import Free, Machine
 from kubelet.pods.observed import POD_UID, PodView
 from kubelet.sync.housekeeping import SEARCH, Housekeeping
 from tests.kubelet.builders import EXITED, container, pod, seen, view
 
+HEAD = {"apiVersion": GROUP_VERSION, "kind": "KubeletConfiguration"}
 PLENTY = Free(1 << 29, 500, 500, 100, 30_000, 500, 1000)
 NO_MEMORY, NO_DISK = replace(PLENTY, memory=0), replace(PLENTY, disk=0)
 LIMITED = container(resources={"limits": {"ephemeral-storage": "10"}})
@@ -35,7 +35,8 @@ def cache_of(views: dict[str, PodView]) -> Any:
 class Node:
     """It has one unused image of 50 bytes, a pod that uses memory, and a pod that uses the disk."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, **fields: Any) -> None:
+        self.clock, self.graces = Mock(**{"monotonic.return_value": 0.0}), []
         self.active, self.views, self.evicted, self.events = [], {}, [], []
         self.runtime, self.cache = AsyncMock(), cache_of(self.views)
         self.runtime.filesystems.return_value = Filesystems()
@@ -45,12 +46,12 @@ class Node:
             *(
                 self.runtime,
                 self.cache,
-                FakeClock(),
+                self.clock,
                 Machine(2, 1 << 30, 1000, 1000, "", "", "", "", ""),
                 root,
                 self,
             ),
-            hard=DEFAULT_HARD,
+            thresholds=configured_thresholds(parse({**HEAD, **fields})),
             hold=0,
             images=Policy(),
             record_event=lambda reason, message: self.events.append(reason),
@@ -70,6 +71,7 @@ class Node:
         return [each for each in self.active if each["metadata"]["uid"] not in self.evicted]
 
     def evict_pod(self, pod: Any, message: str, grace: float, *, over_limit: bool = False) -> None:
+        self.graces.append(grace)
         self.evicted.append(pod["metadata"]["uid"])
 
     def once(self, left: Free, then: Free | None = None) -> list[str]:
@@ -94,6 +96,51 @@ def test_a_pass_evicts_at_most_one_pod(
     node = Node(tmp_path)
     assert (node.once(left, then), node.runtime.remove_image.call_count) == (evicted, images)
     assert node.runtime.container_stats.called == (left != PLENTY)
+
+
+SOFT = {
+    "evictionSoft": {"memory.available": "300Mi", "nodefs.available": "100%"},
+    "evictionSoftGracePeriod": {"memory.available": "20s"},
+    "evictionMaxPodGracePeriod": 45,
+    "evictionMinimumReclaim": {"memory.available": "100Mi"},
+}
+
+
+@pytest.mark.parametrize(
+    ("mebibytes", "pressure", "graces"),
+    [
+        ([299, 299], True, []),
+        ([299, 299, 299], True, [45]),
+        ([299, 299, 300, 299, 299], True, []),
+        ([299, 299, 99], True, [0]),
+        ([299, 299, 299, 399, 399], True, [45, 45]),
+        ([299, 299, 299, 400, 399], False, [45]),
+    ],
+    ids=["too short", "long enough", "interrupted", "hard wins", "too little reclaimed", "reclaimed"],
+)
+def test_soft_eviction(tmp_path: Path, mebibytes: list[int], pressure: bool, graces: list[int]) -> None:
+    node = Node(tmp_path, **SOFT)
+    node.views.clear()  # evicted pods stop at once
+    for available in mebibytes:
+        node.clock.monotonic.return_value += 10
+        node.once(replace(PLENTY, memory=available << 20))
+    assert (bool(node.manager.conditions), node.graces) == (pressure, graces)
+
+
+@pytest.mark.parametrize(
+    ("name", "table", "message"),
+    [
+        ("evictionSoft", {"memory.free": "1Gi"}, "unknown eviction signal"),
+        ("evictionSoft", {"memory.available": "0"}, "must be positive"),
+        ("evictionSoft", {"memory.available": "101%"}, "not between"),
+        ("evictionSoftGracePeriod", {}, "memory.available needs one"),
+        ("evictionSoftGracePeriod", {"memory.available": "90"}, "memory.available"),
+        ("evictionMinimumReclaim", {"memory.available": "-1Gi"}, "must not be negative"),
+    ],
+)
+def test_wrong_settings_of_soft_eviction(name: str, table: dict[str, str], message: str) -> None:
+    with pytest.raises(ConfigurationError, match=f"{name}: .*{message}"):
+        parse({**HEAD, **SOFT, name: table})
 
 
 def test_nothing_is_unused_before_it_is_known_what_runs(tmp_path: Path) -> None:
