@@ -245,11 +245,14 @@ class DisruptionController(Controller):
         return owner if owner is not None and o.uid(owner) == reference["uid"] else None
 
     async def _read_scale(self, pod: Object, reference: Object) -> int:
-        gvr = await self.scales.resource(reference["apiVersion"], reference["kind"])
-        call = self.client.get(gvr, reference["name"], o.namespace(pod), subresource="scale")
-        scale = await ignore_not_found(call)
-        if scale is not None and o.uid(scale) == reference["uid"]:
-            return int(o.spec(scale).get("replicas") or 0)
+        api_version, kind = reference["apiVersion"], reference["kind"]
+        if found := await ignore_not_found(
+            self.scales.get(api_version, kind, o.namespace(pod), reference["name"])
+        ):
+            _, scale = found
+            if o.uid(scale) == reference["uid"]:
+                return int(o.spec(scale).get("replicas") or 0)
+        gvr = await self.scales.resource(api_version, kind)
         served = (await fetch(self.client, gvr.path().rpartition("/")[0])).get("resources") or ()
         if all(each["name"] != f"{gvr.resource}/scale" for each in served):
             raise NoScale(f"{gvr.qualified} does not implement the scale subresource")

@@ -83,6 +83,10 @@ def compute_conditions(old: Sequence[Object], found: Found, now: float) -> list[
     return out
 
 
+def _discovery_failure(found: Found) -> str:
+    return f"unable to retrieve the complete list of server APIs: {', '.join(found.discovery_errors)}"
+
+
 def _outcomes(found: Found) -> Mapping[str, tuple[bool, str, str, str, str]]:
     left = ", ".join(f"{name} has {n} resource instances" for name, n in sorted(found.remaining.items()))
     held = ", ".join(f"{name} in {n} resource instances" for name, n in sorted(found.finalizers.items()))
@@ -93,7 +97,7 @@ def _outcomes(found: Found) -> Mapping[str, tuple[bool, str, str, str, str]]:
             "All resources successfully discovered",
             "DiscoveryFailed",
             f"Discovery failed for some groups, {len(found.discovery_errors)} failing: "
-            f"unable to retrieve the complete list of server APIs: {', '.join(found.discovery_errors)}",
+            + _discovery_failure(found),
         ),
         "NamespaceDeletionGroupVersionParsingFailure": (
             False,  # discovery returns groups and versions separately: there is nothing to parse
@@ -157,6 +161,7 @@ class NamespaceController(Controller):
         if await self._read_if_still_due(namespace) is None:
             return None
         found = await self._delete_content(key)
+        self._log_errors(key, found)
         if not found.empty or len(o.spec(namespace)["finalizers"]) > 1 or o.finalizers(namespace):
             await self._write_conditions(namespace, found)  # the namespace stays, so users will read them
         if not found.empty:
@@ -168,6 +173,15 @@ class NamespaceController(Controller):
         updated = await ignore_not_found(call)
         self.log.info("Namespace is empty, removed its finalizer", extra={"namespace": key})
         return RETRY if updated is not None and is_due(updated) else None
+
+    def _log_errors(self, namespace: str, found: Found) -> None:
+        """Say why the namespace stays, in the words that people search for."""
+        causes = sorted(found.content_errors)
+        if found.discovery_errors:
+            causes.append(_discovery_failure(found))
+        if causes:
+            text = f"deletion of namespace {namespace} failed: {', '.join(causes)}"
+            self.log.warning("Error syncing, retrying", extra={"err": text})
 
     async def _read_if_still_due(self, cached: Object) -> Object | None:
         """This very namespace as the API has it now; None if it is gone, or needs no more work."""

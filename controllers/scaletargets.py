@@ -5,7 +5,7 @@ from __future__ import annotations
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.discovery import Surface, discover
+from controllers.discovery import Surface, discover, is_not_served
 from kubeclient.resources import DEPLOYMENTS, GVR, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS
 from kubeclient.rest import RestClient, retry_on_conflict
 
@@ -38,6 +38,20 @@ class ScaleTargets:
 
     async def get(self, api_version: str, kind: str, namespace: str, name: str) -> tuple[GVR, Object]:
         """The resource and its Scale object. Raises NoScale, or StatusError (404 when the object is gone)."""
+        try:
+            return await self._get(api_version, kind, namespace, name)
+        except errors.StatusError as error:
+            is_built_in = (api_version.rpartition("/")[0], kind) in _KNOWN
+            if is_built_in or not is_not_served(error):
+                raise
+        self.forget_discovery()  # the kind may have moved to another version
+        return await self._get(api_version, kind, namespace, name)
+
+    def forget_discovery(self) -> None:
+        """Read discovery again at the next lookup."""
+        self._surface = Surface()
+
+    async def _get(self, api_version: str, kind: str, namespace: str, name: str) -> tuple[GVR, Object]:
         gvr = await self.resource(api_version, kind)
         try:
             return gvr, await self._client.get(gvr, name, namespace, subresource="scale")
@@ -51,6 +65,8 @@ class ScaleTargets:
 
         async def attempt() -> None:
             latest = await self._client.get(gvr, o.name(scale), o.namespace(scale), subresource="scale")
+            if o.uid(latest) != o.uid(scale):  # the number was computed for its predecessor
+                raise errors.not_found(gvr.group, gvr.resource, o.name(scale))
             wanted = {**latest, "spec": {**o.spec(latest), "replicas": replicas}}
             await self._client.update(gvr, wanted, subresource="scale")
 

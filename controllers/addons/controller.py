@@ -24,7 +24,7 @@ from controllers.addons.plan import (
     Write,
     compute_plan,
 )
-from controllers.discovery import Surface, discover
+from controllers.discovery import Surface, discover, is_not_served
 from controllers.runtime import ignore_not_found
 from kubeclient.resources import GVR
 from kubeclient.rest import APPLY, ConnectionFailed, RestClient
@@ -125,6 +125,7 @@ class AddonController:
         if surface is None or sweep:
             surface = self._surface = await discover(self._client)
         wanted = self._resolve(surface)
+        self._applied = {key: applied for key, applied in self._applied.items() if key in wanted}
         kinds = {want.gvr.qualified: want.gvr for want in wanted.values()}
         if sweep:
             kinds = {gvr.qualified: gvr for gvr in _prunable(surface)} | kinds
@@ -159,6 +160,8 @@ class AddonController:
             try:
                 found = await self._client.list(gvr, label_selector=MODE_LABEL, resource_version="0")
             except StatusError as error:
+                if is_not_served(error):
+                    self._surface = None
                 unread.add(gvr.qualified)
                 self._log_once(gvr.qualified, str(error))
                 continue
@@ -216,7 +219,10 @@ class AddonController:
 
     def _log_once(self, subject: str, problem: str) -> None:
         """Log a problem once, until it changes or is over."""
-        if problem and self._logged.get(subject) != problem:
+        if not problem:
+            self._logged.pop(subject, None)
+            return
+        if self._logged.get(subject) != problem:
             log.warning("%s: %s", subject, problem)
         self._logged[subject] = problem
 

@@ -64,7 +64,11 @@ class MetricsClient:
         # Of the namespaces, only the autoscaler's own can be read.
         what = "metrics" if gvr.qualified == "namespaces" else f"{gvr.qualified}/{_segment(name)}"
         path = f"{await self._custom(context)}/namespaces/{namespace}/{what}/{_segment(metric['name'])}"
-        items = await self._items(context, "custom", path, {"metricLabelSelector": _selector(metric)})
+        try:
+            items = await self._items(context, "custom", path, {"metricLabelSelector": _selector(metric)})
+        except NoMetric:
+            self._kinds.forget_discovery()  # the kind may have another plural by now
+            raise
         return _value(items[0])
 
     async def external(self, namespace: str, metric: Object) -> int:

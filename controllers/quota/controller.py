@@ -8,14 +8,15 @@ object is deleted or changes its usage, and every few minutes.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
+from apimachinery import errors, quantity
 from apimachinery import objects as o
-from apimachinery import quantity
 from apimachinery import quota as qu
 from apimachinery.objects import Object
 from apimachinery.quantity import ZERO
-from controllers.discovery import Surface, discover
+from componentbase import tasks
+from controllers import discovery
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -24,7 +25,7 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
-from kubeclient.informer import Informer
+from kubeclient.informer import Handler, Informer
 from kubeclient.resources import (
     CONFIGMAPS,
     GVR,
@@ -36,6 +37,7 @@ from kubeclient.resources import (
     SECRETS,
     SERVICES,
 )
+from kubeclient.rest import ConnectionFailed
 
 COUNT = "count/"
 _OBJECTS = {gvr.resource: gvr for gvr in (CONFIGMAPS, REPLICATIONCONTROLLERS, RESOURCEQUOTAS, SECRETS)}
@@ -59,6 +61,15 @@ def counted(name: str) -> tuple[str, str] | None:
     return None if (group, resource) == (RESOURCECLAIMS.group, RESOURCECLAIMS.resource) else (group, resource)
 
 
+def _other_resources(quota: Object) -> set[tuple[str, str]]:
+    return {other for name in o.spec(quota).get("hard") or {} if (other := counted(name)) is not None}
+
+
+class _Monitor(NamedTuple):
+    informer: Informer
+    handler: Handler[Object]
+
+
 class ResourceQuotaController(Controller):
     name: ClassVar[str] = "resourcequota-controller"
     queue_name: ClassVar[str] = "resourcequota_primary"
@@ -80,8 +91,11 @@ class ResourceQuotaController(Controller):
         }
         self.counted[RESOURCEQUOTAS.resource] = self.quotas
         self.written = self.written_to(RESOURCEQUOTAS)
-        self._surface = Surface()
-        self._others: dict[tuple[str, str], Informer] = {}  # by group and resource
+        self._surface = discovery.Surface()
+        self._others: dict[tuple[str, str], _Monitor] = {}  # by group and resource
+
+    async def run(self) -> None:
+        await tasks.all_of([super().run(), self._follow_discovery()])
 
     async def sync(self, key: str) -> float | None:
         quota = self.quotas.store.get(key)
@@ -129,15 +143,20 @@ class ResourceQuotaController(Controller):
         The resource is watched from then on, so that a deletion frees the quota. Until its informer has
         synced the objects are listed, so that a resource that fails holds up no other quota.
         """
-        informer = self._others.get(wanted)
-        if informer is not None and informer.synced:
-            return count_in_namespace(informer, namespace)
-        gvr = await self._resource(wanted)
-        if gvr is None or not gvr.namespaced:
+        monitor = self._others.get(wanted)
+        if monitor is not None and monitor.informer.synced:
+            return count_in_namespace(monitor.informer, namespace)
+        if self._resource(wanted) is None:
+            self._surface = await discovery.discover(self.client, previous=self._surface)
+        gvr = self._resource(wanted)
+        if gvr is None:
             return 0
         if wanted not in self._others:
-            self._others[wanted] = self.watch(gvr)
-            self._others[wanted].add_handler(on_delete=self._count_again)
+            informer: Informer = self.ctx.informers.informer(gvr)
+            handler = informer.add_handler(
+                on_delete=self._count_again, after_list=lambda: self._enqueue_counting(wanted)
+            )
+            self._others[wanted] = _Monitor(informer, handler)
         number, following = 0, None
         while True:
             page = await self.client.list(gvr, namespace, limit=PAGE, continue_=following)
@@ -146,14 +165,41 @@ class ResourceQuotaController(Controller):
             if not following:
                 return number
 
-    async def _resource(self, wanted: tuple[str, str]) -> GVR | None:
-        def known() -> GVR | None:
-            found = (each.gvr for each in self._surface.resources if {"list", "watch"} <= each.verbs)
-            return next((gvr for gvr in found if (gvr.group, gvr.resource) == wanted), None)
+    def _resource(self, wanted: tuple[str, str]) -> GVR | None:
+        """The resource in its served version, if its objects can be counted in a namespace."""
+        found = (each.gvr for each in self._surface.resources if {"list", "watch"} <= each.verbs)
+        return next((gvr for gvr in found if gvr.namespaced and (gvr.group, gvr.resource) == wanted), None)
 
-        if known() is None:
-            self._surface = await discover(self.client)
-        return known()
+    async def _follow_discovery(self) -> None:
+        while True:
+            await self.clock.sleep(discovery.PERIOD)
+            try:
+                await self._resync_monitors()
+            except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
+                self.log.warning("discovery failed: %s", error)
+
+    async def _resync_monitors(self) -> None:
+        """Stop the informers that no quota needs, or whose version is gone. Syncs start the missing ones."""
+        needed = {other for quota in self.quotas.store.list() for other in _other_resources(quota)}
+        if needed:
+            self._surface = await discovery.discover(self.client, previous=self._surface)
+        else:
+            self._surface = discovery.Surface()
+        for other in sorted(needed | self._others.keys()):
+            served = self._resource(other) if other in needed else None
+            watched = self._others[other].informer.gvr if other in self._others else None
+            if served == watched:
+                continue
+            if watched is not None:
+                informer, handler = self._others.pop(other)
+                informer.remove_handler(handler)
+                self.ctx.informers.release(informer)
+            self._enqueue_counting(other)
+
+    def _enqueue_counting(self, other: tuple[str, str]) -> None:
+        for quota in self.quotas.store.list():
+            if other in _other_resources(quota):
+                self.enqueue(quota)
 
     def _watch_usage(self, gvr: GVR, usage: Callable[[Object], qu.Usage]) -> Informer:
         """The informer of a resource.
