@@ -172,8 +172,9 @@ class Access:
                 [name.lower() for name in values.requestheader_uid_headers],
             )
         authority = tls.read_authority(values.client_ca_file) if values.client_ca_file else None
-        anonymous = self.authentication.get("anonymous") or {"enabled": values.anonymous_auth}
-        paths = frozenset(each["path"] for each in anonymous.get("conditions") or ())
+        # An empty section counts too: it turns anonymous requests off.
+        anonymous = self.authentication.get("anonymous", {"enabled": values.anonymous_auth})
+        paths = frozenset(each.get("path", "") for each in anonymous.get("conditions") or ())
         return Authenticator(authority, proxy, self._user_of, bool(anonymous.get("enabled")), paths)
 
     def _user_of(self, token: str) -> User | None:

@@ -9,12 +9,11 @@ import ssl
 import sys
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
-from pathlib import Path
 from typing import Any
 
-from apimachinery import errors, yamldoc
+from apimachinery import errors
 from apimachinery.scheme import Scheme
-from apiserver import options, tls
+from apiserver import encryptionconfig, options, tls
 from apiserver.access import Access
 from apiserver.addresses import external_address
 from apiserver.admission import plugins
@@ -122,11 +121,7 @@ class Server:
     async def _reload_encryption(self) -> None:
         assert isinstance(self.store, EtcdStore)
         file = self.values.encryption_provider_config
-        document = yamldoc.load(await asyncio.to_thread(Path(file).read_bytes))
-        if not isinstance(document, dict) or not document.get("resources"):
-            # A file that is only half written must not turn the encryption off.
-            raise ValueError(f"{file}: resources: Required value: at least one resource is required")
-        transformers = transform.from_configuration(document)
+        transformers = await asyncio.to_thread(encryptionconfig.load, file)
         self.store.use_encryption(key_transformer(transformers))
         if self.cacher.count_unreadable():  # the new file may have their key
             self.cacher.list_again()
@@ -350,7 +345,7 @@ async def _signer(values: Any) -> AsyncIterator[ExternalSigner | None]:
 async def run(values: Any) -> None:
     """Serve until cancelled. Then readyz fails, watches are closed, and requests in flight are completed."""
     transformers = (
-        transform.load(values.encryption_provider_config)
+        encryptionconfig.load(values.encryption_provider_config)
         if values.encryption_provider_config
         else transform.Transformers({})
     )
@@ -417,7 +412,7 @@ def _file_flaws(values: Any) -> list[str]:
         ("authorization-config", lambda path: configuration.load(path, "AuthorizationConfiguration")),
         ("audit-policy-file", auditpolicy.load),
         ("audit-webhook-config-file", from_kubeconfig),
-        ("encryption-provider-config", transform.load),
+        ("encryption-provider-config", encryptionconfig.load),
         ("service-account-key-file", tokens.load_public_keys),
         ("service-account-signing-key-file", tokens.load_private_key),
         ("client-ca-file", tlsutil.check_ca_file),

@@ -8,6 +8,8 @@ from typing import Any
 from componentbase.flags import Values
 from componentbase.log import FORMATS
 
+SCHEMA = {"format": str, "flushFrequency": object, "options": dict, "verbosity": int, "vmodule": list}
+
 
 def verbosity(section: Mapping[str, Any]) -> int:
     """Check the section, and return its verbosity. Raises ValueError, which names the field."""
@@ -16,8 +18,6 @@ def verbosity(section: Mapping[str, Any]) -> int:
             raise ValueError(f"logging.format: {value!r} is not supported, only text and json")
         if name == "vmodule" and value:
             raise ValueError("logging.vmodule is not supported")
-        if name not in ("format", "vmodule", "flushFrequency", "options", "verbosity"):
-            raise ValueError(f'unknown field "logging.{name}"')
     level = section.get("verbosity") or 0
     if type(level) is not int or level < 0:
         raise ValueError(f"logging.verbosity: expected int of at least 0, got {level!r}")

@@ -5,12 +5,13 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from apimachinery import yamldoc
+from apimachinery.userfiles import configfile
 from componentbase import tracing
 from componentbase.flags import Flags, Values
 
 API_VERSIONS = tuple(f"apiserver.config.k8s.io/{version}" for version in ("v1", "v1beta1", "v1alpha1"))
 KIND = "TracingConfiguration"
+SCHEMA = {"endpoint": str, "samplingRatePerMillion": int}
 
 
 def add_flags(flags: Flags) -> None:
@@ -19,17 +20,13 @@ def add_flags(flags: Flags) -> None:
 
 def read(path: Path) -> tracing.Config:
     """Raises OSError, ValueError."""
-    document = yamldoc.load(path.read_bytes())
-    if document is None:  # as upstream, an empty file means the defaults
+    file = configfile.load(path)
+    if file.root.value == {}:  # as upstream, an empty file means the defaults
         return tracing.Config()
-    is_known = (
-        isinstance(document, dict)
-        and document.pop("kind", None) == KIND
-        and document.pop("apiVersion", None) in API_VERSIONS
-    )
-    if not is_known:
-        raise ValueError(f"expected a {KIND} of {API_VERSIONS[0]}")
-    return tracing.Config.parse(document)
+    with file.locating():
+        file.check_type(KIND, API_VERSIONS)
+        document = file.decode(SCHEMA)
+        return tracing.Config.parse({name: document.get(name) for name in SCHEMA})
 
 
 def apply(service: str, values: Values) -> None:

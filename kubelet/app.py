@@ -286,10 +286,6 @@ def main(argv: Sequence[str]) -> int:
     logs.setup("kubelet", max(values.v, settings.config.verbosity), format=log_format)
     for note in settings.config.notes:
         log.info("configuration: %s", note)
-    for name in settings.config.unknown_fields:
-        log.warning(
-            "Using lenient decoding as strict decoding failed", extra={"err": f'unknown field "{name}"'}
-        )
     _set_up_tracing(settings.config, settings.node_name)
     preflight.settle(settings.config)
     store = CertificateStore(Path(values.cert_dir))

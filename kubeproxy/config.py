@@ -1,4 +1,4 @@
-"""KubeProxyConfiguration (`kubeproxy.config.k8s.io/v1alpha1`). Unsupported fields are refused by name."""
+"""KubeProxyConfiguration (`kubeproxy.config.k8s.io/v1alpha1`). As upstream, an unknown field is a warning."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from apimachinery import yamldoc
+from apimachinery.userfiles import configfile
 from componentbase import commonflags, gates, logconfig, wellknown
 from componentbase.flags import parse_duration
 
@@ -71,26 +71,6 @@ class Config:
     notes: tuple[str, ...] = ()  # one for each field that is set and has no effect
 
 
-_FIELDS = {
-    "apiVersion",
-    "kind",
-    "bindAddress",
-    "clientConnection",
-    "clusterCIDR",
-    "configSyncPeriod",
-    "conntrack",
-    "detectLocalMode",
-    "healthzBindAddress",
-    "hostnameOverride",
-    "iptables",
-    "ipvs",
-    "metricsBindAddress",
-    "mode",
-    "nftables",
-    "nodePortAddresses",
-    *("bindAddressHardFail", "detectLocal", "enableProfiling", "featureGates", "logging", "oomScoreAdj"),
-    *("portRange", "showHiddenMetricsForVersion", "windowsRunAsService", "winkernel"),
-}
 _NO_EFFECT = {
     "bindAddress": "the proxy serves IPv4, and does not need its node's address",
     "bindAddressHardFail": "an address in use always stops the proxy",
@@ -107,7 +87,6 @@ _NO_EFFECT = {
 MODES = ("nftables", "iptables", "ipvs", "userspace")
 SCHEDULERS = ("rr", "wrr", "lc", "wlc", "lblc", "lblcr", "sh", "dh", "sed", "nq", "mh")
 _TIMEOUTS = ("tcpTimeout", "tcpFinTimeout", "udpTimeout")
-_IPVS_FIELDS = {"scheduler", "strictARP", "excludeCIDRs", "minSyncPeriod", "syncPeriod", *_TIMEOUTS}
 _CONNTRACK_COUNTS = {"maxPerCore": "max_per_core", "min": "minimum"}
 _CONNTRACK_TIMEOUTS = {
     "tcpEstablishedTimeout": "tcp_established",
@@ -115,40 +94,67 @@ _CONNTRACK_TIMEOUTS = {
     "udpTimeout": "udp",
     "udpStreamTimeout": "udp_stream",
 }
-_CLIENT_FIELDS = {"kubeconfig", "qps", "burst", "acceptContentTypes", "contentType"}
-_BACKEND_FIELDS = {"masqueradeAll", "masqueradeBit", "minSyncPeriod", "syncPeriod"}
+_DURATION = object  # `_duration` checks it, and takes a bare 0 too
+_PERIODS = {"minSyncPeriod": _DURATION, "syncPeriod": _DURATION}
+_BACKEND = {"masqueradeAll": bool, "masqueradeBit": int, **_PERIODS}
+SCHEMA = {
+    "bindAddress": str,
+    "bindAddressHardFail": bool,
+    "clientConnection": configfile.CLIENT_CONNECTION,
+    "clusterCIDR": str,
+    "configSyncPeriod": _DURATION,
+    "conntrack": {
+        "tcpBeLiberal": bool,
+        **dict.fromkeys(_CONNTRACK_COUNTS, int),
+        **dict.fromkeys(_CONNTRACK_TIMEOUTS, _DURATION),
+    },
+    "detectLocal": {"bridgeInterface": str, "interfaceNamePrefix": str},
+    "detectLocalMode": str,
+    "enableProfiling": bool,
+    "featureGates": {configfile.ANY_KEY: bool},
+    "healthzBindAddress": str,
+    "hostnameOverride": str,
+    "iptables": {**_BACKEND, "localhostNodePorts": bool},
+    "ipvs": {
+        "scheduler": str,
+        "strictARP": bool,
+        "excludeCIDRs": [str],
+        **_PERIODS,
+        **dict.fromkeys(_TIMEOUTS, _DURATION),
+    },
+    "logging": logconfig.SCHEMA,
+    "metricsBindAddress": str,
+    "mode": str,
+    "nftables": _BACKEND,
+    "nodePortAddresses": [str],
+    "oomScoreAdj": int,
+    "portRange": str,
+    "showHiddenMetricsForVersion": str,
+    "windowsRunAsService": bool,
+    "winkernel": dict,
+}
 
 
 def load(path: str | Path, default_mode: str = DEFAULT_MODE) -> Config:
     """Read a configuration file. Raises ConfigError, which names file and field, or OSError."""
-    try:
-        document = yamldoc.load(Path(path).read_bytes())
-    except ValueError as error:
-        raise ConfigError(f"{path}: not YAML: {error}") from None
-    try:
-        return parse(document, default_mode)
-    except ConfigError as error:
-        raise ConfigError(f"{path}: {error}") from None
-    except (AttributeError, TypeError, ValueError) as error:
-        raise ConfigError(f"{path}: a field has the wrong type: {error}") from None
+    file = configfile.load(path, ConfigError, lenient=True)
+    with file.locating(ConfigError):
+        return parse(file.decode(SCHEMA), default_mode)
 
 
-def parse(document: Any, default_mode: str = DEFAULT_MODE) -> Config:
-    """Check the fields of a decoded file. Raises ConfigError."""
-    if not isinstance(document, Mapping):
-        raise ConfigError("must be a mapping")
+def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Config:
+    """Check the values of a document that has the types of SCHEMA. Raises ConfigError."""
     if document.get("apiVersion") != API_VERSION or document.get("kind") != "KubeProxyConfiguration":
         raise ConfigError(f"must be apiVersion {API_VERSION}, kind KubeProxyConfiguration")
-    _known(document, _FIELDS, "")
     clusters = _networks(str(document.get("clusterCIDR") or "").split(","), "clusterCIDR")
     mode = document.get("mode") or ("nftables" if _presumes_nftables(document, clusters) else default_mode)
     if mode not in MODES:
         raise ConfigError(f"mode: {mode!r} is not supported, only {', '.join(MODES)} are")
     if (local := document.get("detectLocalMode") or "ClusterCIDR") != "ClusterCIDR":
         raise ConfigError(f"detectLocalMode: {local!r} is not supported, only ClusterCIDR is")
-    client = _section(document, "clientConnection", _CLIENT_FIELDS)
+    client = document.get("clientConnection", {})
     section, backend = _backend(document, mode)
-    ipvs = _section(document, "ipvs", _IPVS_FIELDS)
+    ipvs = document.get("ipvs", {})
     paced, periods = ("ipvs", ipvs) if mode == "ipvs" else (section, backend)
     if mode == "iptables" and len(clusters) > 1:
         raise ConfigError("clusterCIDR: mode iptables takes one IPv4 range")
@@ -180,7 +186,7 @@ def parse(document: Any, default_mode: str = DEFAULT_MODE) -> Config:
 def _presumes_nftables(document: Mapping[str, Any], clusters: tuple[str, ...]) -> bool:
     """True if iptables would refuse or lose a setting. In released versions, no mode meant nftables."""
     for_iptables = document.get("iptables") or {}
-    for name, value in _section(document, "nftables", _BACKEND_FIELDS).items():
+    for name, value in document.get("nftables", {}).items():
         is_set = value and value != "0s"  # kubeadm writes all fields, with zero values
         if is_set and value != for_iptables.get(name):
             return True
@@ -219,17 +225,13 @@ def _notes(document: Mapping[str, Any]) -> tuple[str, ...]:
 
 def _conntrack(document: Mapping[str, Any]) -> ConntrackOptions:
     """A field that is missing or null has its default."""
-    section = _section(document, "conntrack", {*_CONNTRACK_COUNTS, *_CONNTRACK_TIMEOUTS, "tcpBeLiberal"})
+    section = document.get("conntrack", {})
     values: dict[str, Any] = {"tcp_be_liberal": section.get("tcpBeLiberal") or False}
-    if not isinstance(values["tcp_be_liberal"], bool):
-        raise ConfigError("conntrack.tcpBeLiberal: must be true or false")
     for name, attribute in (_CONNTRACK_COUNTS | _CONNTRACK_TIMEOUTS).items():
         if (value := section.get(name)) is None:
             continue
         if name in _CONNTRACK_TIMEOUTS:
             value = math.floor(_duration(section, f"conntrack.{name}", 0))
-        elif type(value) is not int:
-            raise ConfigError(f"conntrack.{name}: must be a whole number")
         if value < 0:
             raise ConfigError(f"conntrack.{name}: must be greater than or equal to 0")
         values[attribute] = value
@@ -249,32 +251,14 @@ def _ipvs(section: Mapping[str, Any]) -> IpvsOptions:
 
 def _backend(document: Mapping[str, Any], mode: str) -> tuple[str, Mapping[str, Any]]:
     """The name and the content of the section for this mode. Raises ConfigError."""
-    backends = {
-        "iptables": _section(document, "iptables", _BACKEND_FIELDS | {"localhostNodePorts"}),
-        "nftables": _section(document, "nftables", _BACKEND_FIELDS),
-    }
     # As in kube-proxy, ipvs takes masquerading from the section of iptables, and userspace its periods.
     section = "nftables" if mode == "nftables" else "iptables"
-    backend = backends[section]
+    backend = document.get(section, {})
     if backend.get("masqueradeBit", 14) not in (None, 14):
         raise ConfigError(f"{section}.masqueradeBit: only 14 is supported")
     if mode == "userspace" and backend.get("masqueradeAll"):
         raise ConfigError("iptables.masqueradeAll: mode userspace translates no addresses")
     return section, backend
-
-
-def _known(section: Mapping[str, Any], fields: set[str], prefix: str) -> None:
-    for name in section:
-        if name not in fields:
-            raise ConfigError(f'unknown or unsupported field "{prefix}{name}"')
-
-
-def _section(document: Mapping[str, Any], name: str, fields: set[str]) -> Mapping[str, Any]:
-    section = document.get(name) or {}
-    if not isinstance(section, Mapping):
-        raise ConfigError(f"{name}: must be a mapping")
-    _known(section, fields, f"{name}.")
-    return section
 
 
 def _networks(texts: list[str], field: str) -> tuple[str, ...]:

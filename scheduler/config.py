@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from apimachinery import yamldoc
+from apimachinery.userfiles import configfile
 from componentbase import commonflags, features
 from componentbase.flags import parse_duration
 from kubeclient import leaderelection
@@ -33,8 +33,36 @@ _NO_EFFECT = {
     "parallelism": "nodes are scored in one thread",
     "percentageOfNodesToScore": "all nodes are scored",
 }
-_FURTHER = {*_NO_EFFECT, "extenders", "podInitialBackoffSeconds", "podMaxBackoffSeconds"}
-_FURTHER -= {"acceptContentTypes", "contentType"}  # they belong to clientConnection
+_PLUGIN_LIST = [{"name": str, "weight": int}]
+_PROFILE = {
+    "schedulerName": str,
+    "percentageOfNodesToScore": int,
+    "plugins": {
+        point: {"enabled": _PLUGIN_LIST, "disabled": _PLUGIN_LIST} for point in ("multiPoint", *POINTS)
+    },
+    "pluginConfig": [{"name": str, "args": dict}],
+}
+SCHEMA = {
+    "clientConnection": configfile.CLIENT_CONNECTION,
+    "delayCacheUntilActive": bool,
+    "enableContentionProfiling": bool,
+    "enableProfiling": bool,
+    "extenders": list,
+    "leaderElection": {
+        "leaderElect": bool,
+        "leaseDuration": str,
+        "renewDeadline": str,
+        "retryPeriod": str,
+        "resourceLock": str,
+        "resourceName": str,
+        "resourceNamespace": str,
+    },
+    "parallelism": int,
+    "percentageOfNodesToScore": int,
+    "podInitialBackoffSeconds": int,
+    "podMaxBackoffSeconds": int,
+    "profiles": [_PROFILE],
+}
 _MEDIA_TYPES = ("", "application/json", "application/vnd.kubernetes.protobuf")
 # The extension points that a plugin has in kube-scheduler, and does not need here. Files may name them.
 _IDLE_POINTS: Mapping[str, Collection[str]] = {
@@ -87,17 +115,14 @@ def default_profile() -> Profile:
 def load(path: Path) -> Configuration:
     """Read a configuration file; raises ConfigError."""
     try:
-        document = yamldoc.load(path.read_bytes())
-    except (OSError, ValueError) as error:
+        file = configfile.load(path, ConfigError)
+    except OSError as error:
         raise ConfigError(f"{path}: {error}") from None
-    if not isinstance(document, dict):
-        raise ConfigError(f"{path}: not a KubeSchedulerConfiguration")
-    try:
-        return parse(document)
-    except ConfigError:
-        raise
-    except (AttributeError, KeyError, TypeError, ValueError) as error:
-        raise ConfigError(f"{path}: a field is missing or has the wrong type: {error}") from None
+    with file.locating(ConfigError):
+        try:
+            return parse(file.decode(SCHEMA))
+        except (AttributeError, KeyError, TypeError) as error:  # the schema ends at a plugin's arguments
+            raise ConfigError(f"profiles: a field is missing or has the wrong type: {error}") from None
 
 
 def parse(document: Mapping[str, Any]) -> Configuration:
@@ -107,7 +132,6 @@ def parse(document: Mapping[str, Any]) -> Configuration:
             f'no kind "{document.get("kind")}" is registered for version "{document.get("apiVersion")}": '
             f"apiVersion and kind must be {API_VERSION} KubeSchedulerConfiguration"
         )
-    _only(document, "", {"apiVersion", "kind", "profiles", "clientConnection", "leaderElection", *_FURTHER})
     if document.get("extenders"):
         raise ConfigError("extenders: not supported by this scheduler")
     _integer(document, "parallelism", 16, 1)
@@ -138,13 +162,6 @@ def _notes(document: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(f"{name} changes nothing: {_NO_EFFECT[name]}" for name in given)
 
 
-def _only(mapping: Mapping[str, Any], where: str, allowed: set[str]) -> None:
-    for name in mapping:
-        if name not in allowed:
-            path = f"{where}.{name}" if where else name
-            raise ConfigError(f"{path}: not supported by this scheduler")
-
-
 def _integer(
     entry: Mapping[str, Any], name: str, default: int, low: int, high: int = 2**31 - 1, where: str = ""
 ) -> int:
@@ -156,22 +173,12 @@ def _integer(
 
 def _connection(entry: Mapping[str, Any]) -> Mapping[str, Any]:
     """The `clientConnection`. The client sends JSON, whichever encoding of the API the file names."""
-    _only(entry, "clientConnection", {"kubeconfig", "qps", "burst", "contentType", "acceptContentTypes"})
     if (entry.get("contentType") or "") not in _MEDIA_TYPES:
         raise ConfigError(f"clientConnection.contentType: unknown media type {entry['contentType']!r}")
     return entry
 
 
 def _leader_election(entry: Mapping[str, Any]) -> LeaderElection:
-    known = {
-        "leaderElect",
-        "leaseDuration",
-        "renewDeadline",
-        "retryPeriod",
-        "resourceName",
-        "resourceNamespace",
-    }
-    _only(entry, "leaderElection", known | {"resourceLock"})
     if entry.get("resourceLock", "leases") != "leases":
         raise ConfigError('leaderElection.resourceLock: only "leases" is supported')
     base = LeaderElection()
@@ -189,10 +196,8 @@ def _leader_election(entry: Mapping[str, Any]) -> LeaderElection:
 
 
 def _profile(entry: Mapping[str, Any], where: str) -> Profile:
-    _only(entry, where, {"schedulerName", "plugins", "pluginConfig", "percentageOfNodesToScore"})
     _integer(entry, "percentageOfNodesToScore", 0, 0, 100, f"{where}.")
     sets = entry.get("plugins") or {}
-    _only(sets, f"{where}.plugins", {"multiPoint", *POINTS})
     everywhere = _chosen(sets.get("multiPoint") or {}, f"{where}.plugins.multiPoint", _default_weights())
     made = _instances(entry.get("pluginConfig") or (), f"{where}.pluginConfig")
     chosen = {
@@ -219,7 +224,6 @@ def _instances(items: Sequence[Mapping[str, Any]], where: str) -> dict[str, Plug
     made = {name: make() for name, (make, _) in PLUGINS.items()}
     for index, item in enumerate(items):
         here = f"{where}[{index}]"
-        _only(item, here, {"name", "args"})
         name = item.get("name")
         if name not in made:
             raise ConfigError(f"{here}.name: unknown plugin {name!r}")
@@ -247,7 +251,6 @@ def _chosen(entry: Mapping[str, Any], where: str, defaults: Weights) -> Weights:
 
     A plugin that is enabled without a weight has 1, not its default weight.
     """
-    _only(entry, where, {"enabled", "disabled"})
     disabled = {item["name"] for item in entry.get("disabled") or ()}
     enabled = {item["name"]: int(item.get("weight") or 0) for item in entry.get("enabled") or ()}
     for name in (disabled | set(enabled)) - {"*"}:

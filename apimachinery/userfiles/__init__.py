@@ -1,5 +1,6 @@
-"""The one reader of the YAML files that users write: topology, scenario, kubeconfig and add-on.
+"""The one reader of the YAML files that users write: topologies, add-ons, kubeconfigs and the like.
 
 `nodes` turns bytes into values that know their line. `shapes` declares what a file may hold, and checks it.
+`configfile` does that for the daemons' configuration files, by the rules of Kubernetes.
 Nothing is dropped silently, and each refusal is one line: `file:line: field: problem`.
 """

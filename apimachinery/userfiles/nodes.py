@@ -109,10 +109,11 @@ def decoded(content: bytes) -> str:
     return content.decode(encoding or "utf-8-sig", errors="replace").rstrip("\x1a")
 
 
-def documents(content: bytes, *, for_api: bool = False) -> list[Node]:
+def documents(content: bytes, *, for_api: bool = False, repeated: list[Invalid] | None = None) -> list[Node]:
     """The documents of a file that are not empty. Raises Invalid.
 
     Keys stay as they are written, except `for_api`: kubectl sends the key `on` as `true`, and `010` as `8`.
+    With `repeated`, a key that appears twice is added to that list, and its last value counts.
     """
     if len(content) > MAX_BYTES:
         raise Invalid("", f"the file has more than {MAX_BYTES >> 20} MiB")
@@ -122,7 +123,9 @@ def documents(content: bytes, *, for_api: bool = False) -> list[Node]:
         raise Invalid("", f"not YAML: it has the control character {control[0]!r}", line)
     parser = yaml.CSafeLoader(text)
     try:
-        builder = _Builder(parser.get_event, undecoded=_UNDECODED.encode() not in content, for_api=for_api)
+        builder = _Builder(
+            parser.get_event, undecoded=_UNDECODED.encode() not in content, for_api=for_api, repeated=repeated
+        )
         return [node for node in builder.documents() if node.value is not None]
     except yaml.YAMLError as error:
         raise _not_yaml(error, text) from None
@@ -162,7 +165,10 @@ def _not_yaml(error: yaml.YAMLError, text: str) -> Invalid:
 class _Builder:
     """Builds nodes from the events of libyaml's parser. An alias shares its anchor's node."""
 
-    def __init__(self, events: Callable[[], Any], *, undecoded: bool, for_api: bool) -> None:
+    def __init__(
+        self, events: Callable[[], Any], *, undecoded: bool, for_api: bool, repeated: list[Invalid] | None
+    ) -> None:
+        self._repeated = repeated
         self._for_api = for_api
         self._next = events
         self._undecoded = undecoded  # U+FFFD stands for bytes of another encoding
@@ -243,12 +249,19 @@ class _Builder:
             node = self._member(name, self._next())
             if name == MERGE and type(event) is yaml.ScalarEvent and event.implicit[0]:
                 self._merge(merged, node, key.line)
-            elif name in own and (self._for_api or own[name].value != {}):
-                self._path.append(name)
-                raise self._invalid(f"appears twice, first in line {own[name].line}", key.line)
-            else:
-                own[name] = replace(node, line=key.line, weight=node.weight + len(name))
+                continue
+            if name in own and (self._for_api or own[name].value != {}):
+                self._report_repeated(name, own[name].line, key.line)
+            own[name] = replace(node, line=key.line, weight=node.weight + len(name))
         return {**merged, **own}
+
+    def _report_repeated(self, name: str, first_line: int, line: int) -> None:
+        self._path.append(name)
+        flaw = self._invalid(f"appears twice, first in line {first_line}", line)
+        self._path.pop()
+        if self._repeated is None:
+            raise flaw
+        self._repeated.append(flaw)
 
     def _merge(self, merged: dict[str, Node], node: Node, line: int) -> None:
         for each in node.value if isinstance(node.value, list) else [node]:

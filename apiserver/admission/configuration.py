@@ -5,63 +5,72 @@ Upstream: `admission/config.go`.
 
 from __future__ import annotations
 
-from pathlib import Path
+import logging
+from dataclasses import replace
 from typing import Any, NamedTuple
 
-from apimachinery import yamldoc
-from apimachinery.userfiles.nodes import Invalid, Node
+from apimachinery.userfiles import configfile
+from apimachinery.userfiles.nodes import Node
 from apimachinery.userfiles.shapes import Record
 
 VERSIONS = ("apiserver.config.k8s.io/v1", "apiserver.config.k8s.io/v1alpha1", "apiserver.k8s.io/v1alpha1")
 OLD_KEYS = {"imagePolicy": "ImagePolicyWebhook", "podNodeSelectorPluginConfig": "PodNodeSelector"}
 """Before AdmissionConfiguration, the file had only these keys. Many guides still write it so."""
+SCHEMA = {"plugins": [{"name": str, "path": str, "configuration": object}]}
+STRICT_PLUGINS = ("PodSecurity",)  # in the own file of another plugin, Kubernetes accepts a repeated key
+
+logger = logging.getLogger("apiserver.admission")
 
 
 class Section(NamedTuple):
-    """The configuration of one plugin, and its place for messages."""
+    """The configuration of one plugin."""
 
-    document: Any
-    where: str
+    file: configfile.ConfigFile
+
+    @property
+    def where(self) -> str:
+        return f"{self.file.path}:{self.file.root.line}"
 
     def read(self, shape: Record) -> dict[str, Any]:
         """All fields of the shape, with defaults. Raises ValueError."""
-        try:
-            return shape.read(Node.of(self.document), "")
-        except Invalid as error:
-            raise ValueError(f"{self.where}: {error}") from None
-
-    def check_type(self, kind: str, versions: tuple[str, ...]) -> None:
-        if not isinstance(self.document, dict) or self.document.get("kind") != kind:
-            raise ValueError(f"{self.where}: kind must be {kind}")
-        if self.document.get("apiVersion") not in versions:
-            raise ValueError(f"{self.where}: apiVersion must be {versions[0]}")
+        with self.file.locating():
+            return shape.read(self.file.root, "")
 
 
-def load_sections(file: str) -> dict[str, Section]:
+def load_sections(path: str) -> dict[str, Section]:
     """The sections by the name of their plugin. Raises ValueError and OSError."""
-    whole = _load_file(Path(file))
-    document = whole.document
-    if isinstance(document, dict) and "kind" not in document and document.keys() & OLD_KEYS:
-        return {
-            name: Section({key: document[key]}, file) for key, name in OLD_KEYS.items() if key in document
-        }
-    whole.check_type("AdmissionConfiguration", VERSIONS)
-    sections = {}
-    for index, plugin in enumerate(document.get("plugins") or ()):
-        where = f"{file}: plugins[{index}]"
-        if not isinstance(plugin, dict) or not isinstance(plugin.get("name"), str):
-            raise ValueError(f"{where}: must be a mapping with a name")  # noqa: TRY004
-        if plugin.get("configuration"):
-            sections[plugin["name"]] = Section(plugin["configuration"], where)
-        elif plugin.get("path"):
-            sections[plugin["name"]] = _load_file(Path(file).parent / str(plugin["path"]))
+    file = configfile.load(path)
+    if not file.text_of("kind") and (old_sections := _old_sections(file)):
+        return old_sections
+    with file.locating():
+        file.check_type("AdmissionConfiguration", VERSIONS)
+        plugins = file.decode(SCHEMA).get("plugins", [])
+        for index, plugin in enumerate(plugins):
+            if not plugin.get("name"):
+                raise ValueError(f"plugins[{index}]: must be a mapping with a name")
+            if "configuration" not in plugin and not plugin.get("path"):
+                raise ValueError(f"plugins[{index}]: has neither a configuration nor a path")
+    sections: dict[str, Section] = {}
+    for index, plugin in enumerate(plugins):
+        name, entry = plugin["name"], file.root.value["plugins"].value[index]
+        if name in sections:
+            logger.warning("%s:%d: %s appears twice; only its first entry counts", path, entry.line, name)
+        elif "configuration" in plugin:
+            sections[name] = Section(configfile.ConfigFile(file.path, entry.value["configuration"]))
         else:
-            raise ValueError(f"{where}: has neither a configuration nor a path")
+            own_path = file.path.parent / plugin["path"]
+            sections[name] = Section(configfile.load(own_path, lenient=name not in STRICT_PLUGINS))
     return sections
 
 
-def _load_file(path: Path) -> Section:
-    try:
-        return Section(yamldoc.load(path.read_bytes()), str(path))
-    except ValueError as error:
-        raise ValueError(f"{path}: {error}") from None
+def _old_sections(file: configfile.ConfigFile) -> dict[str, Section]:
+    members = file.root.value if isinstance(file.root.value, dict) else {}
+    sections = {}
+    for key, name in OLD_KEYS.items():
+        if key in members:
+            part = Node({key: members[key]}, members[key].line)
+            sections[name] = Section(configfile.ConfigFile(file.path, part))
+    if sections:
+        # Kubernetes skips the other keys. One may be a line that is indented too little, so warn of them.
+        replace(file, lenient=True).decode(dict.fromkeys(OLD_KEYS, object))
+    return sections

@@ -6,13 +6,14 @@ A file is checked as a whole, and every fault is reported with its field.
 from __future__ import annotations
 
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from apimachinery import yamldoc
+from apimachinery import meta
 from apimachinery.objects import Object
+from apimachinery.userfiles import configfile
 from apiserver.auth import expressions
 from apiserver.auth.webhookauthorizer import Settings, WebhookAuthorizer, poster
 from apiserver.options import AUTHORIZED_TTL, UNAUTHORIZED_TTL
@@ -22,60 +23,42 @@ from componentbase.flags import parse_duration
 from kubeclient.transport import from_kubeconfig
 from pki.kubeconfig import KubeconfigError
 
-Shape = Mapping[str, Any]
-
 VERSIONS = ("apiserver.config.k8s.io/v1", "apiserver.config.k8s.io/v1beta1")
 MODES = ("Node", "RBAC", "AlwaysAllow", "AlwaysDeny")
 MAX_WEBHOOK_SECONDS = 30.0
 MAX_ISSUERS = 64
-# Known fields. A list stands for a list of such objects, None for any value.
-_CLAIM: Shape = {"claim": None, "prefix": None, "expression": None}
-AUTHENTICATION: Shape = {
-    "kind": None,
-    "apiVersion": None,
-    "anonymous": {"enabled": None, "conditions": [{"path": None}]},
-    "jwt": [
-        {
-            "issuer": {
-                "url": None,
-                "discoveryURL": None,
-                "certificateAuthority": None,
-                "audiences": None,
-                "audienceMatchPolicy": None,
-            },
-            "claimValidationRules": [
-                {"claim": None, "requiredValue": None, "expression": None, "message": None}
-            ],
-            "claimMappings": {
-                "username": _CLAIM,
-                "groups": _CLAIM,
-                "uid": {"claim": None, "expression": None},
-                "extra": [{"key": None, "valueExpression": None}],
-            },
-            "userValidationRules": [{"expression": None, "message": None}],
-        }
-    ],
+MAX_CONDITIONS = 64
+
+_CLAIM = {"claim": str, "prefix": str, "expression": str}
+_JWT = {
+    "issuer": {
+        "url": str,
+        "discoveryURL": str,
+        "certificateAuthority": str,
+        "audiences": [str],
+        "audienceMatchPolicy": str,
+    },
+    "claimValidationRules": [{"claim": str, "requiredValue": str, "expression": str, "message": str}],
+    "claimMappings": {
+        "username": _CLAIM,
+        "groups": _CLAIM,
+        "uid": {"claim": str, "expression": str},
+        "extra": [{"key": str, "valueExpression": str}],
+    },
+    "userValidationRules": [{"expression": str, "message": str}],
 }
-AUTHORIZATION: Shape = {
-    "kind": None,
-    "apiVersion": None,
-    "authorizers": [
-        {
-            "type": None,
-            "name": None,
-            "webhook": {
-                "authorizedTTL": None,
-                "unauthorizedTTL": None,
-                "timeout": None,
-                "subjectAccessReviewVersion": None,
-                "matchConditionSubjectAccessReviewVersion": None,
-                "failurePolicy": None,
-                "connectionInfo": {"type": None, "kubeConfigFile": None},
-                "matchConditions": [{"expression": None}],
-            },
-        }
-    ],
+_WEBHOOK = {
+    "authorizedTTL": str,
+    "unauthorizedTTL": str,
+    "timeout": str,
+    "subjectAccessReviewVersion": str,
+    "matchConditionSubjectAccessReviewVersion": str,
+    "failurePolicy": str,
+    "connectionInfo": {"type": str, "kubeConfigFile": str},
+    "matchConditions": [{"expression": str}],
 }
+AUTHENTICATION = {"anonymous": {"enabled": bool, "conditions": [{"path": str}]}, "jwt": [_JWT]}
+AUTHORIZATION = {"authorizers": [{"type": str, "name": str, "webhook": _WEBHOOK}]}
 
 
 class ConfigurationError(ValueError):
@@ -86,42 +69,28 @@ def load(path: str, kind: str) -> Object:
     """Read an AuthenticationConfiguration or AuthorizationConfiguration.
     Raises ConfigurationError and OSError.
     """
-    try:
-        document = yamldoc.load(Path(path).read_bytes())
-    except ValueError as error:
-        raise ConfigurationError(f"{path}: {error}") from None
-    if not isinstance(document, dict) or document.get("kind") != kind:
-        raise ConfigurationError(f"{path}: kind must be {kind}")
-    if document.get("apiVersion") not in VERSIONS:
-        raise ConfigurationError(f"{path}: apiVersion must be {VERSIONS[0]}")
-    shape = AUTHENTICATION if kind == "AuthenticationConfiguration" else AUTHORIZATION
-    wrong = list(_unknown(document, shape, ""))
-    if not wrong:
-        wrong = list((authentication_flaws if shape is AUTHENTICATION else authorization_flaws)(document))
-    if wrong:
-        raise ConfigurationError(f"{path}: {'; '.join(wrong)}")
+    file = configfile.load(path, ConfigurationError)
+    with file.locating(ConfigurationError):
+        file.check_type(kind, VERSIONS)
+        if kind == "AuthenticationConfiguration":
+            document = file.decode(AUTHENTICATION)
+            flaws = list(authentication_flaws(document))
+        else:
+            document = file.decode(AUTHORIZATION)
+            flaws = list(authorization_flaws(document))
+        if flaws:
+            raise ValueError("; ".join(flaws))
     return document
 
 
-def _unknown(value: Any, shape: Any, path: str) -> Iterator[str]:
-    if shape is None or value is None:
-        return
-    if isinstance(shape, list):
-        if not isinstance(value, list):
-            yield f"{path} must be a list"
-            return
-        for at, each in enumerate(value):
-            yield from _unknown(each, shape[0], f"{path}[{at}]")
-        return
-    if not isinstance(value, dict):
-        yield f"{path or 'the document'} must be an object"
-        return
-    for name, each in value.items():
-        where = f"{path}.{name}" if path else str(name)
-        if name not in shape:
-            yield f"{where} is not known"
-        else:
-            yield from _unknown(each, shape[name], where)
+def _repetitions(items: Iterable[Mapping[str, Any]], field: str, path: str) -> Iterator[str]:
+    """A fault for each item whose field has the same value as in an earlier item."""
+    seen = set()
+    for index, item in enumerate(items):
+        value = item.get(field)
+        if value and value in seen:
+            yield f"{path}[{index}].{field}: {value} is there twice"
+        seen.add(value)
 
 
 # -- authentication -----------------------------------------------------------------------------------------
@@ -135,31 +104,71 @@ def authentication_flaws(document: Object) -> Iterator[str]:
     for at, each in enumerate(issuers):
         where = f"jwt[{at}]"
         yield from _issuer_flaws(each.get("issuer") or {}, f"{where}.issuer", seen)
-        for index, rule in enumerate(each.get("claimValidationRules") or ()):
-            yield from _one_of(rule, ("claim", "expression"), f"{where}.claimValidationRules[{index}]")
+        yield from _claim_rule_flaws(each.get("claimValidationRules", []), f"{where}.claimValidationRules")
         yield from _mapping_flaws(each.get("claimMappings") or {}, f"{where}.claimMappings")
-        for index, rule in enumerate(each.get("userValidationRules") or ()):
-            if wrong := expressions.flaw(rule.get("expression"), "user"):
-                yield f"{where}.userValidationRules[{index}].expression: {wrong}"
+        yield from _condition_flaws(
+            each.get("userValidationRules", []), "user", f"{where}.userValidationRules"
+        )
+        if _trusts_unverified_email(each):
+            yield (
+                f"{where}.claimMappings.username.expression reads claims.email, so it, an extra mapping "
+                "or a claim validation rule must read claims.email_verified"
+            )
+    yield from _repetitions((each.get("issuer", {}) for each in issuers), "discoveryURL", "jwt")
     anonymous = document.get("anonymous") or {}
     if anonymous.get("conditions") and not anonymous.get("enabled"):
         yield "anonymous.conditions: enabled should be set to true when conditions are defined"
+
+
+def _trusts_unverified_email(jwt: Mapping[str, Any]) -> bool:
+    """Many issuers let their users enter any address, also that of an administrator."""
+    mappings = jwt.get("claimMappings", {})
+    username = mappings.get("username", {}).get("expression", "")
+    if not expressions.reads_claim(username, "email"):
+        return False
+    texts = [username]
+    texts += [rule.get("expression", "") for rule in jwt.get("claimValidationRules", ())]
+    texts += [extra.get("valueExpression", "") for extra in mappings.get("extra", ())]
+    return not any(expressions.reads_claim(text, "email_verified") for text in texts)
+
+
+def _claim_rule_flaws(rules: list[Object], path: str) -> Iterator[str]:
+    for index, rule in enumerate(rules):
+        where = f"{path}[{index}]"
+        yield from _one_of(rule, ("claim", "expression"), where, is_condition=True)
+        if rule.get("claim") and rule.get("message"):
+            yield f"{where}.message does not go with a claim"
+        if rule.get("expression") and rule.get("requiredValue"):
+            yield f"{where}.requiredValue does not go with an expression"
+    yield from _repetitions(rules, "claim", path)
+    yield from _repetitions(rules, "expression", path)
+
+
+def _condition_flaws(conditions: list[Object], variable: str, path: str) -> Iterator[str]:
+    for index, condition in enumerate(conditions):
+        if wrong := expressions.flaw(condition.get("expression"), variable, is_condition=True):
+            yield f"{path}[{index}].expression: {wrong}"
+    yield from _repetitions(conditions, "expression", path)
 
 
 def _issuer_flaws(issuer: Mapping[str, Any], path: str, seen: set[str]) -> Iterator[str]:
     url, discovery = issuer.get("url") or "", issuer.get("discoveryURL") or ""
     for name, text in (("url", url), ("discoveryURL", discovery)):
         parts = urlsplit(text)
-        if (text or name == "url") and (parts.scheme != "https" or not parts.netloc or parts.query):
+        if "@" in parts.netloc or parts.fragment:
+            yield f"{path}.{name} must have no user, password or fragment"
+        elif (text or name == "url") and (parts.scheme != "https" or not parts.netloc or parts.query):
             yield f"{path}.{name} must be an https URL without a query, not {text!r}"
     if url in seen:
         yield f"{path}.url: {url} is there twice"
     seen.add(url)
-    if discovery and discovery == url:
+    if discovery and discovery.rstrip("/") == url.rstrip("/"):
         yield f"{path}.discoveryURL must be different from url"
     audiences = issuer.get("audiences") or []
-    if not audiences or not all(isinstance(each, str) and each for each in audiences):
+    if not audiences or not all(audiences):
         yield f"{path}.audiences must name at least one audience"
+    if len(set(audiences)) < len(audiences):
+        yield f"{path}.audiences names an audience twice"
     policy = issuer.get("audienceMatchPolicy") or ""
     if policy not in ("", "MatchAny") or (len(audiences) > 1 and not policy):
         yield f"{path}.audienceMatchPolicy must be MatchAny when there are several audiences"
@@ -186,17 +195,22 @@ def _mapping_flaws(mappings: Mapping[str, Any], path: str) -> Iterator[str]:
         key = str(each.get("key") or "")
         domain, _, rest = key.partition("/")
         reserved = any(f".{domain}".endswith(f".{own}") for own in ("k8s.io", "kubernetes.io"))
-        if not rest or key != key.lower() or reserved:
+        if not rest or key != key.lower() or reserved or meta.dns1123_subdomain(domain):
             yield f"{path}.extra[{at}].key must be a path below a domain of your own, in lower case"
         if wrong := expressions.flaw(each.get("valueExpression"), "claims"):
             yield f"{path}.extra[{at}].valueExpression: {wrong}"
+    yield from _repetitions(mappings.get("extra", ()), "key", f"{path}.extra")
 
 
-def _one_of(source: Mapping[str, Any], names: tuple[str, str], path: str) -> Iterator[str]:
+def _one_of(
+    source: Mapping[str, Any], names: tuple[str, str], path: str, *, is_condition: bool = False
+) -> Iterator[str]:
     """Faults in a source that must have exactly one of two fields, such as a claim or an expression."""
     if bool(source.get(names[0])) == bool(source.get(names[1])):
         yield f"{path} must have either {names[0]} or {names[1]}"
-    elif source.get("expression") and (wrong := expressions.flaw(source["expression"], "claims")):
+    elif source.get("expression") and (
+        wrong := expressions.flaw(source["expression"], "claims", is_condition=is_condition)
+    ):
         yield f"{path}.expression: {wrong}"
 
 
@@ -217,6 +231,8 @@ def authorization_flaws(document: Object) -> Iterator[str]:
             yield f"{where}.type: {kind} is there twice"
         if not name or name in names:
             yield f"{where}.name must be there, and differ from others"
+        elif problems := meta.dns1123_subdomain(name):
+            yield f"{where}.name: {problems[0]}"
         types.append(kind)
         names.append(name)
         webhook = each.get("webhook")
@@ -248,11 +264,12 @@ def _webhook_flaws(webhook: Mapping[str, Any], path: str) -> Iterator[str]:
     elif not Path(file).is_absolute() or not Path(file).is_file():
         yield f"{path}.connectionInfo.kubeConfigFile must be the absolute path of a file, not {file!r}"
     given = webhook.get("matchConditions") or []
-    if given and webhook.get("matchConditionSubjectAccessReviewVersion") != "v1":
+    version = webhook.get("matchConditionSubjectAccessReviewVersion")
+    if (given or version) and version != "v1":
         yield f"{path}.matchConditionSubjectAccessReviewVersion must be v1"
-    for at, each in enumerate(given):
-        if wrong := expressions.flaw(each.get("expression"), "request"):
-            yield f"{path}.matchConditions[{at}].expression: {wrong}"
+    if len(given) > MAX_CONDITIONS:
+        yield f"{path}.matchConditions has more than {MAX_CONDITIONS} items"
+    yield from _condition_flaws(given, "request", f"{path}.matchConditions")
 
 
 def webhook_of(entry: Mapping[str, Any], connections: WebhookConnections) -> WebhookAuthorizer:

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import base64
 import hmac
+import io
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.userfiles.nodes import decoded
 from apiserver.request.user import User, authenticated
 
 Find = Callable[[str, str, str], Object | None]  # resource, namespace, name
@@ -75,12 +77,15 @@ def load(path: str) -> Mapping[str, User]:
     import csv
 
     found: dict[str, User] = {}
-    with Path(path).open(newline="") as file:
-        for number, row in enumerate(csv.reader(file, skipinitialspace=True), 1):
-            if not row:
-                continue
+    text = io.StringIO(decoded(Path(path).read_bytes()), newline="")
+    # Without `strict`, a quote that is never closed would turn all later lines into groups of one user.
+    rows = csv.reader(text, skipinitialspace=True, strict=True)
+    try:
+        for row in filter(None, rows):
             if len(row) < 3 or not row[0]:
-                raise TokenFileError(f"{path}: line {number} must hold a token, a user and a uid")
+                raise TokenFileError(f"{path}: line {rows.line_num} must hold a token, a user and a uid")
             groups = tuple(row[3].split(",")) if len(row) > 3 and row[3] else ()
             found[row[0]] = authenticated(User(row[1], groups, row[2]))
+    except csv.Error as error:
+        raise TokenFileError(f"{path}: line {rows.line_num}: check the quotes: {error}") from None
     return found

@@ -61,7 +61,8 @@ class WebhookAuthorizer:
         spec = specification(wanted)
         try:
             matches = all(
-                expressions.evaluate(text, "request", spec) is True for text in self._settings.conditions
+                expressions.evaluate(text, "request", _with_empty_fields(spec)) is True
+                for text in self._settings.conditions
             )
         except expressions.Failed as error:
             return self._failure(f"match condition: {error}")
@@ -110,7 +111,7 @@ def specification(wanted: Attributes) -> Object:
     """The SubjectAccessReviewSpec for a request, without empty fields."""
     user = wanted.user
     if wanted.is_resource:
-        names = ("namespace", "verb", "group", "version", "resource", "subresource", "name")
+        names = expressions.RESOURCE_ATTRIBUTES
         matches: Object = {"resourceAttributes": {name: getattr(wanted, name) for name in names}}
         if wanted.field_selector:
             matches["resourceAttributes"]["fieldSelector"] = {"rawSelector": wanted.field_selector}
@@ -120,6 +121,15 @@ def specification(wanted: Attributes) -> Object:
     extra = {key: list(values) for key, values in user.extra.items()}
     who = {"user": user.name, "groups": list(user.groups), "uid": user.uid, "extra": extra}
     return {**matches, **{key: value for key, value in who.items() if value}}
+
+
+def _with_empty_fields(spec: Object) -> Object:
+    """The variable `request`. A condition on the namespace must not fail for a request without one."""
+    request = {"user": "", "groups": [], "uid": "", "extra": {}, **spec}
+    if "resourceAttributes" in spec:
+        empty = dict.fromkeys(expressions.RESOURCE_ATTRIBUTES, "")
+        request["resourceAttributes"] = empty | spec["resourceAttributes"]
+    return request
 
 
 def poster(connections: WebhookConnections, target: Target, seconds: float) -> Post:

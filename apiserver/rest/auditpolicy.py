@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any, NamedTuple
 
-from apimachinery import yamldoc
+from apimachinery import meta
+from apimachinery.userfiles import configfile
 from apiserver.auth.authorize import Attributes
 
 LEVELS = ("None", "Metadata", "Request", "RequestResponse")
@@ -20,19 +20,18 @@ RECEIVED, STARTED, COMPLETE, PANIC = STAGES = (
     "ResponseComplete",
     "Panic",
 )
-RULE_FIELDS = frozenset(
-    {
-        "level",
-        "users",
-        "userGroups",
-        "verbs",
-        "resources",
-        "namespaces",
-        "nonResourceURLs",
-        "omitStages",
-        "omitManagedFields",
-    }
-)
+_RULE = {
+    "level": str,
+    "users": [str],
+    "userGroups": [str],
+    "verbs": [str],
+    "resources": [{"group": str, "resources": [str], "resourceNames": [str]}],
+    "namespaces": [str],
+    "nonResourceURLs": [str],
+    "omitStages": [str],
+    "omitManagedFields": bool,
+}
+SCHEMA = {"metadata": dict, "rules": [_RULE], "omitStages": [str], "omitManagedFields": bool}
 Names = frozenset[str]
 
 
@@ -54,7 +53,7 @@ class Resources(NamedTuple):
     names: Names
 
     def match(self, wanted: Attributes) -> bool:
-        if self.group != wanted.group:
+        if self.group not in (wanted.group, "*"):
             return False
         if not self.resources:
             return True
@@ -110,22 +109,19 @@ METADATA = Policy((), Record("Metadata", frozenset({RECEIVED})))
 
 
 def load(path: str) -> Policy:
-    """Read a policy file. Raises PolicyError and OSError."""
-    try:
-        document = yamldoc.load(Path(path).read_bytes())
-    except ValueError as error:
-        raise PolicyError(f"{path}: {error}") from None
-    if not isinstance(document, dict) or document.get("kind") != "Policy":
-        raise PolicyError(f"{path}: kind must be Policy")
-    if document.get("apiVersion") != "audit.k8s.io/v1":
-        raise PolicyError(f"{path}: apiVersion must be audit.k8s.io/v1, not {document.get('apiVersion')!r}")
-    rules = document.get("rules") or []
-    wrong = [
-        *_stage_flaws(document.get("omitStages"), "omitStages"),
-        *(flaw for at, rule in enumerate(rules) for flaw in _flaws(rule, f"rules[{at}]")),
-    ]
-    if wrong or not rules:
-        raise PolicyError(f"{path}: {'; '.join(wrong) or 'a policy needs at least one rule'}")
+    """Read a policy file. As upstream, an unknown field is only a warning. Raises PolicyError and OSError."""
+    file = configfile.load(path, PolicyError, lenient=True)
+    with file.locating(PolicyError):
+        file.check_type("Policy", ["audit.k8s.io/v1"])
+        document = file.decode(SCHEMA)
+        rules = document.get("rules")
+        if not rules:
+            raise ValueError("rules: a policy needs at least one rule")
+        flaws = list(_stage_flaws(document.get("omitStages"), "omitStages"))
+        for index, rule in enumerate(rules):
+            flaws += _flaws(rule, f"rules[{index}]")
+        if flaws:
+            raise ValueError("; ".join(flaws))
     omitted = frozenset(document.get("omitStages") or ())
     return Policy([_rule(rule, omitted, bool(document.get("omitManagedFields"))) for rule in rules])
 
@@ -152,12 +148,7 @@ def _rule(given: Mapping[str, Any], omitted: Names, omits_managers: bool) -> Rul
     )
 
 
-def _flaws(rule: Any, where: str) -> Iterator[str]:
-    if not isinstance(rule, dict):
-        yield f"{where} must be an object"
-        return
-    for unknown in sorted(rule.keys() - RULE_FIELDS):
-        yield f'{where}: unknown field "{unknown}"'
+def _flaws(rule: Mapping[str, Any], where: str) -> Iterator[str]:
     if rule.get("level") not in LEVELS:
         yield f"{where}.level must be one of {', '.join(LEVELS)}"
     yield from _stage_flaws(rule.get("omitStages"), f"{where}.omitStages")
@@ -168,6 +159,8 @@ def _flaws(rule: Any, where: str) -> Iterator[str]:
         if path != "*" and (not path.startswith("/") or "*" in path[:-1]):
             yield f"{where}.nonResourceURLs: {path!r} must begin with '/' and may hold '*' at its end only"
     for at, each in enumerate(rule.get("resources") or ()):
+        if each.get("group", "") not in ("", "*") and (problems := meta.dns1123_subdomain(each["group"])):
+            yield f"{where}.resources[{at}].group: {problems[0]}"
         if each.get("resourceNames") and not each.get("resources"):
             yield f"{where}.resources[{at}].resourceNames needs resources"
 

@@ -11,28 +11,25 @@ The first provider of a resource writes, all of them read.
 
 from __future__ import annotations
 
-import base64
-import binascii
 import contextlib
 import os
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
+import orjson
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.padding import PKCS7
 
-from apimachinery import yamldoc
 from apiserver.storage.interface import Undecodable
 
 MARK = b"k8s:enc:"
-
-
-class ConfigurationError(ValueError):
-    """The error for an invalid encryption configuration. The text names the field."""
+# Versions up to 0.3.0 accepted a key whose name was absent or null, and stored values with these prefixes.
+_UNNAMED_KEY = re.compile(rb"(k8s:enc:\w+:v1:)(?:None)?:")
+_NAMED_KEY = re.compile(rb"k8s:enc:\w+:v1:[ -9;-~]{0,100}:")
 
 
 class Cipherer(Protocol):
@@ -106,8 +103,6 @@ PROVIDERS: Mapping[str, type[AesCbc] | type[AesGcm] | type[SecretBox]] = {
     "aesgcm": AesGcm,
     "secretbox": SecretBox,
 }
-KEY_BYTES: Mapping[str, tuple[int, ...]] = {"secretbox": (32,)}
-AES_BYTES = (16, 24, 32)
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +146,24 @@ class Transformer:
             raise Undecodable(f"{key}: decryption failed")
         if value.startswith(MARK + b"kms:"):
             raise Undecodable(f"{key}: encrypted by the provider kms, which is not supported")
-        raise Undecodable(f"{key}: no configured key matches the stored value")
+        if plain := self._open_unnamed(key, value):
+            return plain
+        prefix = _NAMED_KEY.match(value)
+        hint = f", which begins with {prefix[0].decode()}" if prefix else ""
+        raise Undecodable(f"{key}: no configured key matches the stored value{hint}")
+
+    def _open_unnamed(self, key: str, value: bytes) -> bytes | None:
+        """Decrypt a value whose key had no name. That key has one now, so try all keys of its provider."""
+        prefix = _UNNAMED_KEY.match(value)
+        if prefix is None:
+            return None
+        for reader in self.readers:
+            if reader.prefix.startswith(prefix[1]):
+                with contextlib.suppress(ValueError, InvalidTag):
+                    plain = reader.open(value[prefix.end() :], key.encode())
+                    orjson.loads(plain)  # AES-CBC does not always notice a wrong key
+                    return plain
+        return None
 
     def followed_by(self, later: Transformer) -> Transformer:
         """The encryption of a resource that two entries name: the first writes, and both read."""
@@ -174,74 +186,3 @@ class Transformers:
             _, _, group = group_resource.partition(".")
             found = self._by_resource.get(f"*.{group}") or self._by_resource.get("*.*")
         return found or PLAIN
-
-
-def load(path: str) -> Transformers:
-    """Read an EncryptionConfiguration file. Raises ConfigurationError and OSError."""
-    try:
-        document = yamldoc.load(Path(path).read_bytes())
-    except ValueError as error:
-        raise ConfigurationError(f"{path}: {error}") from None
-    if not isinstance(document, dict) or document.get("kind") not in (
-        "EncryptionConfiguration",
-        "EncryptionConfig",
-    ):
-        raise ConfigurationError(f"{path}: kind must be EncryptionConfiguration")
-    return from_configuration(document)
-
-
-def from_configuration(document: Mapping[str, Any]) -> Transformers:
-    """Build the transformers of an EncryptionConfiguration.
-    Earlier entries take precedence, as in Kubernetes.
-    """
-    table: dict[str, Transformer] = {}
-    for index, entry in enumerate(document.get("resources") or []):
-        where = f"resources[{index}]"
-        transformer = _transformer(entry.get("providers") or [], f"{where}.providers")
-        for resource in entry.get("resources") or []:
-            earlier = table.get(str(resource))
-            table[str(resource)] = earlier.followed_by(transformer) if earlier else transformer
-    return Transformers(table)
-
-
-def _transformer(providers: Sequence[Mapping[str, Any]], where: str) -> Transformer:
-    if not providers:
-        raise ConfigurationError(f"{where}: at least one provider is required")
-    readers: list[Cipherer] = []
-    writers: list[Cipherer | None] = []
-    for index, provider in enumerate(providers):
-        [(name, body)] = provider.items()
-        if name == "identity":
-            writers.append(None)
-            continue
-        keys = _keys(name, body or {}, f"{where}[{index}].{name}")
-        readers += keys
-        writers.append(keys[0])
-    return Transformer(writers[0], readers, None in writers)
-
-
-def _keys(provider: str, body: Mapping[str, Any], where: str) -> list[Cipherer]:
-    if provider not in PROVIDERS:
-        known = ", ".join((*PROVIDERS, "identity"))
-        raise ConfigurationError(f"{where}: provider is not supported (supported: {known})")
-    out: list[Cipherer] = []
-    for index, key in enumerate(body.get("keys") or []):
-        if not key.get("secret"):
-            problem = "Required value: secret is a mandatory field for a key"
-            raise ConfigurationError(f"{where}.keys[{index}].secret: {problem}")
-        try:
-            secret = base64.b64decode(key["secret"], validate=True)
-        except (binascii.Error, TypeError):
-            raise ConfigurationError(
-                f"{where}.keys[{index}].secret: secrets must be base64 encoded"
-            ) from None
-        allowed = KEY_BYTES.get(provider, AES_BYTES)
-        if len(secret) not in allowed:
-            sizes = " or ".join(", ".join(str(size) for size in allowed).rsplit(", ", 1))
-            raise ConfigurationError(
-                f"{where}.keys[{index}].secret: must be {sizes} bytes, got {len(secret)}"
-            )
-        out.append(PROVIDERS[provider](str(key.get("name", "")), secret))
-    if not out:
-        raise ConfigurationError(f"{where}.keys: at least one key is required")
-    return out

@@ -13,12 +13,17 @@ import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
-from pathlib import Path
 from typing import Any
 
-import yaml
-
+from apimachinery.userfiles import configfile
 from cloudcontroller.cloud import Instance
+
+SCHEMA = {
+    "cluster": object,  # a name, which may be a number
+    "router": {"netns": str},
+    "balancers": {"pool": str},
+    "instances": [dict.fromkeys(("name", "address", "type", "zone", "region"), object)],
+}
 
 
 class BadCloudConfig(ValueError):
@@ -42,36 +47,22 @@ class LabConfig:
 
 def load(path: str) -> LabConfig:
     """Read the file. Raises BadCloudConfig, OSError."""
-    try:
-        return parse(yaml.safe_load(Path(path).read_text()))
-    except yaml.YAMLError as error:
-        raise BadCloudConfig(f"{path}: not YAML: {error}") from error
-    except BadCloudConfig as error:
-        raise BadCloudConfig(f"{path}: {error}") from error
+    file = configfile.load(path, BadCloudConfig)
+    with file.locating(BadCloudConfig):
+        return parse(file.decode(SCHEMA))
 
 
-def parse(document: Any) -> LabConfig:
-    """The parsed content of the file. Raises BadCloudConfig."""
-    top = _mapping("", document, {"cluster", "router", "balancers", "instances"})
-    router = _mapping("router", top.get("router"), {"netns"})
-    balancers = _mapping("balancers", top.get("balancers") or {}, {"pool"})
+def parse(top: Mapping[str, Any]) -> LabConfig:
+    """The settings in a decoded file. Raises BadCloudConfig."""
+    router, balancers = top.get("router", {}), top.get("balancers", {})
     cluster = str(top.get("cluster") or "lab")
-    if not isinstance(router.get("netns"), str) or not router["netns"]:
+    if not router.get("netns"):
         raise BadCloudConfig("router.netns is required")
     instances: dict[str, Instance] = {}
     for index, entry in enumerate(top.get("instances") or ()):
         name, instance = _instance(f"instances[{index}]", cluster, entry)
         instances[name] = instance
     return LabConfig(router["netns"], cluster, _pool(balancers.get("pool")), instances)
-
-
-def _mapping(where: str, value: Any, known: set[str]) -> Mapping[str, Any]:
-    if not isinstance(value, Mapping):
-        raise BadCloudConfig(f"{where or 'the document'}: must be a mapping")
-    for name in value:
-        if name not in known:
-            raise BadCloudConfig(f"unknown field {f'{where}.{name}'.lstrip('.')!r}")
-    return value
 
 
 def _pool(text: Any) -> ipaddress.IPv4Network | None:
@@ -83,8 +74,7 @@ def _pool(text: Any) -> ipaddress.IPv4Network | None:
         raise BadCloudConfig(f"balancers.pool: {error}") from error
 
 
-def _instance(where: str, cluster: str, value: Any) -> tuple[str, Instance]:
-    entry = _mapping(where, value, {"name", "address", "type", "zone", "region"})
+def _instance(where: str, cluster: str, entry: Mapping[str, Any]) -> tuple[str, Instance]:
     name, address = entry.get("name"), entry.get("address")
     if not name or not address:
         raise BadCloudConfig(f"{where}: name and address are required")

@@ -33,6 +33,7 @@ from componentbase.clock import Clock
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base import metrics
+from pki.kubeconfig import read_all
 
 log = logging.getLogger(__name__)
 
@@ -256,7 +257,7 @@ async def _find_or_create(client: RestClient, wanted: dict[str, Any]) -> dict[st
 
 def write_kubeconfig(bootstrap: Path, kubeconfig: Path, store: CertificateStore) -> None:
     """Write the kubeconfig that uses the issued certificate. Blocking; raises OSError."""
-    document = kubeconfig_for(yaml.safe_load(bootstrap.read_text()), store.current.absolute())
+    document = kubeconfig_for(read_all(bootstrap), store.current.absolute())
     cluster = document["clusters"][0]["cluster"]
     if authority := cluster.get("certificate-authority"):  # a relative path starts at its kubeconfig
         cluster["certificate-authority"] = str(bootstrap.absolute().parent / authority)

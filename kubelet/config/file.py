@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from apimachinery import yamldoc
-from componentbase import gates, logconfig, tracing, wellknown
+from apimachinery.userfiles import configfile
+from componentbase import gates, logconfig, tracing, tracingflags, wellknown
 from kubelet.base import defaults
 from kubelet.config.fields import FIXED, MOOT, MOOT_VALUES, USED, flag, number, seconds, text
 from kubelet.config.graceperiods import GracePeriod, grace_periods
@@ -132,43 +132,40 @@ class KubeletConfig:
     verbosity: int = 0
     log_format: str = "text"
     tracing_config: tracing.Config | None = None
-    unknown_fields: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     """One message for each field of the file that has no effect here."""
 
 
-def read(path: Path) -> dict[str, Any]:
-    """Decode a configuration file. Raises `ConfigurationError`."""
-    document = _decode(path)
-    _resolve_paths(document, path.absolute().parent)
-    return document
+def load(path: Path) -> configfile.ConfigFile:
+    """The file of `--config`, or a drop-in. Raises `ConfigurationError`."""
+    try:
+        file = configfile.load(path, ConfigurationError, lenient=True)
+    except OSError as error:
+        raise ConfigurationError(f"{path}: {error}") from error
+    with file.locating(ConfigurationError):
+        if (file.text_of("apiVersion"), file.text_of("kind")) != (GROUP_VERSION, "KubeletConfiguration"):
+            raise ValueError(f"needs apiVersion {GROUP_VERSION}, kind KubeletConfiguration")
+    return file
 
 
-def read_drop_ins(directory: Path) -> list[dict[str, Any]]:
+def load_drop_ins(directory: Path) -> list[configfile.ConfigFile]:
     """The files `*.conf` below `--config-dir`, sorted by their paths. Raises `ConfigurationError`."""
     if not directory.is_dir():
         raise ConfigurationError(f"--config-dir: {directory} is not a directory")
-    documents = []
-    for path in sorted(path for path in directory.rglob("*.conf") if not path.is_dir()):
-        document = _decode(path)
-        if not _has_type(document):
-            raise ConfigurationError(f"{path}: needs apiVersion {GROUP_VERSION}, kind KubeletConfiguration")
-        documents.append(document)
-    return documents
+    return [load(path) for path in sorted(directory.rglob("*.conf")) if not path.is_dir()]
+
+
+def decode(file: configfile.ConfigFile, *, is_drop_in: bool = False) -> dict[str, Any]:
+    """The known fields of a file. In a drop-in, null removes a field. Raises `ConfigurationError`."""
+    with file.locating(ConfigurationError):
+        document = file.decode(SCHEMA, keep_nulls=is_drop_in)
+    if not is_drop_in:
+        _resolve_paths(document, file.path.absolute().parent)
+    return document
 
 
 def _has_type(document: Mapping[str, Any]) -> bool:
     return document.get("kind") == "KubeletConfiguration" and document.get("apiVersion") == GROUP_VERSION
-
-
-def _decode(path: Path) -> dict[str, Any]:
-    try:
-        document = yamldoc.load(path.read_bytes())
-    except (OSError, ValueError) as error:
-        raise ConfigurationError(f"{path}: {error}") from error
-    if not isinstance(document, dict):
-        raise ConfigurationError(f"{path}: not a KubeletConfiguration")
-    return document
 
 
 def _resolve_paths(document: dict[str, Any], directory: Path) -> None:
@@ -187,9 +184,7 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
     """Convert a decoded document. Raises `ConfigurationError`, which names the field."""
     if not _has_type(document):
         raise ConfigurationError(f"expected KubeletConfiguration of {GROUP_VERSION}")
-    unknown: list[str] = []
-    document = _without_unknown(document, "", unknown)
-    values: dict[str, Any] = {"unknown_fields": tuple(unknown)}
+    values: dict[str, Any] = {}
     notes = []
     for name, value in document.items():
         if name in ("kind", "apiVersion") or value is None or name in TOGETHER:
@@ -215,20 +210,6 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
         ignored = (signal for signal in FOLLOWING if signal in (document.get(name) or {}))
         notes += [f"{name}: {signal} changes nothing: it follows nodefs or imagefs" for signal in ignored]
     return KubeletConfig(**values, notes=tuple(notes))
-
-
-def _without_unknown(tree: Mapping[str, Any], prefix: str, unknown: list[str]) -> dict[str, Any]:
-    """A copy with only the fields of KubeletConfiguration. The paths of the others are added to `unknown`."""
-    known = {}
-    for name, value in tree.items():
-        path = f"{prefix}{name}"
-        if name not in FIELD_NAMES[prefix]:
-            unknown.append(path)
-        elif f"{path}." in FIELD_NAMES and isinstance(value, Mapping):
-            known[name] = _without_unknown(value, f"{path}.", unknown)
-        else:
-            known[name] = value
-    return known
 
 
 def _use(name: str, value: Any, values: dict[str, Any]) -> None:
@@ -416,18 +397,23 @@ STRUCTURES = {
     "userNamespaces": _user_namespaces,
     "featureGates": _feature_gates,
 }
-FIELD_NAMES = {
-    "": {"kind", "apiVersion", *USED, *FIXED, *MOOT, *STRUCTURES, *TOGETHER},
-    "authentication.": {"anonymous", "webhook", "x509"},
-    "authentication.anonymous.": {"enabled"},
-    "authentication.webhook.": {"enabled", "cacheTTL"},
-    "authentication.x509.": {"clientCAFile"},
-    "authorization.": {"mode", "webhook"},
-    "authorization.webhook.": {"cacheAuthorizedTTL", "cacheUnauthorizedTTL"},
-    "crashLoopBackOff.": {"maxContainerRestartPeriod"},
-    "logging.": {"flushFrequency", "format", "options", "verbosity", "vmodule"},
-    "memorySwap.": {"swapBehavior"},
-    "tracing.": {"endpoint", "samplingRatePerMillion"},
-    "userNamespaces.": {"idsPerPod"},
+SCHEMA = {
+    # `parse` checks the types of these, because flags set them too.
+    **dict.fromkeys((*USED, *FIXED, *MOOT, *STRUCTURES, *TOGETHER), object),
+    "authentication": {
+        "anonymous": {"enabled": bool},
+        "webhook": {"enabled": bool, "cacheTTL": str},
+        "x509": {"clientCAFile": str},
+    },
+    "authorization": {"mode": str, "webhook": {"cacheAuthorizedTTL": str, "cacheUnauthorizedTTL": str}},
+    "crashLoopBackOff": {"maxContainerRestartPeriod": str},
+    "evictionHard": dict,
+    "featureGates": {configfile.ANY_KEY: bool},
+    "logging": logconfig.SCHEMA,
+    "memorySwap": {"swapBehavior": str},
+    "mergeDefaultEvictionSettings": bool,
+    "registerWithTaints": [{"key": str, "value": str, "effect": str, "timeAdded": str}],
+    "shutdownGracePeriodByPodPriority": [{"priority": int, "shutdownGracePeriodSeconds": int}],
+    "tracing": tracingflags.SCHEMA,
+    "userNamespaces": {"idsPerPod": int},
 }
-"""The fields of each section, by the start of their paths."""

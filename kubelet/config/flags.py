@@ -7,8 +7,17 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from apimachinery.patch import merge
+from apimachinery.userfiles.configfile import ConfigFile, field_of
 from componentbase.flags import Flags, Values
-from kubelet.config.file import GROUP_VERSION, ConfigurationError, KubeletConfig, parse, read, read_drop_ins
+from kubelet.config.file import (
+    GROUP_VERSION,
+    ConfigurationError,
+    KubeletConfig,
+    decode,
+    load,
+    load_drop_ins,
+    parse,
+)
 from kubelet.config.thresholds import DEFAULT_HARD
 
 
@@ -176,23 +185,25 @@ def declare(flags: Flags) -> None:
     )
 
 
-def _read_files(values: Values) -> dict[str, Any]:
+def _merge_files(main: ConfigFile | None, drop_ins: list[ConfigFile]) -> dict[str, Any]:
     """The file of `--config`, with each file of `--config-dir` applied as a JSON merge patch."""
     empty: dict[str, Any] = {"kind": "KubeletConfiguration", "apiVersion": GROUP_VERSION}
-    document = read(Path(values.config)) if values.config else empty
-    if not values.config_dir:
+    document = decode(main) if main else empty
+    if not drop_ins:
         return document
     # Upstream sets these defaults first, so a drop-in with one threshold keeps the others.
-    if values.config and document.get("evictionHard") is None:
+    if main and document.get("evictionHard") is None:
         document["evictionHard"] = dict(DEFAULT_HARD)
-    for drop_in in read_drop_ins(Path(values.config_dir)):
-        document = merge.apply(document, drop_in)
+    for drop_in in drop_ins:
+        document = merge.apply(document, decode(drop_in, is_drop_in=True))
     return document
 
 
 def configuration(values: Values) -> KubeletConfig:
     """The files, with the fields that flags override. Raises `ConfigurationError`."""
-    document = _read_files(values)
+    main = load(Path(values.config)) if values.config else None
+    drop_ins = load_drop_ins(Path(values.config_dir)) if values.config_dir else []
+    document = _merge_files(main, drop_ins)
     for name, (field, output_format) in FIELDS.items():
         if values.changed(name):
             try:
@@ -200,7 +211,23 @@ def configuration(values: Values) -> KubeletConfig:
                 document = _with(document, field.split("."), value, merges=output_format is GATES)
             except (TypeError, ValueError) as error:
                 raise ConfigurationError(f"--{name}: {error}") from error
-    return parse(document)
+    try:
+        return parse(document)
+    except ConfigurationError as error:
+        files = [main, *drop_ins] if main else drop_ins
+        raise ConfigurationError(_name_source(error, values, files)) from None
+
+
+def _name_source(error: ConfigurationError, values: Values, files: list[ConfigFile]) -> str:
+    """The message, after the flag or file that was the last to set the faulty field."""
+    faulty = field_of(error)
+    for name, (field, _) in FIELDS.items():
+        if field == faulty and values.changed(name):
+            return f"--{name}: {error}"
+    for file in reversed(files):
+        if faulty.partition(".")[0] in file.root.value:
+            return file.locate(error)
+    return str(error)
 
 
 def _with(tree: Mapping[str, Any], path: list[str], value: Any, *, merges: bool) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from apimachinery import yamldoc
+from apimachinery.userfiles import configfile
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.devices.plugin import DeviceError
 
@@ -55,7 +55,7 @@ def _read_definitions() -> tuple[dict[str, _Definition], list[str]]:
     problems = []
     for file in _spec_files():
         try:
-            spec = yamldoc.load(file.read_bytes())
+            spec = configfile.load(file).root.plain()
             edits_of_file = spec.get("containerEdits") or {}
             for device in spec["devices"]:
                 name = f"{spec['kind']}={device['name']}"

@@ -10,11 +10,12 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any
 
-from apimachinery import errors, meta, yamldoc
+from apimachinery import errors, meta
 from apimachinery.kinds.pod.defaults import default_pod
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pods import KINDS
 from apimachinery.schema.decode import decode
+from apimachinery.userfiles import nodes
 from componentbase import gates
 from kubelet.pods.spec import known_containers
 
@@ -59,16 +60,19 @@ def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
 
 
 def _decoded(content: bytes) -> tuple[Pod, list[str]]:
+    repeated: list[nodes.Invalid] = []
     try:
-        document = yamldoc.load(content)
-    except ValueError as error:
-        raise ManifestError(f"not YAML: {error}") from error
+        documents = nodes.documents(content, for_api=True, repeated=repeated)
+    except nodes.Invalid as error:
+        raise ManifestError(nodes.located(error, "")) from error
+    document = documents[0].plain() if documents else None
     if not isinstance(document, dict) or (document.get("apiVersion"), document.get("kind")) != ("v1", "Pod"):
         raise ManifestError("expected a Pod of v1")
     try:
-        return decode(POD, document)
+        pod, warnings = decode(POD, document)
     except errors.StatusError as error:
         raise ManifestError(str(error)) from error
+    return pod, [*warnings, *(nodes.located(flaw, "") for flaw in repeated)]
 
 
 def _refuse_api_objects(spec: Mapping[str, Any]) -> None:

@@ -54,7 +54,7 @@ def test_the_old_form_of_the_file_and_a_dead_backend(tmp_path: Path) -> None:
         ("ImagePolicyWebhook", "imagePolicy: {kubeConfigFile: /absent}", "/absent"),
         ("EventRateLimit", f"{HEAD}[]", "limits: .* must not be empty"),
         ("PodNodeSelector", "podNodeSelectorPluginConfig: {a: b}", "invalid selector"),
-        ("PodNodeSelector", f"{HEAD}[PodNodeSelector]", "must be a mapping with a name"),
+        ("PodNodeSelector", f"{HEAD}[PodNodeSelector]", "must be a mapping, not text"),
         (
             "PodNodeSelector",
             HEAD + "[{name: Typo, configuration: {a: b}}]",

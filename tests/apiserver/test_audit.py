@@ -69,7 +69,7 @@ def test_the_first_rule_that_matches_decides(policy: Path, wanted: Attributes, l
         ("{kind: Policy, apiVersion: audit.k8s.io/v1beta1}", "apiVersion must be"),
         ("{kind: Policy, apiVersion: audit.k8s.io/v1, rules: []}", "at least one rule"),
         ("{kind: Policy, apiVersion: audit.k8s.io/v1, rules: [{level: All}]}", "rules[0].level"),
-        ("{kind: Policy, apiVersion: audit.k8s.io/v1, rules: [{level: None, user: [a]}]}", 'field "user"'),
+        ("{kind: Policy, apiVersion: audit.k8s.io/v1, rules: [{level: None, users: a}]}", "must be a list"),
         (
             "{kind: Policy, apiVersion: audit.k8s.io/v1, rules: [{level: None, nonResourceURLs: [/a*b]}]}",
             "at its end only",

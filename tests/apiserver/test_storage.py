@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from apiserver import encryptionconfig
 from apiserver.storage import transform
 from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
@@ -302,7 +303,7 @@ def test_caches_forget_at_the_pace_of_compaction() -> None:
 def configuration(
     *providers: dict[str, object], resources: tuple[str, ...] = ("secrets",)
 ) -> transform.Transformers:
-    return transform.from_configuration(
+    return encryptionconfig.from_configuration(
         {"resources": [{"resources": list(resources), "providers": list(providers)}]}
     )
 
@@ -376,7 +377,7 @@ def test_gcm_values_cannot_be_moved_to_another_key() -> None:
     ],
 )
 def test_configurations_are_refused_by_name(wrong: dict[str, object]) -> None:
-    with pytest.raises(transform.ConfigurationError, match=r"resources\[0\]\.providers\[0\]"):
+    with pytest.raises(encryptionconfig.ConfigurationError, match=r"resources\[0\]\.providers\[0\]"):
         configuration(wrong)
     assert configuration(provider("aescbc")).of("configmaps") is transform.PLAIN
     assert configuration(provider("aescbc"), resources=("*.*",)).of("deployments.apps") is not transform.PLAIN

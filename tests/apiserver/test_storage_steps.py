@@ -17,6 +17,7 @@ import pytest
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apiserver import encryptionconfig
 from apiserver.kinds import SCHEME
 from apiserver.storage import cacher, continuation, etcd, transform
 from apiserver.storage import interface as storage
@@ -137,13 +138,13 @@ def test_the_nearest_pattern_chooses_the_encryption() -> None:
     [
         ("[]", "kind must be"),
         ("kind: Pod", "kind must be"),
-        ("{kind: EncryptionConfig, resources: [{}]}", "one provider"),
+        ("{kind: EncryptionConfig, apiVersion: v1, resources: [{}]}", "one provider"),
     ],
 )
 def test_files_that_configure_no_encryption(text: str, message: str, tmp_path: Path) -> None:
     (path := tmp_path / "file").write_text(text)
-    with pytest.raises(transform.ConfigurationError, match=message):
-        transform.load(str(path))
+    with pytest.raises(encryptionconfig.ConfigurationError, match=message):
+        encryptionconfig.load(str(path))
 
 
 def entry(key: str, node: str = "") -> Entry:

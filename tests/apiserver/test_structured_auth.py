@@ -138,7 +138,7 @@ def written(path: Path, kind: str, **fields: Any) -> str:
     ("kind", "fields", "why"),
     [
         ("AuthenticationConfiguration", {"jwt": [ISSUER]}, ""),
-        ("AuthenticationConfiguration", {"jwt": [{**ISSUER, "odd": 1}]}, "jwt[0].odd is not known"),
+        ("AuthenticationConfiguration", {"jwt": [{**ISSUER, "odd": 1}]}, "jwt[0].odd: unknown field"),
         (
             "AuthenticationConfiguration",
             {"jwt": [{**ISSUER, "issuer": {}}]},

@@ -10,6 +10,7 @@ from typing import cast
 
 import orjson
 
+from apiserver import encryptionconfig
 from apiserver.app import key_transformer
 from apiserver.storage import transform
 from apiserver.storage.etcd import EtcdStore
@@ -29,7 +30,7 @@ def store_with(client: EtcdClient, file: Path, *names: str) -> EtcdStore:
     resources = [{"resources": ["secrets"], "providers": [{"aescbc": {"keys": keys}}]}]
     head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
     file.write_bytes(orjson.dumps({**head, "resources": resources}))
-    return EtcdStore(client, key_transformer(transform.load(str(file))))
+    return EtcdStore(client, key_transformer(encryptionconfig.load(str(file))))
 
 
 async def only_the_secret_fails(api: Harness) -> None:

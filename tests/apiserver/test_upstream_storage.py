@@ -14,6 +14,7 @@ import pytest
 from apimachinery.objects import Object
 from apimachinery.protobuf import wire
 from apimachinery.protobuf.envelope import UnknownKind
+from apiserver import encryptionconfig
 from apiserver.app import key_transformer
 from apiserver.kinds import SCHEME
 from apiserver.request import protobuf
@@ -83,8 +84,10 @@ def encrypted(resource: str, secret: bytes) -> Object:
 
 def test_every_entry_and_every_key_of_a_name_may_read() -> None:
     old = encrypted("secrets", b"o")
-    sealed = transform.from_configuration({"resources": [old]}).of("secrets").to_storage("/k", b"plain")
-    both = transform.from_configuration({"resources": [encrypted("secrets", b"n"), old]})
+    sealed = (
+        encryptionconfig.from_configuration({"resources": [old]}).of("secrets").to_storage("/k", b"plain")
+    )
+    both = encryptionconfig.from_configuration({"resources": [encrypted("secrets", b"n"), old]})
     assert both.of("secrets").from_storage("/k", sealed) == b"plain"
 
 
@@ -105,7 +108,7 @@ def test_ingress_classes_get_the_key_of_kubernetes() -> None:
         return {item.key.removeprefix(new): item.value for item in (await store.list(new)).items}
 
     assert asyncio.run(upgrade()) == {"changed": b"2", "kept": b"1"}
-    of_key = key_transformer(transform.from_configuration({"resources": [encrypted("*.*", b"k")]}))
+    of_key = key_transformer(encryptionconfig.from_configuration({"resources": [encrypted("*.*", b"k")]}))
     assert of_key("/registry/ingressclass/a") is of_key("/registry/ingressclasses/a")
 
 

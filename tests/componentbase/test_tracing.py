@@ -138,5 +138,5 @@ def test_the_file_of_the_flag(tmp_path: Path) -> None:
     file.write_text(head + "samplingRatePerMillion: 100\r\n")
     assert tracingflags.read(file) == tracing.Config("localhost:4317", 100)
     file.write_text("kind: Pod")
-    with pytest.raises(ValueError, match="expected a TracingConfiguration"):
+    with pytest.raises(ValueError, match="kind must be TracingConfiguration"):
         tracingflags.read(file)

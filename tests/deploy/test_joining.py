@@ -61,7 +61,7 @@ def test_a_worker_that_joins_gets_no_key_and_all_other_files(tmp_path: Path) -> 
 
     file = tmp_path / "kubelet.yaml"
     file.write_bytes(worker.files["/etc/kubernetes/kubelet-config.yaml"][0])
-    settings = kubelet_config.parse(kubelet_config.read(file))
+    settings = kubelet_config.parse(kubelet_config.decode(kubelet_config.load(file)))
     assert settings.server_tls_bootstrap and settings.rotate_certificates and not settings.tls_cert_file
 
 

@@ -18,8 +18,9 @@ from kubelet.config.file import (
     TOGETHER,
     ConfigurationError,
     KubeletConfig,
+    decode,
+    load,
     parse,
-    read,
 )
 from kubelet.node import address, preflight
 
@@ -149,11 +150,7 @@ def test_zeros_mean_the_default_as_kubeadm_writes_them() -> None:
         ({"serializeImagePulls": True}, {"serialize_pulls": True, "parallel_pulls": 1}),
         ({"serializeImagePulls": False}, {"serialize_pulls": False, "parallel_pulls": 5}),
         ({"maxParallelImagePulls": 3}, {"serialize_pulls": False, "parallel_pulls": 3}),
-        ({"maxPod": 3, "readOnlyPort": 10255}, {"unknown_fields": ("maxPod",), "read_only_port": 10255}),
-        (
-            {"authentication": {"x509": {"caFile": "/x", "clientCAFile": "/ca"}}},
-            {"unknown_fields": ("authentication.x509.caFile",), "client_ca_file": "/ca"},
-        ),
+        ({"readOnlyPort": 10255}, {"read_only_port": 10255}),
         ({"crashLoopBackOff": {"maxContainerRestartPeriod": "20s"}}, {"crash_max": 20.0}),
         ({"userNamespaces": {"idsPerPod": 131072}}, {"users_per_pod": 131072}),
         (
@@ -324,7 +321,7 @@ def test_drop_ins_override_the_file_in_order_and_flags_override_them(tmp_path: P
     assert made.eviction_hard == {**KubeletConfig().eviction_hard, "memory.available": "1Gi"}
 
 
-@pytest.mark.parametrize(("folder", "words"), [(".", "a.conf: needs apiVersion"), ("d", "not a directory")])
+@pytest.mark.parametrize(("folder", "words"), [(".", "a.conf:1: needs apiVersion"), ("d", "not a directory")])
 def test_a_wrong_drop_in_is_named(tmp_path: Path, folder: str, words: str) -> None:
     (tmp_path / "a.conf").write_text("maxPods: 7")
     with pytest.raises(ConfigurationError, match=words):
@@ -334,7 +331,7 @@ def test_a_wrong_drop_in_is_named(tmp_path: Path, folder: str, words: str) -> No
 def test_relative_paths_start_at_the_file(tmp_path: Path) -> None:
     fields = {"staticPodPath": "pods", "resolvConf": "", "authentication": {"x509": {"clientCAFile": "ca"}}}
     (tmp_path / "config").write_text(json.dumps({**HEAD, **fields}))
-    made = parse(read(tmp_path / "config"))
+    made = parse(decode(load(tmp_path / "config")))
     assert (made.static_pod_path, made.client_ca_file, made.resolv_conf) == (
         f"{tmp_path}/pods",
         f"{tmp_path}/ca",

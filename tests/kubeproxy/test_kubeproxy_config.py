@@ -53,15 +53,12 @@ nftables:
         ({"mode": "ipvs", "ipvs": {"syncPeriod": "soon"}}, "ipvs.syncPeriod"),
         ({"mode": "userspace", "iptables": {"masqueradeAll": True}}, "iptables.masqueradeAll"),
         ({"mode": "userspace", "clusterCIDR": "10.0.0.0/16,10.1.0.0/16"}, None),
-        ({"clusterCidr": "x"}, '"clusterCidr"'),
         ({"conntrack": {"maxPerCore": None, "tcpBeLiberal": False, "udpTimeout": "0s"}}, None),
-        ({"conntrack": {"max": 1}}, '"conntrack.max"'),
         ({"conntrack": {"min": -1}}, "conntrack.min"),
         ({"conntrack": {"min": "many"}}, "conntrack.min"),
         ({"conntrack": {"udpTimeout": "-1ms"}}, "conntrack.udpTimeout"),
         ({"conntrack": {"tcpCloseWaitTimeout": 5}}, "conntrack.tcpCloseWaitTimeout"),
         ({"conntrack": {"tcpBeLiberal": "yes"}}, "conntrack.tcpBeLiberal"),
-        ({"clientConnection": {"kubeConfig": "x"}}, '"clientConnection.kubeConfig"'),
         ({"clusterCIDR": "10.200.0.0"}, None),
         ({"clusterCIDR": "ten"}, "clusterCIDR"),
         ({"detectLocalMode": "BridgeInterface"}, "detectLocalMode"),
@@ -71,13 +68,22 @@ nftables:
         ({"kind": "KubeletConfiguration"}, "KubeProxyConfiguration"),
     ],
 )
-def test_what_is_not_supported_is_named(extra: dict[str, Any], named: str | None) -> None:
-    document = {**HEAD, **extra}
+def test_what_is_not_supported_is_named(extra: dict[str, Any], named: str | None, tmp_path: Path) -> None:
+    path = tmp_path / "file"
+    path.write_text(json.dumps({**HEAD, **extra}))
     if named is None:
-        config.parse(document)
+        config.load(path)
         return
     with pytest.raises(ConfigError, match=named):
-        config.parse(document)
+        config.load(path)
+
+
+def test_an_unknown_field_is_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    path = tmp_path / "file"
+    path.write_text(json.dumps({**HEAD, "clusterCidr": "x", "conntrack": {"max": 1}}))
+    assert config.load(path) == config.parse(HEAD)
+    assert "clusterCidr: unknown field; did you mean clusterCIDR?" in caplog.text
+    assert "conntrack.max: unknown field" in caplog.text
 
 
 DEFAULTS = {"tcp_timeout_established": "86400", "tcp_timeout_close_wait": "3600"}

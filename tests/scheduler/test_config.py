@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -60,9 +61,10 @@ def test_profiles_choose_plugins_and_weights() -> None:
         ({"clientConnection": {"contentType": "x"}}, "clientConnection.contentType"),
     ],
 )
-def test_what_is_not_supported_is_named(change: dict[str, Any], named: str) -> None:
+def test_what_is_not_supported_is_named(change: dict[str, Any], named: str, tmp_path: Path) -> None:
+    (tmp_path / "file").write_text(json.dumps({**BASE, **change}))
     with pytest.raises(ConfigError) as refused:
-        parse({**BASE, **change})
+        load(tmp_path / "file")
     assert named in str(refused.value)
 
 

@@ -38,8 +38,8 @@ def test_labels_take_precedence_over_defaults(tmp_path: Path) -> None:
     ("fields", "why"),
     [
         ({"defaults": {"enforce": "strict"}}, "defaults.enforce: strict:latest is no Pod Security Standard"),
-        ({"defaults": {"enforced": "baseline"}}, "enforced is not known"),
-        ({"exemptions": {"users": ["a"]}}, "users is not known"),
+        ({"defaults": {"enforced": "baseline"}}, "enforced: unknown field"),
+        ({"exemptions": {"users": ["a"]}}, "users: unknown field"),
         ({"defaults": {"warn-version": "1"}}, "privileged:1 is no Pod Security Standard"),
         ({"kind": "Other"}, "kind must be PodSecurityConfiguration"),
         ({"apiVersion": "v1"}, "apiVersion must be pod-security"),
