@@ -1,5 +1,5 @@
 """Relays UDP between clients and pods. Each client has its own socket to a pod, until it is idle for IDLE
-seconds.
+seconds, or the pod has left the Service.
 """
 
 from __future__ import annotations
@@ -29,12 +29,19 @@ class _Back(asyncio.DatagramProtocol):
 
 
 class Relays(asyncio.DatagramProtocol):
-    """The machine's side. `dial` returns a socket to a pod for a client's address, or None to refuse it."""
+    """The machine's side. `dial` returns a socket to a pod for a client's address, or None to refuse it.
+
+    `is_serving` says whether the pod at an address still serves.
+    """
 
     def __init__(
-        self, dial: Callable[[str], Awaitable[socket.socket | None]], background: Background
+        self,
+        dial: Callable[[str], Awaitable[socket.socket | None]],
+        is_serving: Callable[[str, int], bool],
+        background: Background,
     ) -> None:
         self._dial = dial
+        self._is_serving = is_serving
         self._background = background
         self._front: asyncio.DatagramTransport | None = None
         self._waiting: dict[Client, asyncio.Queue[bytes]] = {}
@@ -54,14 +61,21 @@ class Relays(asyncio.DatagramProtocol):
 
     async def _carry(self, client: Client, queue: asyncio.Queue[bytes]) -> None:
         far: asyncio.DatagramTransport | None = None
+        pod = ("", 0)
         try:
-            sock = await self._dial(client[0])
-            if sock is None or self._front is None:
-                return
-            far = await udp.open_transport(_Back(self._front, client), sock=sock)
             while True:
                 async with asyncio.timeout(IDLE):
-                    far.sendto(await queue.get())
+                    data = await queue.get()
+                if far is not None and not self._is_serving(*pod):
+                    far.close()
+                    far = None
+                if far is None:
+                    sock = await self._dial(client[0])
+                    if sock is None or self._front is None:
+                        return
+                    pod = sock.getpeername()
+                    far = await udp.open_transport(_Back(self._front, client), sock=sock)
+                far.sendto(data)
         except TimeoutError:
             pass  # idle for IDLE seconds
         finally:

@@ -15,6 +15,7 @@ import logging
 import socket
 import struct
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
 from apimachinery import atomicfile
@@ -130,7 +131,9 @@ class PortForwarder:
             )
             self._open[front] = port, server.close
         else:
-            relays = datagrams.Relays(lambda client: self._far_end(front, client), background)
+            relays = datagrams.Relays(
+                partial(self._far_end, front), partial(self._is_serving, front), background
+            )
             transport = await udp.open_transport(relays, sock=sock)
             self._open[front] = port, transport.close
         log.info(
@@ -165,6 +168,10 @@ class PortForwarder:
             made.connect(target)
             return made
         return None
+
+    def _is_serving(self, front: Front, address: str, port: int) -> bool:
+        forward, pod = self._wanted.get(front), Target(address, port)
+        return forward is not None and (pod in forward.targets or pod in forward.serving)
 
     def _write(self) -> None:
         """Write the file that `hardway status` and `hardway open` read."""

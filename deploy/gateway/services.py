@@ -51,6 +51,7 @@ class PortForward:
     targets: tuple[Target, ...] = ()
     sticky: bool = False
     sources: tuple[str, ...] = ()  # spec.loadBalancerSourceRanges
+    serving: tuple[Target, ...] = ()  # a UDP flow stays with these too, though some get no new ones
 
     def admits(self, client: str) -> bool:
         """True if this client may connect."""
@@ -64,16 +65,17 @@ def machine_address(address: str) -> str:
     return f"127.{address.partition('.')[2]}"
 
 
-def _ready(endpoints: Sequence[Object]) -> list[Object]:
+def _ready(endpoints: Sequence[Object], with_terminating: bool) -> list[Object]:
     """The endpoints that get connections: ready ones, else those that still serve while they terminate
     (KEP-1669).
     """
     conditions = [(each, each.get("conditions") or {}) for each in endpoints]
     ready = [each for each, said in conditions if said.get("ready", True) is not False]
-    return ready or [each for each, said in conditions if said.get("serving") and said.get("terminating")]
+    terminating = [each for each, said in conditions if said.get("serving") and said.get("terminating")]
+    return ready + terminating if with_terminating else ready or terminating
 
 
-def targets(slices: Iterable[Object], port: Object) -> tuple[Target, ...]:
+def targets(slices: Iterable[Object], port: Object, *, with_terminating: bool = False) -> tuple[Target, ...]:
     """The pods behind one port of a Service."""
     found: list[tuple[Object, int]] = []
     for each in slices:
@@ -84,7 +86,7 @@ def targets(slices: Iterable[Object], port: Object) -> tuple[Target, ...]:
             if same and offered.get("port") and offered.get("protocol", "TCP") == port.get("protocol", "TCP"):
                 found += [(endpoint, int(offered["port"])) for endpoint in each.get("endpoints") or ()]
     numbers = {id(endpoint): number for endpoint, number in found}
-    chosen = _ready([endpoint for endpoint, _ in found])
+    chosen = _ready([endpoint for endpoint, _ in found], with_terminating)
     return tuple(sorted({Target(each["addresses"][0], numbers[id(each)]) for each in chosen}))
 
 
@@ -116,12 +118,16 @@ def forwards(
         spec = service["spec"]
         for port in spec.get("ports") or ():
             pods = targets(behind.get(name, ()), port)
+            serving = targets(behind.get(name, ()), port, with_terminating=True)
             for front, kind in _fronts(service, port, node_address):
                 if front.protocol in ("TCP", "UDP"):
                     sources = spec.get("loadBalancerSourceRanges") or () if kind != "NodePort" else ()
                     sticky = spec.get("sessionAffinity") == "ClientIP"
                     found.setdefault(
-                        front, PortForward(name, port.get("name") or "", kind, pods, sticky, tuple(sources))
+                        front,
+                        PortForward(
+                            name, port.get("name") or "", kind, pods, sticky, tuple(sources), serving
+                        ),
                     )
     return found
 

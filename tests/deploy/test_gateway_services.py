@@ -7,7 +7,7 @@ import errno
 import json
 import socket
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -215,6 +215,25 @@ async def datagrams_come_back_to_who_asked(tmp_path: Path) -> None:
                     async with asyncio.timeout(10):
                         assert await loop.sock_recv(client, 100) == b"<" + text + b">"
     pod.close()
+
+
+def test_a_udp_flow_stays_while_its_pod_serves_and_then_moves(tmp_path: Path) -> None:
+    async def scenario(client: socket.socket, old: socket.socket, new: socket.socket) -> None:
+        for sock in (client, old, new):
+            sock.setblocking(False)
+            sock.bind((NODE, 0))
+        first, second = Target(*old.getsockname()), Target(*new.getsockname())
+        front = Front("UDP", NODE, free_port())
+        plan: dict[Front, PortForward] = {}
+        async with opened(plan, tmp_path / "forwards.json") as made, asyncio.timeout(20):
+            for ready, serving, receiver in [(first, (), old), (second, (first,), old), (second, (), new)]:
+                plan[front] = PortForward("default/dns", "", "NodePort", (ready,), serving=serving)
+                await follow(made)
+                client.sendto(b"question", (NODE, front.port))
+                assert await asyncio.get_running_loop().sock_recv(receiver, 100) == b"question"
+
+    with ExitStack() as stack:
+        asyncio.run(scenario(*(stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(3))))
 
 
 def test_a_port_in_use_is_reported(tmp_path: Path) -> None:
