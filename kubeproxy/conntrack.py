@@ -1,25 +1,43 @@
-"""Connection tracking: sets its timeouts, and deletes stale entries when rules change. Planning is pure.
+"""Connection tracking: sets its timeouts, and deletes the entries of stale UDP flows. Planning is pure.
 
 The kernel keeps the entry of a UDP "connection" as long as packets flow. Without this module a client would
 continue to send to a deleted endpoint. And if it began before the service had endpoints, its packets would
 never be translated.
+
+The kernel's table is compared with the serving endpoints. So a flow stays with a pod that terminates and
+still serves, and a restarted proxy finds what has become stale meanwhile.
+
+Upstream: `pkg/proxy/conntrack/cleanup.go`.
 """
 
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Iterable
 from pathlib import Path
+from typing import NamedTuple
 
+from kubeproxy import metrics
 from kubeproxy.config import ConntrackOptions
 from kubeproxy.model import ServicePort
-from kubeproxy.nftables import run_command
+from kubeproxy.nftables import capture
 
 log = logging.getLogger(__name__)
 
-Command = tuple[str, ...]
 Address = tuple[str, int]
 SYSCTLS = Path("/proc/sys/net/netfilter")
+Serving = dict[Address, set[Address]]  # by the address that clients use
+ANY_ADDRESS = ""  # that of a node port
+# An entry has two such groups: the original direction, then that of the replies.
+_ENTRY = re.compile(r"dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) dst=\S+ sport=(\d+)")
+
+
+class Flow(NamedTuple):
+    """The entries of all clients from one frontend to one endpoint. Without translation, both are equal."""
+
+    frontend: Address
+    endpoint: Address  # the source of the replies
 
 
 def configure(options: ConntrackOptions, cores: int, directory: Path = SYSCTLS) -> None:
@@ -46,59 +64,85 @@ def configure(options: ConntrackOptions, cores: int, directory: Path = SYSCTLS) 
         log.warning("conntrack is not configured: %s", error)
 
 
-def stale(old: Iterable[ServicePort], new: Iterable[ServicePort]) -> list[Command]:
-    """Arguments for `conntrack`, one tuple per group of flows to delete.
-
-    A flow's endpoint is the source of its replies. `--dst-nat` could miss those that IPVS has translated.
-    """
-    before = {_identity(port): port for port in old if port.protocol == "udp"}
-    after = {_identity(port): port for port in new if port.protocol == "udp"}
-    commands: dict[Command, None] = {}
-    for identity, port in before.items():
-        for had, has in zip(_choices(port), _choices(after.get(identity)), strict=True):
-            for ip, _ in sorted(had - has):
-                commands |= {(*frontend, "--reply-src", ip): None for frontend in _frontends(port)}
-    for identity, port in after.items():
-        for had, has in zip(_choices(before.get(identity)), _choices(port), strict=True):
-            if has and not had:
-                commands |= dict.fromkeys(_frontends(port))
-    return list(commands)
+def serving_endpoints(ports: Iterable[ServicePort]) -> Serving:
+    """The endpoints that the flows of each UDP frontend may have."""
+    serving: Serving = {}
+    for port in ports:
+        if port.protocol != "udp":
+            continue
+        addresses = (port.cluster_ip, *port.external_ips, *port.load_balancer_ips)
+        frontends = [(address, port.port) for address in addresses if address]
+        if port.node_port:
+            frontends.append((ANY_ADDRESS, port.node_port))
+        for frontend in frontends:
+            # If two services claim one address, the first has it, as in the rules.
+            serving.setdefault(frontend, {(endpoint.ip, endpoint.port) for endpoint in port.serving})
+    return serving
 
 
-def _choices(port: ServicePort | None) -> tuple[set[Address], set[Address]]:
-    """The endpoints that flows may use: those of the cluster, and those under a traffic policy Local.
-
-    The second can have a terminating endpoint that the first has dropped already.
-    """
-    if port is None:
-        return set(), set()
-    local = port.node if port.internal_local or port.external_local else port.cluster
-    return {(each.ip, each.port) for each in port.cluster}, {(each.ip, each.port) for each in local}
+def parse_flows(listing: str) -> set[Flow]:
+    """The flows in the output of `conntrack -L`."""
+    return {
+        Flow((address, int(port)), (reply_address, int(reply_port)))
+        for address, port, reply_address, reply_port in set(_ENTRY.findall(listing))
+    }
 
 
-def _identity(port: ServicePort) -> tuple[str, str, str]:
-    return port.namespace, port.name, port.port_name
+def is_stale(flow: Flow, serving: Serving) -> bool:
+    _, port = flow.frontend
+    endpoints = serving.get(flow.frontend, serving.get((ANY_ADDRESS, port)))
+    if endpoints is None:
+        return False  # it does not lead to a service
+    if not endpoints:
+        # A flow that was never translated has no better place to go.
+        return flow.endpoint != flow.frontend
+    return flow.endpoint not in endpoints
 
 
-def _frontends(port: ServicePort) -> list[Command]:
-    """The addresses that clients use for the service, as `conntrack` arguments."""
-    delete = ("-D", "-p", "udp")
-    addresses = [each for each in (port.cluster_ip, *port.external_ips, *port.load_balancer_ips) if each]
-    frontends: list[Command] = [
-        (*delete, "--orig-dst", ip, "--orig-port-dst", str(port.port)) for ip in addresses
-    ]
-    if port.node_port:
-        frontends.append((*delete, "--orig-port-dst", str(port.node_port)))
-    return frontends
+class Cleaner:
+    """Deletes stale flows. To read the table costs a process, so that is done only when there is cause."""
 
+    def __init__(self) -> None:
+        self._serving: Serving = {}
+        self._removed: set[Address] = set()  # frontends whose service is gone, until their flows are too
+        self._is_due = False
 
-async def forget(commands: Iterable[Command]) -> None:
-    """Delete the entries. A failure is only logged: the rules are right, and entries expire by themselves."""
-    for command in commands:
-        try:
-            status, stderr = await run_command("conntrack", *command)
-        except (OSError, TimeoutError) as error:
-            log.warning("conntrack cannot be run: %s", error)
+    def note_rules(self, ports: Iterable[ServicePort], *, is_full: bool) -> None:
+        """These ports are now in force. Before a full sync, flows may have begun without any rules."""
+        serving = serving_endpoints(ports)
+        self._is_due |= is_full or serving != self._serving
+        self._removed |= self._serving.keys() - serving.keys()
+        self._serving = serving
+
+    async def clean_if_due(self) -> None:
+        """A failure is only logged, because the rules are right. The next call tries again."""
+        if not self._is_due or not (self._serving or self._removed):
             return
-        if status and "0 flow entries" not in stderr:
-            log.warning("conntrack: %s", stderr, extra={"arguments": " ".join(command)})
+        without_endpoints: Serving = {frontend: set() for frontend in self._removed}
+        serving = without_endpoints | self._serving
+        try:
+            with metrics.conntrack_seconds.time():
+                for flow in sorted(parse_flows(await _conntrack("-L"))):
+                    if is_stale(flow, serving):
+                        await _delete(flow)
+        except (OSError, TimeoutError) as error:
+            log.warning("Failed to clear conntrack entries", extra={"err": str(error)})
+            return
+        self._removed.clear()
+        self._is_due = False
+
+
+async def _delete(flow: Flow) -> None:
+    # The source of the replies selects the endpoint. `--dst-nat` could miss what IPVS has translated.
+    frontend = ("--orig-dst", flow.frontend[0], "--orig-port-dst", str(flow.frontend[1]))
+    endpoint = ("--reply-src", flow.endpoint[0], "--reply-port-src", str(flow.endpoint[1]))
+    deleted = await _conntrack("-D", *frontend, *endpoint)
+    metrics.conntrack_deleted.inc(len(deleted.splitlines()))
+
+
+async def _conntrack(action: str, *filters: str) -> str:
+    """The UDP entries that `conntrack` has listed or deleted. Raises OSError, TimeoutError."""
+    status, stdout, stderr = await capture("conntrack", action, "-f", "ipv4", "-p", "udp", *filters)
+    if status and " 0 flow entries" not in stderr:  # they may have expired meanwhile
+        raise OSError(stderr)
+    return stdout.decode()

@@ -31,6 +31,12 @@ partial_sync_seconds = _seconds("sync_partial_proxy_rules", "Seconds of each syn
 programming_seconds = _seconds(
     "network_programming", "Seconds from the change of a pod or Service to its rules.", _PROGRAMMING_BUCKETS
 )
+conntrack_seconds = _seconds("conntrack_reconciler_sync", "Seconds of each search for stale UDP flows.")
+conntrack_deleted = metrics.counter(
+    "kubeproxy_conntrack_reconciler_deleted_entries_total",
+    "Deleted entries of stale UDP flows.",
+    ["ip_family"],
+).labels(FAMILY)
 last_synced = _timestamp("last", "The time of the last successful sync.")
 last_queued = _timestamp("last_queued", "The last time that a change asked for a sync.")
 service_ports = metrics.gauge("kubeproxy_service_ports", "Service ports that are programmed.")

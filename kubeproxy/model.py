@@ -33,7 +33,8 @@ class ServicePort:
 
     `cluster` are the endpoints of the whole cluster that this node may use, `node` those on this node. In
     both, terminating endpoints that still serve are used when none is ready (KEP-1669). `ready_here` are the
-    ready addresses on this node; `health_port` reports their number to load balancers.
+    ready addresses on this node; `health_port` reports their number to load balancers. An existing UDP
+    flow may stay with any of `serving`, whatever the traffic policy and the topology.
     """
 
     namespace: str
@@ -53,6 +54,7 @@ class ServicePort:
     node: tuple[Endpoint, ...] = ()
     health_port: int = 0
     ready_here: tuple[str, ...] = ()
+    serving: frozenset[Endpoint] = frozenset()  # empty for other protocols
 
     @property
     def display_name(self) -> str:
@@ -163,6 +165,7 @@ def _service_port(service: Object, port: Object, slices: list[Object], here: Loc
         node=_usable(local, [each for each in serving if each.local]),
         health_port=int(spec.get("healthCheckNodePort") or 0) if external_local else 0,
         ready_here=tuple(sorted({each.ip for each in local})),
+        serving=frozenset([*(each.endpoint for each in ready), *serving] if protocol == "UDP" else ()),
     )
 
 

@@ -90,13 +90,13 @@ class Proxy:
         self._settings = settings
         self._backend: Backend = backend or nftables.Nft()
         self._rules = rules
-        self._tracked = tracked
+        self._flows = conntrack.Cleaner() if tracked else None
         self._clock = RealClock()
         self._dirty_since: float | None = None
         self._reconciler = Reconciler(
             mode,
             self.sync,
-            self._backend.present,
+            self._check_periodically,
             self._clock,
             min_sync_period=min_sync_period,
             sync_period=sync_period,
@@ -191,13 +191,20 @@ class Proxy:
             self._dirty_since = since if since is not None else started
             raise
         self._reconciler.programmed = wanted
-        if self._tracked:
-            await conntrack.forget(conntrack.stale(self._ports, ports))
+        if self._flows:
+            self._flows.note_rules(ports, is_full=is_full)
+            await self._flows.clean_if_due()
         self._ports = ports
         checks = health_checks(ports)
         for notify in self.on_synced:
             notify(checks)
         self._report(self._clock.monotonic() - started, triggers, is_full=is_full, changed=changed)
+
+    async def _check_periodically(self) -> bool:
+        """Repeat a failed deletion of stale flows. Returns True if the rules still exist."""
+        if self._flows:
+            await self._flows.clean_if_due()
+        return await self._backend.present()
 
     def _report(self, seconds: float, triggers: int, *, is_full: bool, changed: bool) -> None:
         """`triggers` is the number of trigger times that this sync has covered."""

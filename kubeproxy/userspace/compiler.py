@@ -43,6 +43,7 @@ class Route:
     outside: tuple[Endpoint, ...]
     affinity_seconds: int = 0
     source_ranges: tuple[str, ...] = ()
+    serving: frozenset[Endpoint] = frozenset()  # those with which a UDP flow may stay
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +114,7 @@ def _route(
     outside: tuple[Endpoint, ...],
     ranges: tuple[str, ...] = (),
 ) -> Route:
-    return Route(port.full_name, inside, outside, port.affinity_seconds, ranges)
+    return Route(port.full_name, inside, outside, port.affinity_seconds, ranges, port.serving)
 
 
 def foreign(plan: Plan, own: Iterable[str], networks: Iterable[str], settings: Settings) -> frozenset[str]:

@@ -31,7 +31,9 @@ class Director:
         )
 
     def allowed(self, route: Route, client: str, endpoint: Endpoint) -> bool:
-        return endpoint in eligible(route, client, self.own, self._settings)
+        """True if an existing flow may go on: its client is not turned away, and its endpoint serves."""
+        for_new_flows = eligible(route, client, self.own, self._settings)
+        return endpoint in for_new_flows or (bool(for_new_flows) and endpoint in route.serving)
 
     def connected(self, route: Route, client: str, endpoint: Endpoint) -> None:
         self._balancer.remember(route, client, endpoint, self.now)

@@ -40,3 +40,12 @@ def slice_of(
         "ports": [{"name": port_name, "port": port, "protocol": protocol}],
         "endpoints": list(endpoints),
     }
+
+
+def entry(frontend: str, replier: str) -> str:
+    """A line of `conntrack -L`."""
+    address, port = frontend.split(":")
+    reply_address, reply_port = replier.split(":")
+    original = f"src=10.9.0.2 dst={address} sport=4000 dport={port}"
+    reply = f"src={reply_address} dst=10.9.0.2 sport={reply_port} dport=4000"
+    return f"udp      17 29 {original} [UNREPLIED] {reply} mark=0 use=1\n"

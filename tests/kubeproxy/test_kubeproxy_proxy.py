@@ -22,7 +22,7 @@ from kubeproxy.nftables import Inventory, Nft, NftError
 from kubeproxy.proxy import Proxy
 from tests.kubeclient.fakeapi import FakeApi, running
 from tests.kubeclient.loops import eventually, on_loop
-from tests.kubeproxy.objects import endpoint, service, slice_of
+from tests.kubeproxy.objects import endpoint, entry, service, slice_of
 
 SERVICES = "/api/v1/namespaces/default/services"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -59,10 +59,14 @@ class FakeNft(Nft):
 def flows(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     forgotten: list[Any] = []
 
-    async def forget(commands: Any) -> None:
-        forgotten.extend(commands)
+    async def capture(*command: str) -> tuple[int, bytes, str]:
+        """There is one flow, and the first try to delete it fails."""
+        if "-L" in command:
+            return 0, entry("10.32.0.53:53", "10.200.0.9:53").encode(), ""
+        forgotten.append(command)
+        return int(len(forgotten) == 1), b"", "Operation failed"
 
-    monkeypatch.setattr(conntrack, "forget", forget)
+    monkeypatch.setattr(conntrack, "capture", capture)
     return forgotten
 
 
@@ -151,13 +155,14 @@ def test_a_burst_of_changes_is_one_transaction() -> None:
 
 def test_stale_udp_flows_are_forgotten_after_the_rules_changed(flows: list[Any]) -> None:
     async def test() -> None:
-        async with proxying() as (api, nft, _):
+        async with proxying(sync_period=0.05) as (api, nft, _):
             ports = [{"name": "dns", "port": 53, "protocol": "UDP"}]
             api.put(SERVICES, service("dns", ip="10.32.0.53", ports=ports))
             api.put(SLICES, slice_of("dns", endpoint("10.200.0.9"), port=53, port_name="dns", protocol="UDP"))
             await eventually(lambda: "10.200.0.9" in "".join(nft.transactions))
+            flows.clear()
             api.remove(f"{SLICES}/dns-1")
-            await eventually(lambda: any("10.200.0.9" in command for command in flows))
+            await eventually(lambda: sum("10.200.0.9" in command for command in flows) == 2)
 
     on_loop(test)
 

@@ -9,10 +9,10 @@ from typing import Any
 import orjson
 import pytest
 
-from kubeproxy import compiler, conntrack, iptables_compiler, nftables
+from kubeproxy import compiler, iptables_compiler, nftables
 from kubeproxy.compiler import Settings, chain_name, compile_rules
 from kubeproxy.ipvs import compiler as ipvs
-from kubeproxy.model import Endpoint, Location, ServicePort, health_checks, service_ports
+from kubeproxy.model import Location, ServicePort, health_checks, service_ports
 from kubeproxy.rules import Action, Drop, Goto, Jump, Reject, Return, RuleSet, SetMark
 from kubeproxy.trace import Outcome, Packet, Tracer
 from tests.kubeproxy.objects import endpoint, service, slice_of
@@ -316,56 +316,6 @@ def test_names_fit_the_kernel_and_stay_unique() -> None:
     }
     assert len(names) == 20
     assert max(map(len, names)) <= 127
-
-
-# -- conntrack ----------------------------------------------------------------------------------------------
-
-
-def udp(*endpoints: Endpoint, **fields: Any) -> list[ServicePort]:
-    return [ServicePort("d", "dns", "dns", "udp", 53, cluster_ip="10.32.0.10", cluster=endpoints, **fields)]
-
-
-ONE, TWO = Endpoint("10.200.0.5", 53), Endpoint("10.200.0.6", 53)
-FRONT = ("-D", "-p", "udp", "--orig-dst", "10.32.0.10", "--orig-port-dst", "53")
-
-
-@pytest.mark.parametrize(
-    ("old", "new", "expected"),
-    [
-        (udp(ONE), udp(ONE), []),
-        (udp(ONE), udp(ONE, TWO), []),
-        (udp(ONE, TWO), udp(TWO), [(*FRONT, "--reply-src", "10.200.0.5")]),
-        (udp(ONE), [], [(*FRONT, "--reply-src", "10.200.0.5")]),
-        (udp(), udp(ONE), [FRONT]),
-        ([], udp(ONE), [FRONT]),
-        (
-            udp(ONE, node_port=30053),
-            udp(node_port=30053),
-            [
-                (*FRONT, "--reply-src", "10.200.0.5"),
-                ("-D", "-p", "udp", "--orig-port-dst", "30053", "--reply-src", "10.200.0.5"),
-            ],
-        ),
-    ],
-)
-def test_stale_udp_flows(old: Any, new: Any, expected: Any) -> None:
-    assert conntrack.stale(old, new) == expected
-
-
-def test_udp_flows_follow_the_endpoints_of_a_local_policy() -> None:
-    def port(*node: Any) -> list[ServicePort]:
-        fields: dict[str, Any] = {"cluster_ip": "10.32.0.10", "internal_local": True, "cluster": (TWO,)}
-        return [ServicePort("d", "dns", "dns", "udp", 53, node=node, **fields)]
-
-    frontend = ("-D", "-p", "udp", "--orig-dst", "10.32.0.10", "--orig-port-dst", "53")
-    assert conntrack.stale(port(ONE), port()) == [(*frontend, "--reply-src", ONE.ip)]
-    assert conntrack.stale(port(), port(ONE)) == [frontend]
-    assert conntrack.stale(port(ONE), port(ONE)) == []
-
-
-def test_tcp_flows_are_left_alone() -> None:
-    port = ServicePort("d", "web", "http", "tcp", 80, cluster_ip="10.32.0.10", cluster=(ONE,))
-    assert conntrack.stale([port], []) == []
 
 
 # -- hints and health checks --------------------------------------------------------------------------------
