@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -23,8 +23,7 @@ from kubeclient.http1.message import NotSent, Request, Response, Transport
 from kubeclient.http1.pool import LIMIT, take_slot
 from kubeclient.resources import SERVICEACCOUNTS
 from kubeclient.rest import ConnectionFailed, RestClient
-from kubeclient.transport import Target, open_transport, target_of
-from pki import kubeconfig
+from kubeclient.transport import Target, load_anonymous, open_transport
 
 NAMESPACE = "kube-system"
 LIFETIME = 3600  # seconds requested; the server may grant less
@@ -138,7 +137,7 @@ async def open_clients(
     transport: Callable[[Target, int], Transport] = open_transport,
 ) -> AsyncIterator[Mapping[str, RestClient]]:
     """A client per account. Missing accounts are created meanwhile, also those that are never used."""
-    server = target_of(replace(kubeconfig.load(config_file), cert_pem=None, key_pem=None, token=None))
+    server = load_anonymous(config_file)
     # Only the tokens differ, so the clients share their connections. Each adds to the limit.
     shared = transport(server, LIMIT * len(accounts))
     async with contextlib.AsyncExitStack() as stack:

@@ -144,9 +144,7 @@ class RestClient:
     @classmethod
     def connect(cls, kubeconfig: str, *, user_agent: str, qps: float = 0, burst: int = 0) -> Self:
         """A client from a kubeconfig. With the empty path, it is the pod's service account."""
-        if kubeconfig:
-            return cls.from_kubeconfig(kubeconfig, user_agent=user_agent, qps=qps, burst=burst)
-        return cls.in_cluster(user_agent=user_agent, qps=qps, burst=burst)
+        return cls(transports.load(kubeconfig), user_agent=user_agent, qps=qps, burst=burst)
 
     async def __aenter__(self) -> Self:
         if self._transport is None:

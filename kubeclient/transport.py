@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import ssl
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -58,6 +59,23 @@ class Target:
     token: Callable[[], str] | None = None
     proxy: str = field(default="", repr=False)  # its URL may have a password
     http2_context: Callable[[], ssl.SSLContext] | None = field(default=None, repr=False, compare=False)
+
+
+def load(path: str | Path) -> Target:
+    """The target of a kubeconfig, or with the empty path that of the pod. Raises the errors of both ways."""
+    return from_kubeconfig(path) if path else in_cluster(time.monotonic, SERVICE_ACCOUNT)
+
+
+def load_anonymous(path: str | Path) -> Target:
+    """The server that `load` finds, without any credentials."""
+    if not path:
+        return replace(load(path), token=None)
+    return target_of(replace(kubeconfig.load(path), cert_pem=None, key_pem=None, token=None))
+
+
+def load_ca(path: str | Path) -> bytes | None:
+    """The CA of the server that `load` finds."""
+    return kubeconfig.load(path).ca_pem if path else (SERVICE_ACCOUNT / "ca.crt").read_bytes()
 
 
 def from_kubeconfig(path: str | Path) -> Target:

@@ -48,7 +48,6 @@ from kubeclient.resources import (
     VOLUMEATTACHMENTS,
 )
 from kubeclient.rest import RestClient
-from pki.kubeconfig import load as load_kubeconfig
 from scheduler import metrics
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
@@ -72,7 +71,7 @@ ELECTION = f"{COMPONENT}/leader-election"
 def declare_flags() -> Flags:
     flags = Flags(COMPONENT, "Assigns pods to nodes.", version=VERSION_LINE)
     flags.string("config", "", "KubeSchedulerConfiguration file")
-    flags.string("kubeconfig", "", "kubeconfig of the apiserver")
+    flags.string("kubeconfig", "", "kubeconfig of the apiserver (default: the pod's service account)")
     flags.number("kube-api-qps", 0.0, "requests per second to the API, without --config; 0 means no limit")
     flags.integer("kube-api-burst", 100, "requests at once when --kube-api-qps is set")
     LeaderElector.add_flags(flags, COMPONENT)
@@ -95,7 +94,11 @@ def configuration(values: Values) -> Configuration:
     else:
         config = Configuration((default_profile(),), qps=values.kube_api_qps, burst=values.kube_api_burst)
     if not config.kubeconfig and not values.kubeconfig:
-        raise ConfigError("neither --kubeconfig nor clientConnection.kubeconfig was specified")
+        try:
+            transport.load("")
+        except transport.NotInCluster as error:
+            missing = "neither --kubeconfig nor clientConnection.kubeconfig was specified"
+            raise ConfigError(f"{missing}, and there is no in-cluster configuration: {error}") from None
     election = {
         field.name: getattr(values, f"leader_elect_{field.name}")
         for field in fields(config.leader_election)
@@ -127,7 +130,7 @@ def _configure_and_run(values: Values) -> int:
 
 async def _run(values: Values, config: Configuration) -> None:
     kubeconfig = config.kubeconfig or values.kubeconfig
-    target = transport.from_kubeconfig(kubeconfig)
+    target = transport.load(kubeconfig)
     election = RestClient(target, user_agent=ELECTION)  # rate-limited bindings must not delay the renewal
     elector = _elector(election, values, config)
     fenced = FencedTransport(transport.open_transport(target), elector.fence) if elector else None
@@ -152,7 +155,7 @@ async def _run(values: Values, config: Configuration) -> None:
         async with asyncio.TaskGroup() as group:
             if values.secure_port:
                 # Without --client-ca-file, the CA of the kubeconfig verifies client certificates.
-                client_ca = load_kubeconfig(kubeconfig).ca_pem
+                client_ca = transport.load_ca(kubeconfig)
                 app = WithPages(why, Pages(COMPONENT, values.texts()), sets_verbosity=True)
                 serving = secureserving.serve(app, values, socket.gethostname(), client, client_ca)
                 group.create_task(serving, name="secure-port")

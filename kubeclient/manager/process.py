@@ -17,7 +17,6 @@ from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT
 from kubeclient.leaderelection import LeaderElector, LeaseLost
 from kubeclient.rest import RestClient
-from pki import kubeconfig
 
 
 class BadFlags(ValueError):
@@ -26,7 +25,9 @@ class BadFlags(ValueError):
 
 def add_flags(flags: Flags, agent: str, port: int) -> None:
     """The flags of every manager."""
-    flags.string("kubeconfig", "", "Path to the kubeconfig of the manager.")
+    flags.string(
+        "kubeconfig", "", "Path to the kubeconfig of the manager (default: the pod's service account)."
+    )
     LeaderElector.add_flags(flags, agent)
     flags.number("kube-api-qps", 0.0, "Requests per second to the API; 0 means no limit.")
     flags.integer("kube-api-burst", 30, "Requests at once when --kube-api-qps is set.")
@@ -38,7 +39,10 @@ def add_flags(flags: Flags, agent: str, port: int) -> None:
 def check_flags(values: Values) -> None:
     """Raises BadFlags."""
     if not values.kubeconfig:
-        raise BadFlags("--kubeconfig is required")
+        try:
+            transport.load("")
+        except transport.NotInCluster as error:
+            raise BadFlags(f"--kubeconfig is required without a pod's service account: {error}") from None
     if bool(values.tls_cert_file) != bool(values.tls_private_key_file):
         raise BadFlags("--tls-cert-file and --tls-private-key-file go together")
 
@@ -61,7 +65,7 @@ class Manager(abc.ABC):
 
     async def _serve_and_lead(self) -> None:
         values = self._values
-        target = transport.from_kubeconfig(values.kubeconfig)
+        target = transport.load(values.kubeconfig)
         # The lease has a client of its own, so that a burst of writes does not delay its renewal.
         lease_client, elector = self._client(target, transport.open_transport(target)), None
         if values.leader_elect:
@@ -76,7 +80,7 @@ class Manager(abc.ABC):
             if values.secure_port:
                 app = WithPages(Health(), Pages(self._agent, values.texts()), sets_verbosity=True)
                 # Without --client-ca-file, the CA of the kubeconfig verifies client certificates.
-                client_ca = kubeconfig.load(values.kubeconfig).ca_pem
+                client_ca = transport.load_ca(values.kubeconfig)
                 serving = secureserving.serve(app, values, self._agent, lease_client, client_ca)
                 group.create_task(serving, name="secure-port")
             if elector:
