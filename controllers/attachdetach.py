@@ -249,11 +249,14 @@ class AttachDetachController(Controller):
         for uid in self._silent.keys() - {o.uid(each) for each in attachments}:
             del self._silent[uid]
         ready = node is not None and o.condition_status(node, "Ready") == "True"
-        for each in plan.mounted:
-            if ready:
-                self._silent.pop(o.uid(each), None)
-            else:
+        unmounting = set() if ready else {o.uid(each) for each in plan.mounted}
+        for each in attachments:
+            if o.uid(each) in unmounting:
                 self._silent.setdefault(o.uid(each), self.clock.monotonic())
+            elif (
+                node is not None and o.spec(each).get("nodeName") == o.name(node) and each not in plan.detach
+            ):
+                self._silent.pop(o.uid(each), None)  # the node is back, or needs the volume again
         return bool(plan.mounted) and not ready
 
     async def _attach(self, volume: Object, node: str) -> None:

@@ -85,6 +85,10 @@ class AccountToken:
         now = self._clock.now()
         return now >= self.renew_at or now < self._requested_at - SLACK
 
+    def note_refusal(self) -> None:
+        """Renew soon. A token ends with its account, also if another one has that name by now."""
+        self.renew_at = min(self.renew_at, self._requested_at + SLACK)
+
     async def _request(self, request: o.Object) -> o.Object:
         return await self._root.create(
             SERVICEACCOUNTS, request, NAMESPACE, name=self.account, subresource="token"
@@ -120,9 +124,12 @@ class AsAccount:
         request.headers = [*request.headers, (b"Authorization", f"Bearer {await self.token.get()}".encode())]
         await take_slot(self.slots, request.timeout)
         try:
-            return await self.inner.send(request)
+            response = await self.inner.send(request)
         finally:
             self.slots.release()
+        if response.status == 401:
+            self.token.note_refusal()
+        return response
 
     async def aclose(self) -> None:
         await self.inner.aclose()

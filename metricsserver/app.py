@@ -14,6 +14,7 @@ from typing import Any
 
 import orjson
 
+from apimachinery import objects
 from apimachinery.errors import StatusError
 from componentbase import log as logs
 from componentbase import secureport, tasks, tlsutil
@@ -88,6 +89,10 @@ class Replica:
         self._store = Storage(values.metric_resolution)
         self._nodes = Informer(client, NODES)
         self._pods = Informer(client, PODS, field_selector="status.phase=Running")
+        self._nodes.add_handler(on_delete=lambda node: self._store.forget_node(objects.name(node)))
+        self._pods.add_handler(
+            on_delete=lambda pod: self._store.forget_pod((objects.namespace(pod), objects.name(pod)))
+        )
         port = None if values.kubelet_use_node_status_port else values.kubelet_port
         self._scraper = Scraper(
             self._nodes.store.list,

@@ -51,6 +51,13 @@ class Storage:
             for key, containers in merged(scrapes.values())
         }
 
+    def forget_node(self, name: str) -> None:
+        """Samples have no UID, so a successor of the same name would show them as its own."""
+        self._nodes.pop(name, None)
+
+    def forget_pod(self, key: PodKey) -> None:
+        self._pods.pop(key, None)
+
     def node(self, name: str) -> Usage | None:
         """The usage of a node; None when it is unknown."""
         points = self._nodes.get(name)

@@ -26,7 +26,7 @@ from apimachinery.api import ContainerImage, Node
 from scheduler.budgets import Budget
 from scheduler.constraints import PodTerm
 from scheduler.devices.inventory import Inventory
-from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask
+from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask, intern
 from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, HostPort, PodInfo, parse_amount
 from scheduler.topologycounts import MAX_KNOWN, Eligible, TermTable, TopologyCounter
 from scheduler.volumes import Volumes
@@ -264,11 +264,7 @@ class Columns:
 
     def _intern_taints(self, taints: Iterable[api.Taint]) -> int:
         key = tuple(Taint(taint["key"], taint.get("value", ""), taint["effect"]) for taint in taints)
-        found = self._taint_ids.get(key)
-        if found is None:
-            found = self._taint_ids[key] = len(self.taint_sets)
-            self.taint_sets.append(key)
-        return found
+        return intern(key, self.taint_sets, self._taint_ids, self.taint_set)
 
     def label_column(self, key: str) -> LabelColumn:
         column = self.labels.get(key)

@@ -27,6 +27,8 @@ class Workloads:
     def remove_service(self, service: Object) -> None:
         meta = service["metadata"]
         self._services.get(meta["namespace"], {}).pop(meta["name"], None)
+        if not self._services.get(meta["namespace"]):
+            self._services.pop(meta["namespace"], None)
         self._known.clear()
 
     def set_owner(self, kind: str, owner: Object) -> None:

@@ -40,6 +40,7 @@ class ServiceController(Controller):
         self._taken: dict[str, str] = {}  # address -> key of the Service
         self._targets: tuple[str, ...] = ()
         self._ended: dict[str, str] = {}  # key -> uid of a deleted Service whose finalizer we have removed
+        self.services.add_handler(after_list=self._ended.clear)  # a restore of etcd can undo a deletion
 
     async def run(self) -> None:
         """First withdraw addresses without a Service: an earlier manager may have died between two writes."""

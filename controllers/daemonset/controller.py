@@ -26,6 +26,7 @@ from controllers.runtime import (
 from kubeclient.resources import CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS
 
 FAILED_POD_BACKOFF = (1.0, 900.0)  # shortest and longest seconds before a failed daemon pod is replaced
+FAILURES_EXPIRE = 900.0  # seconds after the end of a back-off; a later failure counts as the first
 
 
 class DaemonSetController(Controller):
@@ -113,18 +114,21 @@ class DaemonSetController(Controller):
         await run_for_all(writes, lambda write: write)
 
     def _back_off_failed(self, ds: Object, plan: dp.Plan) -> tuple[dp.Plan, float | None]:
-        """Keep failed pods while the back-off of their node lasts. A changed DaemonSet starts over.
+        """Keep failed pods while the back-off of their node lasts. A new spec or node starts over.
 
         Returns the reduced plan and the seconds until the next failed pod may be replaced.
         """
         now, waiting, held = self.clock.monotonic(), [], set()
+        for expired in [at for at, (_, until) in self._failed.items() if now > until + FAILURES_EXPIRE]:
+            del self._failed[expired]
         for pod in plan.finished:
             where = f"daemon pod {o.key(pod)} on node {dp.target_node(pod)}"
             if pods.phase(pod) == "Succeeded":
                 text = f"Found succeeded {where}, will try to delete it"
                 self.event(ds, DAEMONSETS, "SucceededDaemonPod", text)
                 continue
-            at = (o.key(ds), f"{o.uid(ds)}/{o.generation(ds)}/{dp.target_node(pod)}")
+            node = self.nodes.store.get(dp.target_node(pod)) or {}
+            at = (o.key(ds), f"{o.uid(ds)}/{o.generation(ds)}/{o.uid(node)}")
             backoff, until = self._failed.get(at, (Backoff(*FAILED_POD_BACKOFF), 0.0))
             if now < until:
                 held.add(o.uid(pod))

@@ -59,6 +59,7 @@ class NodeLifecycleController(Periodic):
             opts.large_cluster_size_threshold,
             opts.unhealthy_zone_threshold,
         )
+        self._uids: dict[str, str] = {}  # of the nodes of the last pass
         self._seen: dict[str, hp.Seen] = {}
         self._ready: dict[str, str] = {}
         self._zone_states: dict[str, hp.ZoneState] = {}
@@ -188,14 +189,20 @@ class NodeLifecycleController(Periodic):
         return self._buckets[zone][1].try_take(now)
 
     def _note_arrivals(self, nodes: Sequence[Object]) -> None:
-        current = {o.name(node): node for node in nodes}
-        for name in current.keys() - self._seen.keys():
-            self.log.log(V1, "Controller observed a new Node", extra={"node": name})
-            text = f"Node {name} event: Registered Node {name} in Controller"
-            self.event(current[name], NODES, "RegisteredNode", text)
-        for name in self._seen.keys() - current.keys():
+        """A node with a known name and another UID has left and arrived, so it starts without records."""
+        before = self._uids
+        self._uids = {o.name(node): o.uid(node) for node in nodes}
+        for name, _ in sorted(before.items() - self._uids.items()):
             self.log.log(V1, "Controller observed a Node deletion", extra={"node": name})
             text = f"Node {name} event: Removing Node {name} from Controller"
             self.event({"metadata": {"name": name}}, NODES, "RemovingNode", text)
-            self._seen.pop(name)
+            self._seen.pop(name, None)
             self._ready.pop(name, None)
+        for node in nodes:
+            name = o.name(node)
+            if before.get(name) != o.uid(node):
+                self.log.log(V1, "Controller observed a new Node", extra={"node": name})
+                text = f"Node {name} event: Registered Node {name} in Controller"
+                self.event(node, NODES, "RegisteredNode", text)
+        for zone in self._buckets.keys() - {hp.zone_of(node) for node in nodes}:
+            del self._buckets[zone]

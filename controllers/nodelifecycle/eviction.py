@@ -64,7 +64,7 @@ class TaintEvictionController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=8)
         self.nodes = ctx.informers.informer(NODES)
-        self.nodes.add_handler(self._on_node, self._on_node_update)
+        self.nodes.add_handler(self._on_node, self._on_node_update, self._on_node_gone)
         self.pods: Informer = ctx.informers.informer(PODS)
         self.pods.add_handler(self.enqueue, self._on_pod_update, self._on_pod_gone)
         self._since: dict[str, float] = {}  # pod key -> monotonic start of its wait; later taints keep it
@@ -117,6 +117,10 @@ class TaintEvictionController(Controller):
     def _on_node_update(self, old: Object, new: Object) -> None:
         if o.spec(old).get("taints") != o.spec(new).get("taints"):
             self._on_node(new)
+
+    def _on_node_gone(self, node: Object) -> None:
+        for pod in on_node(self.pods, o.name(node)):
+            self._since.pop(o.key(pod), None)
 
     def _on_pod_update(self, old: Object, new: Object) -> None:
         tolerations = [o.spec(side).get("tolerations") for side in (old, new)]

@@ -12,6 +12,8 @@ from cloudcontroller.services import plan
 from cloudcontroller.services.controller import ServiceController
 from kubeclient.resources import NODES, SERVICES
 from tests.cloudcontroller.world import World, node, run, service
+from tests.controllers import make
+from tests.controllers.changingapi import ChangingApi
 
 POOL = tuple(IPv4Network("10.240.1.0/30").hosts())
 
@@ -159,3 +161,22 @@ def test_nodes_that_are_terminating_or_unmanaged_are_no_backends() -> None:
     terminating = node("a", "10.240.0.1", taints=[{"key": plan.TO_BE_DELETED, "effect": "NoSchedule"}])
     nobodys = node("b", "10.240.0.2", providerID="")
     assert plan.targets([terminating, nobodys, node("c", "10.240.0.3")]) == ("10.240.0.3",)
+
+
+def test_a_deleted_service_that_a_restore_brings_back_gets_its_balancer() -> None:
+    async def scenario() -> None:
+        world = World()
+        api = world.api = ChangingApi()
+        api.put(NODES, node("w0", "10.240.0.20"))
+        api.put(SERVICES, make.changed(service(), metadata={"finalizers": ["example.com/other"]}))
+        async with world.running(ServiceController):
+            await world.settle()
+            snapshot = api.snapshot()
+            api.put(SERVICES, make.deleted(world.service()))
+            await world.after(1)
+            assert not world.cloud.balancers
+            api.restore(snapshot)
+            await world.after(1)
+            assert list(world.cloud.balancers) == ["10.240.1.1"]
+
+    run(scenario())

@@ -13,7 +13,8 @@ import pytest
 
 from apimachinery import errors
 from apimachinery import objects as o
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
+from componentbase.clock import FakeClock, RealClock
 from controllers.credentials import LIFETIME, AccountToken, AsAccount, open_clients
 from kubeclient.http1.message import NotSent, Request, Response
 from kubeclient.http1.pool import LIMIT
@@ -118,10 +119,11 @@ def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path
 def test_a_burst_of_one_account_keeps_to_its_share_of_connections() -> None:
     in_progress = [0]
 
-    async def send(request: Request) -> None:
+    async def send(request: Request) -> Response:
         in_progress.append(in_progress[-1] + 1)
         await asyncio.sleep(0)
         in_progress.append(in_progress[-1] - 1)
+        return Response(200)
 
     async def burst() -> None:
         account = AsAccount(Mock(send=send), AsyncMock())
@@ -129,3 +131,18 @@ def test_a_burst_of_one_account_keeps_to_its_share_of_connections() -> None:
 
     asyncio.run(burst())
     assert (max(in_progress), len(in_progress)) == (LIMIT, 201)
+
+
+def test_a_refused_token_is_renewed_but_not_for_every_request() -> None:
+    async def scenario() -> None:
+        clock = RealClock()
+        server: Any = Server(clock)
+        account = AsAccount(
+            Mock(send=AsyncMock(return_value=Response(401))), AccountToken(server, "a", clock)
+        )
+        for _ in range(15):
+            await account.send(Request("GET", b"/", [], b"", 30.0))
+            await asyncio.sleep(1)
+        assert server.given == 2
+
+    virtualtime.run(scenario())

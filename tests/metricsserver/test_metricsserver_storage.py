@@ -118,3 +118,14 @@ def test_objects_and_tables_as_kubernetes_writes_them() -> None:
     assert [column["name"] for column in table["columnDefinitions"]] == ["Name", "cpu", "memory", "Window"]
     assert table["rows"][0]["cells"] == ["p", "2623456n", "1026Ki", "15s"]
     assert render.table([])["rows"] == []
+
+
+def test_a_successor_does_not_show_the_usage_of_a_deleted_object() -> None:
+    storage = Storage()
+    for seconds in (60, 120):
+        point = Point(START + seconds, seconds, 4096, START)
+        storage.put({"n": Scrape(point, {POD: {"web": point}})})
+    assert storage.node("n") and storage.pod(POD)
+    storage.forget_node("n")
+    storage.forget_pod(POD)
+    assert (storage.node("n"), storage.pod(POD)) == (None, None)

@@ -207,3 +207,21 @@ def test_only_a_list_that_began_after_the_binding_ends_an_assumption(bound_befor
     made.after_pod_list(lambda _: waiting)
     assert made.columns.requested.any() != bound_before_list
     assert (made.queue.get("default/p") is not None) == bound_before_list
+
+
+def test_the_labels_and_taints_of_deleted_nodes_do_not_pile_up() -> None:
+    columns = Columns()
+    for number in range(200):
+        new = node(f"n{number}")
+        new["metadata"]["labels"] = {"host": f"n{number}"}
+        new["spec"] = {"taints": [{"key": f"n{number}", "effect": "NoSchedule"}]}
+        columns.set_node(new)
+        if number > 3:
+            columns.remove_node(f"n{number - 3}")
+    hosts = columns.label_column("host")
+    assert max(len(hosts.values), len(columns.taint_sets)) < 40
+    for name, row in columns.row_of.items():
+        assert hosts.values[hosts.ids[row]] == columns.taint_sets[columns.taint_set[row]][0].key == name
+    assert {f"n{number}" for number in range(200) if hosts.id_of(f"n{number}") in hosts.ids} == set(
+        columns.row_of
+    )
