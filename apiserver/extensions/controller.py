@@ -93,7 +93,7 @@ class CustomResources:
         self._queue_metrics = QueueMetrics("crdEstablishing", RealClock())
         self._wake = asyncio.Event()
         self._passed = asyncio.Condition()
-        self._seen = 0
+        self._seen_changes = 0  # a count, since revisions go back if etcd is restored
 
     async def run(self) -> None:
         """Run until cancelled."""
@@ -104,7 +104,7 @@ class CustomResources:
         try:
             while True:
                 self._wake.clear()
-                revision = self._cacher.revision
+                changes = cache.changes
                 try:
                     pending = await self._pass()
                 except (StatusError, StorageError) as error:
@@ -115,7 +115,7 @@ class CustomResources:
                     continue
                 backoff.reset()
                 async with self._passed:
-                    self._seen = revision
+                    self._seen_changes = changes
                     self._passed.notify_all()
                 await self._sleep(CLEANUP_DELAY if pending else None)
         finally:
@@ -127,10 +127,10 @@ class CustomResources:
         So when a client sees on one server that a CRD is established, every server has its kind.
         """
         await self._registry.reader.reach("")
-        latest = self._cacher.of(self._kind).latest
+        changes = self._cacher.of(self._kind).changes
         try:
             async with asyncio.timeout(SETTLE_SECONDS), self._passed:
-                await self._passed.wait_for(lambda: self._seen >= latest)
+                await self._passed.wait_for(lambda: self._seen_changes >= changes)
         except TimeoutError:
             return
 

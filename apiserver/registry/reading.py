@@ -102,7 +102,7 @@ class Reader:
         """Wait until the cache has reached `version`. "" is the most recent revision of etcd."""
         if version == "":
             try:
-                wanted = await self._cacher.revisions.fetch_current()
+                wanted = await self._cacher.fetch_current_revision()
             except StorageError as error:
                 raise storageerrors.as_status(error) from error
         else:

@@ -462,6 +462,9 @@ class Registry:
         # The object may be too new for the cache. And a dry run has no write that would notice a stale one.
         if entry is None or call.dry_run:
             return await self._read_from_etcd(call)
+        # After a restore of etcd, another value may have the cached revision, and the swap would not notice.
+        if not self.cacher.watching.is_set():
+            return await self._read_from_etcd(call)
         return _Observed(entry.decoded(), _Source.CACHE)
 
     async def _read_from_etcd(self, call: Call) -> _Observed:

@@ -8,6 +8,7 @@ Invariants:
 
 - The client gets every selected change after its starting revision, once and in order. If that has become
   impossible, the watch is closed; it never skips. The client tries to resume, gets "410 Gone", and lists.
+- After a restore of etcd, the watch ends with "410 Gone" at once: the client's revision may exist again.
 - A bookmark says "you have everything up to this revision". So it is sent only at the end of the log.
 - No watcher holds up other requests. It encodes a chunk of limited size and time, then lets them run.
 
@@ -38,11 +39,13 @@ from componentbase.pacing import SLICE, paced
 BOOKMARK_SECONDS = 60.0
 MIN_TIMEOUT = 1800.0  # a watch without a timeout lasts between this and twice this
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
+RESTORED = "too old resource version: etcd was restored, and has lost the history of this watch"
 
 
 class _State(enum.Enum):
     """Where a running watch stands. If several apply, the first one counts."""
 
+    RESTORED = enum.auto()  # etcd has lost changes that the client may know
     LOST = enum.auto()  # the log no longer has all events that the client needs
     BEHIND = enum.auto()  # the log has events that the client has not got
     ENDING = enum.auto()  # the time is over, or the server shuts down
@@ -79,6 +82,7 @@ class Watcher:
         self._cache: ResourceCache = cacher.of(kind)
         self._woken = asyncio.Event()
         self._generation = 0  # that of the cache at the start
+        self._restores = cacher.restores
         # The client knows all changes up to here. If it listed at another server, our cache may be behind.
         self._start_revision = 0
         self.topic = choose_topic(self._namespace, options)
@@ -99,6 +103,8 @@ class Watcher:
         if self._wants_initial_objects():
             self.position = self._cache.end_position
             return self._stream_events(self._reader.selected(self._kind, self._namespace, self._options))
+        if self._restores and self._start_revision > self._cacher.revision:
+            return self._stream_error(errors.gone(RESTORED))
         if self._start_revision < self._cache.floor:
             why = f"too old resource version: {self._start_revision} ({self._cache.floor})"
             return self._stream_error(errors.gone(why))
@@ -116,11 +122,16 @@ class Watcher:
         version = self._options.resource_version
         if version and not self._wants_initial_objects():
             revision = parse_version(version)
+            if self._restores and revision > self._cacher.revision:
+                # If etcd does not have it either, it is from before the restore. We must not wait for it.
+                await self._reader.reach("")
+                return revision
             # A cache that stays behind is no error: `_encode_chunk` leaves out what the client knows.
             await self._cacher.wait_for(revision, FRESH_TIMEOUT)
             return revision
         await self._reader.reach(version)
         cache = await self._reader.settled(self._kind)
+        self._restores = self._cacher.restores  # this client brings nothing from an earlier history
         return self._cacher.revision_of(cache)
 
     # The task of the watch. Each `yield` returns when the connection can take more.
@@ -157,6 +168,9 @@ class Watcher:
         bookmark_time = now() + BOOKMARK_SECONDS * random.uniform(0.8, 1.2)
         while True:
             match self._find_state(now(), end_time, bookmark_time):
+                case _State.RESTORED:
+                    yield self._framer.of_error(errors.gone(RESTORED).status)
+                    return
                 case _State.LOST:
                     return
                 case _State.BEHIND:
@@ -172,6 +186,8 @@ class Watcher:
                     await self._sleep_at_dispatcher(dispatcher, until=min(end_time, bookmark_time))
 
     def _find_state(self, now: float, end_time: float, bookmark_time: float) -> _State:
+        if self._cacher.restores != self._restores:
+            return _State.RESTORED
         if self._cache.generation != self._generation or not self._cache.has_position(self.position):
             return _State.LOST
         if self.position < self._cache.end_position:

@@ -3,18 +3,22 @@
 The method is the one that every Kubernetes client uses too: list everything at one revision, then watch from
 the next. If the watch breaks, resume it. If etcd has compacted the missed changes meanwhile, list again.
 
-                    list         Compacted, list_again
-    NEEDS_LIST  ----------->  WATCHING  ----------->  NEEDS_LIST
+                 list               etcd has our history
+    NEEDS_LIST  ------>  RESUMING  ---------------------->  WATCHING
+        ^                   |      <----------------------     |
+        |                   |         the watch breaks         |
+        +-------------------+----------------------------------+   Compacted, Restored, list_again
 
 The copy lags behind etcd by some milliseconds. A read that must not be stale takes two steps: it gets etcd's
-revision (`revisions.fetch_current`), and waits until the copy has reached it (`wait_for`).
+revision (`fetch_current_revision`), and waits until the copy has reached it (`wait_for`).
 
 Invariants:
 
 - Only the list and the watch fill the caches. This server's own writes come back through the watch like any
   other, so all servers see the same changes in the same order.
-- `revision` never falls, and every served cache has all changes up to it. A cache whose objects a webhook
-  must convert may be further behind (`revision_of`).
+- Every served cache has all changes up to `revision`. A cache whose objects a webhook must convert may be
+  further behind (`revision_of`).
+- `revision` falls only if etcd was restored (restores.py), and then `restores` rises.
 - A value that cannot be read is noted in its cache, and stops nothing else.
 
 Upstream: `storage/cacher/cacher.go`. It has one cacher and one watch for each resource; we have one for all.
@@ -23,6 +27,7 @@ Upstream: `storage/cacher/cacher.go`. It has one cacher and one watch for each r
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import enum
 import logging
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
@@ -33,7 +38,17 @@ from apimachinery.protobuf.envelope import UnknownKind
 from apimachinery.scheme import Kind
 from apiserver.storage.converter import CacheConverter, Item
 from apiserver.storage.entries import MALFORMED, decode_stored, make_entry, make_entry_or_log
-from apiserver.storage.interface import PREFIX, Batch, Compacted, Page, StorageError, Store, Undecodable
+from apiserver.storage.interface import (
+    PREFIX,
+    Batch,
+    Compacted,
+    Page,
+    StorageError,
+    Store,
+    Unavailable,
+    Undecodable,
+)
+from apiserver.storage.restores import Restored, RestoreDetector, describe_fall
 from apiserver.storage.revisions import RevisionQueries
 from apiserver.storage.watchcache import Entry, ResourceCache
 from componentbase import metrics
@@ -43,6 +58,7 @@ logger = logging.getLogger("apiserver.cacher")
 
 PAGE = 500  # keys in one response of etcd
 LOAD_WAIT_SECONDS = 5.0
+RESUME_WAIT_SECONDS = 3.0
 FIRST_RETRY_SECONDS = 0.05
 LONGEST_RETRY_SECONDS = 2.0
 
@@ -55,6 +71,7 @@ UNREADABLE = metrics.counter(
 
 class _State(enum.Enum):
     NEEDS_LIST = enum.auto()
+    RESUMING = enum.auto()
     WATCHING = enum.auto()
 
 
@@ -71,9 +88,17 @@ class Cacher:
     def __init__(self, store: Store, kinds: Iterable[Kind]) -> None:
         self.revision = 0
         self.ready = asyncio.Event()  # set after the first list
+        self.watching = (
+            asyncio.Event()
+        )  # while it is not set, the caches may have a history that etcd has lost
+        self.restores = 0  # revisions can be compared only while this count stays the same
         self.revisions = RevisionQueries(store)
         self._store = store
         self._state = _State.NEEDS_LIST
+        self._restore_detector = RestoreDetector(store)
+        self._has_lost_history = False  # from the first sign of a restore until the next list
+        self._retry_delay = FIRST_RETRY_SECONDS
+        self._etcd_responded = asyncio.Event()
         self._interruption: asyncio.Timeout | None = None  # ends the running list or watch
         # The caches that get changes, by storage prefix. Each version of a kind has its own cache.
         self._filled: dict[str, list[FilledCache]] = {}
@@ -100,6 +125,24 @@ class Cacher:
         if cache.converter is None:
             return self.revision
         return int(cache.converter.limit(self.revision))
+
+    async def fetch_current_revision(self) -> int:
+        """etcd's revision, once it is certain that the caches have etcd's history. Raises Unavailable."""
+        known_revision = self.revision
+        restores = self.restores
+        revision = await self.revisions.fetch_current()
+        if revision < known_revision and restores == self.restores and self.watching.is_set():
+            # The watch has not broken, as behind a proxy of etcd.
+            self._note_restore(describe_fall(known_revision, revision))
+            self.list_again()
+        if self.ready.is_set() and not self.watching.is_set():
+            self._etcd_responded.set()
+            try:
+                async with asyncio.timeout(RESUME_WAIT_SECONDS):
+                    await self.watching.wait()
+            except TimeoutError:
+                raise Unavailable("the watch cache has not resumed its watch yet") from None
+        return revision
 
     async def wait_for(self, revision: int, timeout: float) -> bool:
         """Wait until the caches have reached `revision`. Returns False after `timeout` seconds."""
@@ -140,51 +183,111 @@ class Cacher:
 
     async def _list_and_watch(self) -> None:
         """The loop of the diagram above. While etcd is away, the caches keep their last content."""
-        delay = FIRST_RETRY_SECONDS
         while True:
             try:
                 async with asyncio.timeout(None) as self._interruption:
                     if self._state is _State.NEEDS_LIST:
                         await self._replace_all_caches()
-                        self._state = _State.WATCHING
-                    async for batch in self._store.watch(self.revision + 1):
-                        self._apply_batch(batch)
-                        delay = FIRST_RETRY_SECONDS
+                        self._enter(_State.RESUMING)
+                    await self._apply_watch()
             except TimeoutError:  # from `list_again`
-                self._state = _State.NEEDS_LIST
+                self._enter(_State.NEEDS_LIST)
+            except Restored as sign:
+                self._note_restore(str(sign))
+                self._enter(_State.NEEDS_LIST)
             except Compacted:
                 logger.warning("etcd compacted what the cache had not seen; listing again")
-                self._state = _State.NEEDS_LIST
+                self._enter(_State.NEEDS_LIST)
             except StorageError as error:
-                logger.warning("lost the watch of etcd: %s; trying again in %.2f s", error, delay)
+                logger.warning("lost the watch of etcd: %s; trying again in %.2f s", error, self._retry_delay)
             self._interruption = None
-            await asyncio.sleep(delay)
-            delay = min(delay * 2, LONGEST_RETRY_SECONDS)
+            if self._state is _State.WATCHING:
+                self._enter(_State.RESUMING)
+            await self._back_off()
+
+    async def _apply_watch(self) -> None:
+        async with contextlib.aclosing(self._store.watch(self.revision + 1)) as batches:
+            async for batch in batches:
+                if batch.changes:
+                    self._apply_batch(batch)
+                    self._retry_delay = FIRST_RETRY_SECONDS
+                else:
+                    # The watch has connected. A restore after this check would break it again.
+                    self._enter(_State.RESUMING)
+                    await self._restore_detector.check(self.revision)
+                    self._enter(_State.WATCHING)
+
+    async def _back_off(self) -> None:
+        """Pause before the next attempt. A read that has reached etcd waits for us, and cuts that short."""
+        await asyncio.sleep(FIRST_RETRY_SECONDS)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self._retry_delay - FIRST_RETRY_SECONDS):
+                await self._etcd_responded.wait()
+        self._etcd_responded.clear()
+        self._retry_delay = min(self._retry_delay * 2, LONGEST_RETRY_SECONDS)
+
+    def _enter(self, state: _State) -> None:
+        self._state = state
+        if state is _State.WATCHING:
+            self.watching.set()
+        else:
+            self.watching.clear()
+
+    def _note_restore(self, sign: str) -> None:
+        if not self._has_lost_history:
+            logger.warning("etcd was restored or replaced: %s; listing again and ending all watches", sign)
+        self._has_lost_history = True
+        self._retry_delay = FIRST_RETRY_SECONDS
 
     def list_again(self) -> None:
         """Read everything anew, as when a missing encryption key has been added. All watches are closed."""
-        self._state = _State.NEEDS_LIST
+        self._enter(_State.NEEDS_LIST)
         if self._interruption is not None and not self._interruption.expired():
             self._interruption.reschedule(0)
 
     async def _replace_all_caches(self) -> None:
         """List all objects at one revision, and make them the content of the caches."""
-        contents: dict[ResourceCache, _NextContent] = {}
-        revision = 0
-        async for page in self._read_pages(PREFIX):
-            revision = page.revision
-            for stored in page.items:
-                versions, key = self._find_caches(stored.key)
-                for kind, cache in versions:
-                    if cache not in contents:
-                        contents[cache] = _NextContent(kind, cache)
-                    contents[cache].add_item(Item(key, stored.value, stored.revision, stored.fault))
+        while True:
+            contents, revision, detector = await self._list_all_kinds()
+            # A cache that `load` has added meanwhile has missed the first pages.
+            if all(cache in contents for _, cache in self.all_caches()):
+                break
         # Nothing awaits from here on, so no request sees some caches new and others old.
-        for kind, cache in self.all_caches():
-            content = contents.get(cache) or _NextContent(kind, cache)  # a resource without objects
-            content.put_into_cache(revision)
+        if revision < self.revision:
+            self._note_restore(describe_fall(self.revision, revision))
+        if self._has_lost_history:
+            self._forget_lost_history(revision)
+        for _, cache in self.all_caches():
+            contents[cache].put_into_cache(revision)
+        self._restore_detector = detector
         self._advance_to(revision)
         self.ready.set()
+
+    async def _list_all_kinds(self) -> tuple[dict[ResourceCache, _NextContent], int, RestoreDetector]:
+        """The next content of today's caches, its revision, and a detector that has seen it."""
+        contents = {cache: _NextContent(kind, cache) for kind, cache in self.all_caches()}
+        revision = 0
+        detector = RestoreDetector(self._store)
+        async for page in self._read_pages(PREFIX):
+            revision = page.revision
+            detector.note_page(page)
+            for stored in page.items:
+                versions, key = self._find_caches(stored.key)
+                for _, cache in versions:
+                    if cache in contents:
+                        contents[cache].add_item(Item(key, stored.value, stored.revision, stored.fault))
+        return contents, revision, detector
+
+    def _forget_lost_history(self, revision: int) -> None:
+        """Drop all that has a revision from before the restore. The new list was read at `revision`."""
+        self._has_lost_history = False
+        self.restores += 1
+        self.revision = revision
+        for changes in self._postponed_changes.values():
+            changes.clear()
+        for _, cache in self.all_caches():
+            if cache.converter is not None:  # it gets its new content only when the webhook responds
+                cache.reset({}, revision)
 
     async def _read_pages(self, prefix: str) -> AsyncIterator[Page]:
         """All keys below a prefix. Every page is read at the first one's revision, so they fit together."""
@@ -205,6 +308,7 @@ class Cacher:
                     self._postponed_changes[cache].append(item)
                 else:
                     _apply_change(kind, cache, item)
+        self._restore_detector.note_changes(batch.changes)
         # Keys that we do not cache count too: a read may be waiting for their revision.
         self._advance_to(batch.revision)
 

@@ -33,6 +33,8 @@ async def compact_forever(store: Compactable, interval: float, forget: Callable[
         await asyncio.sleep(interval)
         try:
             before, (won, current) = turn, await store.claim_compaction_turn(turn)
+            if current < revision:  # etcd was restored, and has lost the revision of the last turn
+                revision = 0
             if won == before + 1 and revision:
                 await store.compact(revision)
                 logger.info("compacted etcd up to revision %d", revision)

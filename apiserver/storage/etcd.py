@@ -20,7 +20,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import NamedTuple, TypeVar
 
 from apiserver.storage.interface import (
@@ -112,9 +112,10 @@ class EtcdStore:
         response = await _await_etcd(self._client.range(first_key, end_key, limit=limit, revision=revision))
         items = [self._decrypt_or_note_fault(pair) for pair in response.kvs]
         # The header has etcd's newest revision, even if we asked for an older one.
-        return Page(items, revision or int(response.header.revision), int(response.count))
+        revision = revision or int(response.header.revision)
+        return Page(items, revision, int(response.count), response.header.cluster_id)
 
-    async def watch(self, start: int) -> AsyncIterator[Batch]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
         """The changes of all keys, also of those outside /registry/.
 
         So every revision of etcd arrives as an event, and the cache reaches any revision that a read waits
@@ -124,6 +125,7 @@ class EtcdStore:
             try:
                 watch = self._client.watch(ALL_KEYS, ALL_KEYS, start_revision=start, prev_kv=False)
                 async with watch as responses:
+                    yield Batch(start - 1)
                     async for response in responses:
                         if response.compacted:
                             raise Compacted(response.compacted)
@@ -160,6 +162,7 @@ class EtcdStore:
         """Write `value`, or delete if it is None, if the key is at `expected`. Returns the new revision."""
         # Encryption gives other bytes each time. It happens once, so that we can recognize our own value.
         encrypted = None if value is None else self._transformer_of(key).to_storage(key, value)
+        reuses_lease = ttl in self._leases_by_ttl
         lease = await self._obtain_lease(ttl) if ttl else 0
         deadline = self._clock() + WRITE_SECONDS
         # An update that loses starts again from the winner's value. A creation has no use for it.
@@ -171,6 +174,10 @@ class EtcdStore:
         except etcd.OutcomeUnknown as error:
             return await self._repeat_unanswered_swap(key, expected, encrypted, lease, deadline, error)
         except etcd.EtcdError as error:
+            if isinstance(error, etcd.LeaseNotFound) and reuses_lease:
+                # Somebody has revoked it, or etcd was restored from a snapshot that is older.
+                self._leases_by_ttl.pop(ttl, None)
+                return await self._compare_and_swap(key, expected, value, ttl)
             raise _to_storage_error(error) from error
         if response.succeeded:
             return int(response.header.revision)

@@ -6,7 +6,7 @@ the key's last write is returned with the value and becomes the resourceVersion.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -74,6 +74,7 @@ class Page:
     items: Sequence[Stored]
     revision: int
     count: int
+    cluster_id: int = 0
 
     @property
     def more(self) -> bool:
@@ -99,7 +100,7 @@ class Change:
 
 @dataclass(slots=True)
 class Batch:
-    """All changes up to `revision` since the previous batch. Without changes it only reports progress."""
+    """All changes up to `revision` since the previous batch."""
 
     revision: int
     changes: Sequence[Change] = field(default_factory=tuple)
@@ -139,5 +140,8 @@ class Store(Protocol):
     async def delete(self, key: str, expected: int) -> int:
         """Delete a key that is still at revision `expected`. Returns the revision of the deletion."""
 
-    def watch(self, start: int) -> AsyncIterator[Batch]:
-        """All changes from revision `start` on, in order, without end. Raises Compacted."""
+    def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+        """All changes from revision `start` on, in order, without end. Raises Compacted.
+
+        Each connection to a member begins with a batch without changes.
+        """

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 
 from sortedcontainers import SortedDict
 
@@ -27,6 +27,8 @@ class MemoryStore:
     def __init__(self) -> None:
         self.revision = 1
         self.available = True
+        self.cluster_id = 1
+        self._connection = 0
         self._compacted = 0
         self._history: list[Change] = []
         self._now: SortedDict = SortedDict()
@@ -51,7 +53,7 @@ class MemoryStore:
         self._check()
         state = self._at(revision)
         found = [state[key] for key in state.irange(start or prefix) if key.startswith(prefix)]
-        return Page(found[:limit] if limit else found, revision or self.revision, len(found))
+        return Page(found[:limit] if limit else found, revision or self.revision, len(found), self.cluster_id)
 
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
         self._check()
@@ -70,11 +72,15 @@ class MemoryStore:
         self._record(Change(key, None, self.revision))
         return self.revision
 
-    async def watch(self, start: int) -> AsyncIterator[Batch]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
         if start <= self._compacted:
             raise Compacted(start)
         position = next((i for i, c in enumerate(self._history) if c.revision >= start), len(self._history))
+        connection = self._connection
+        yield Batch(start - 1)
         while True:
+            if connection != self._connection:
+                raise Unavailable("the stream was closed")
             fresh = self._history[position:]
             position = len(self._history)
             changed = self._changed
@@ -86,6 +92,16 @@ class MemoryStore:
     def compact(self, revision: int) -> None:
         """Drop the history up to `revision`. Reads and watches below it raise Compacted."""
         self._compacted = revision
+
+    def restore(self, revision: int) -> None:
+        """Go back to a snapshot of `revision`. Watches notice nothing without `break_watches`."""
+        self._now = self._at(revision)
+        self._history = [change for change in self._history if change.revision <= revision]
+        self.revision = revision
+
+    def break_watches(self) -> None:
+        self._connection += 1
+        self._wake_watches()
 
     def bump(self) -> None:
         """Increase the revision, like a write outside the prefix."""
@@ -111,6 +127,9 @@ class MemoryStore:
 
     def _record(self, change: Change) -> None:
         self._history.append(change)
+        self._wake_watches()
+
+    def _wake_watches(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -39,7 +39,7 @@ class LaggingStore(MemoryStore):
         self.flowing = asyncio.Event()
         self.flowing.set()
 
-    async def watch(self, start: int) -> AsyncIterator[Batch]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
         async for batch in super().watch(start):
             while not self.flowing.is_set():
                 await self.flowing.wait()

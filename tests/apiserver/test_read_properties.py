@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import os
 import random
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator
 from typing import Any
 
 import orjson
@@ -51,7 +51,7 @@ class Shaky(MemoryStore):
         self.reference.record(change)
         super()._record(change)
 
-    async def watch(self, start: int) -> AsyncIterator[Batch]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
         async for batch in super().watch(start):
             yield batch
             if not self.steady and self.rng.random() < 0.05:

@@ -11,6 +11,7 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -209,12 +210,13 @@ def test_watch_delivers_every_change_once_and_in_order(on: Runner) -> None:
         seen: list[tuple[bytes | None, int]] = []
         stream = store.watch(start)
         async with asyncio.timeout(10):
+            assert await anext(stream) == Batch(start - 1)
             async for batch in stream:
                 seen += [(change.value, change.revision) for change in batch.changes if change.key == KEY]
                 assert isinstance(batch, Batch) and batch.revision >= batch.changes[-1].revision
                 if len(seen) == 3:
                     break
-        await stream.aclose()  # type: ignore[attr-defined]
+        await stream.aclose()
         assert [value for value, _ in seen] == [b"1", b"2", None]
         assert [revision for _, revision in seen] == sorted({revision for _, revision in seen})
 
@@ -298,6 +300,16 @@ def test_caches_forget_at_the_pace_of_compaction() -> None:
     winner, loser = Shared(True, True, True), Shared(False, False, False)
     assert asyncio.run(turns(winner)) == asyncio.run(turns(loser)) == [0, 10, 20]
     assert (winner.compacted, loser.compacted) == ([10, 20], [])
+
+
+def test_compaction_skips_a_revision_that_a_restore_has_lost() -> None:
+    store = AsyncMock()
+    store.claim_compaction_turn.side_effect = [(1, 90), (2, 40), (3, 50), asyncio.CancelledError]
+    forgotten: list[int] = []
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(compact_forever(store, 0, forgotten.append))
+    assert forgotten == [0, 0, 40]
+    store.compact.assert_awaited_once_with(40)
 
 
 def configuration(

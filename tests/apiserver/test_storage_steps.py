@@ -85,6 +85,18 @@ def test_keys_with_a_long_life_share_a_lease_for_a_minute(ttl: int, later: int, 
     assert [each.args[0] for each in client.lease_grant.call_args_list] == granted
 
 
+def test_a_shared_lease_that_etcd_has_lost_is_replaced_once() -> None:
+    store = store_on(client := AsyncMock())
+    written, lost = Mock(header=Mock(revision=9)), wire.LeaseNotFound(Mock(), "not found")
+    client.lease_grant.side_effect = [Mock(ID=number) for number in (1, 2, 3)]
+    client.swap.side_effect = [written, lost, written, lost, lost]
+    for _ in range(2):
+        asyncio.run(store.create(KEY, b"", ttl=3600))
+    with pytest.raises(storage.StorageError):
+        asyncio.run(store.create(KEY, b"", ttl=3600))
+    assert [each.kwargs["lease"] for each in client.swap.call_args_list] == [1, 1, 2, 2, 3]
+
+
 @pytest.mark.parametrize(("kvs", "current"), [([], False), ([kv(b"", 5)], True), ([kv(b"", 6)], False)])
 def test_reads_of_revision_5(kvs: list[Any], current: bool) -> None:
     (response := holds(*kvs)).count = len(kvs)

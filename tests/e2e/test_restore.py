@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests import pages
-from tests.e2e.cluster import Cluster, run
+from tests.e2e.cluster import Cluster, eventually, run
 from tests.needs import ROOT
 from tests.programs.identity import assert_real_etcd
 
@@ -20,12 +20,14 @@ KEPT = ("deployment/web", "secret/password")
 
 
 def type_block(name: str, cluster: Cluster, folder: Path) -> str:
-    """Run a block with a `hardway` that is bound to the test's cluster."""
+    return type_text(BLOCKS[name], cluster, folder)
+
+
+def type_text(text: str, cluster: Cluster, folder: Path) -> str:
+    """Run commands with a `hardway` that is bound to the test's cluster."""
     bound = [sys.executable, "-m", "hardway", f"--topology={cluster.topology}", f"--state={cluster.state}"]
     setup = f'cd {shlex.quote(str(folder))}; hardway() {{ {shlex.join(bound)} "$@"; }}\n'
-    return run(
-        ["env", f"PYTHONPATH={ROOT}", "bash", "-euo", "pipefail", "-c", setup + BLOCKS[name]], timeout=800
-    )
+    return run(["env", f"PYTHONPATH={ROOT}", "bash", "-euo", "pipefail", "-c", setup + text], timeout=800)
 
 
 def kept(cluster: Cluster) -> list[object]:
@@ -51,6 +53,47 @@ def test_all_members_are_lost_and_restored(cluster: Cluster, before: list[object
     assert "TOTAL KEYS" in cluster.on_host(
         "controller-0", "etcdutl", "-w", "table", "snapshot", "status", "/var/lib/backup.db"
     )
+
+
+def test_it_is_restored_under_running_api_servers(
+    cluster: Cluster, before: list[object], tmp_path: Path
+) -> None:
+    peers = {f"controller-{number}": f"https://10.240.0.1{number}:2380" for number in range(3)}
+    members = ",".join(f"{host}={url}" for host, url in peers.items())
+
+    def server_processes() -> list[str]:
+        return [
+            cluster.on_host(host, "systemctl", "show", "-p", "MainPID", "kube-apiserver") for host in peers
+        ]
+
+    processes = server_processes()
+    type_block("save", cluster, tmp_path)
+    cluster.kubectl("delete", *KEPT)
+    cluster.kubectl("create", "configmap", "lost")
+    for host, url in peers.items():
+        script = (
+            "systemctl stop etcd && rm -r /var/lib/etcd && cat > /var/lib/backup.db"
+            " && etcdctl snapshot restore /var/lib/backup.db --data-dir /var/lib/etcd"
+            f" --name {host} --initial-cluster {members} --initial-advertise-peer-urls {url}"
+        )
+        type_text(f"hardway exec {host} -- sh -c '{script}' < backup.db", cluster, tmp_path)
+    for host in peers:
+        cluster.on_host(host, "systemctl", "start", "etcd")
+
+    def all_have_noticed() -> bool:
+        return all(
+            "etcd was restored" in cluster.hardway("logs", "-n", "100000", host, "apiserver")
+            for host in peers
+        )
+
+    eventually("all API servers notice the restore", all_have_noticed, timeout=120)
+    eventually("the API is ready", lambda: cluster.kubectl("get", "--raw=/readyz", code=None).strip() == "ok")
+    assert kept(cluster) == before
+    assert "NotFound" in cluster.kubectl("get", "configmap/lost", code=1)
+    cluster.kubectl("create", "configmap", "fresh")
+    assert cluster.get("configmap/fresh")["metadata"]["name"] == "fresh"
+    assert " 0 failed" in cluster.hardway("smoke")
+    assert server_processes() == processes
 
 
 @pytest.mark.needs("etcd")

@@ -69,7 +69,8 @@ def test_a_client_follows_the_leader_and_its_watch_misses_nothing(kind: str, tmp
         urls = [each.client_url for each in order]
         async with asyncio.timeout(60), EtcdClient(urls, follow_leader=True) as client:
             store = EtcdStore(client, lambda key: PLAIN)
-            batches, at_leader = store.watch(await store.current_revision() + 1), 0
+            watch = store.watch(await store.current_revision() + 1)
+            batches, at_leader = (batch async for batch in watch if batch.changes), 0
             while at_leader < 10:
                 written = await client.put(b"/registry/k", b"v")
                 assert [each.revision for each in (await anext(batches)).changes] == [written.header.revision]
