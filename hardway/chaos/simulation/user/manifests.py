@@ -18,6 +18,7 @@ PRIORITY_CLASS = "urgent"
 STORAGE_CLASSES = {"shared": "Immediate", "local": "WaitForFirstConsumer"}
 CLAIMS = ("files", "cache")
 MAX_REPLICAS = 4
+WIDGET_VERSIONS = ("v1alpha1", "v1", "v2")
 
 HEALTHY_IMAGES = ("server:1", "server:2", images.SLOW_TO_STOP, images.CRASHES_ONCE)
 SCHEDULING_TRAITS = ("much CPU", "much memory", "node selector", "anti-affinity", "spread", "host port")
@@ -183,7 +184,7 @@ def widget_definition(served: Sequence[str]) -> Object:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     versions = [
         {"name": name, "served": name in served, "storage": name == served[-1], "schema": schema}
-        for name in ("v1alpha1", "v1", "v2")
+        for name in WIDGET_VERSIONS
     ]
     names = {"plural": WIDGETS.resource, "kind": WIDGETS.kind}
     return {"spec": {"group": WIDGETS.group, "scope": "Namespaced", "names": names, "versions": versions}}

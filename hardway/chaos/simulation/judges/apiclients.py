@@ -1,0 +1,239 @@
+"""The judges' clients of the API. They write, read and watch at each API server, and record the responses."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Mapping
+from random import Random
+
+from apimachinery import errors
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.checker.violation import Violation
+from hardway.chaos.load.api import FAILURES
+from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.responses import Query, Read, Response, WatchStep, Write
+from hardway.chaos.simulation.judges.restart import PROBE
+from hardway.chaos.simulation.judges.rules.lifecycle import served_versions
+from hardway.chaos.simulation.user.actions import RESOURCES, WIDGETS
+from hardway.chaos.simulation.user.manifests import WIDGET_VERSIONS
+from kubeclient.resources import CONFIGMAPS, GVR
+from kubeclient.rest import RestClient
+
+NAMESPACE = "default"
+INTERVAL = 4.0  # seconds between two rounds of writes and reads
+TIMEOUT = 5.0
+WATCH_SECONDS = 20  # watches are short, so that they are often resumed
+MAX_WAITING = 5000  # responses that wait for the history
+
+THE_PROBE = Query("ConfigMap", NAMESPACE, PROBE)
+QUERIES = (
+    Query("ConfigMap", labels={"parity": "0"}),
+    Query("Pod", labels={"tier": "front"}),
+    Query("Pod", node="worker-0"),
+    Query("ConfigMap", NAMESPACE),
+    Query("Lease"),
+    Query("EndpointSlice"),
+)
+WATCHED = QUERIES[:3]
+
+
+@contextlib.asynccontextmanager
+async def _attempt() -> AsyncIterator[None]:
+    """Under faults a request may fail. Only a wrong response is a violation."""
+    with contextlib.suppress(*FAILURES):
+        async with asyncio.timeout(TIMEOUT):
+            yield
+
+
+def _label_selector(query: Query) -> str:
+    return ",".join(f"{key}={value}" for key, value in query.labels.items())
+
+
+def _field_selector(query: Query) -> str:
+    return f"spec.nodeName={query.node}" if query.node else ""
+
+
+class ApiClients:
+    """`servers` has one client for each API server, by its host."""
+
+    def __init__(
+        self,
+        servers: Mapping[str, RestClient],
+        history: History,
+        random: Random,
+        report: Callable[[Violation], None],
+    ) -> None:
+        self._servers = servers
+        self._history = history
+        self._random = random
+        self._report = report
+        self._waiting: deque[Response] = deque(maxlen=MAX_WAITING)
+        self._acknowledged = 0  # the highest revision of a write
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            for query in WATCHED:
+                group.create_task(self._keep_watching(query), name=f"watch {query}")
+            for number in itertools.count():
+                await self._write_and_read(number)
+                await asyncio.sleep(INTERVAL)
+
+    def judge_responses(self) -> None:
+        """Judge the responses whose revision the history has reached."""
+        for _ in range(len(self._waiting)):
+            response = self._waiting.popleft()
+            if max(response.revision, response.since) > self._history.revision:
+                self._waiting.append(response)
+            elif response.since >= self._history.oldest_revision:
+                for problem in response.problems(self._history):
+                    self._report(Violation(response.rule, f"{response.server}: {problem}"))
+
+    @property
+    def _floor(self) -> int:
+        """A revision that etcd has certainly reached."""
+        return max(self._acknowledged, self._history.revision)
+
+    def _pick_server(self) -> str:
+        return self._random.choice(list(self._servers))
+
+    # -- writes ----------------------------------------------------------------------------------------------
+
+    async def _write_and_read(self, number: int) -> None:
+        """Two writers race for one object. Then every server must show the result."""
+        probe = self._history.get("ConfigMap", PROBE, NAMESPACE)
+        client = self._servers[self._pick_server()]
+        if probe is None:
+            async with _attempt():
+                await client.create(CONFIGMAPS, {"metadata": {"name": PROBE}}, NAMESPACE)
+            return
+        async with asyncio.TaskGroup() as group:
+            for key in ("left", "right"):
+                group.create_task(self._write(probe, key, number))
+        async with asyncio.TaskGroup() as group:
+            for server in self._servers:
+                group.create_task(self._read(server))
+        async with _attempt():
+            await self._try_to_destroy(client)
+
+    async def _write(self, probe: Object, key: str, number: int) -> None:
+        server = self._pick_server()
+        # The value is new each time, also after a restore: a write that changes nothing is not stored.
+        data = {key: str(self._random.getrandbits(32))}
+        method = self._random.choice(("update", "patch", "patch", "conditional patch"))
+        replaces = None if method == "patch" else o.revision_of(probe)
+        metadata: Object = {"labels": {"parity": str(number % 2)}}
+        if replaces:
+            metadata["resourceVersion"] = str(replaces)
+        earlier = list(self._waiting)
+        async with _attempt():
+            client = self._servers[server]
+            if method == "update":
+                result = await client.update(CONFIGMAPS, {**probe, "data": probe.get("data", {}) | data})
+            else:
+                result = await client.patch(
+                    CONFIGMAPS, PROBE, {"metadata": metadata, "data": data}, NAMESPACE
+                )
+            self._acknowledged = max(self._acknowledged, o.revision_of(result))
+            self._waiting.append(Write(server, data, replaces, result))
+            for response in earlier:
+                if response.revision >= o.revision_of(result):
+                    what = (
+                        f"showed revision {response.revision}, and a later write got {o.revision_of(result)}"
+                    )
+                    self._report(Violation(response.rule, f"{response.server} {what}"))
+
+    async def _try_to_destroy(self, client: RestClient) -> None:
+        """Send a request that must have no effect. The safety rules notice if it has one."""
+        choices: tuple[Object, ...] = (
+            {"preconditions": {"uid": "another"}},
+            {"preconditions": {"resourceVersion": "1"}},
+            {"dryRun": ["All"]},
+        )
+        await client.delete(CONFIGMAPS, PROBE, NAMESPACE, options=self._random.choice(choices))
+
+    # -- reads -----------------------------------------------------------------------------------------------
+
+    async def _read(self, server: str) -> None:
+        async with _attempt():
+            if self._random.random() < 0.5:
+                await self._get_probe(server)
+            else:
+                await self._list(server, self._random.choice(QUERIES), self._random.choice((0, 0, 4)))
+
+    async def _get_probe(self, server: str) -> None:
+        floor = self._floor
+        try:
+            found: Object = await self._servers[server].get(CONFIGMAPS, PROBE, NAMESPACE)
+            self._waiting.append(Read(server, THE_PROBE, floor, o.revision_of(found), [found]))
+        except errors.StatusError as error:
+            if errors.is_not_found(error):
+                self._waiting.append(Read(server, THE_PROBE, floor, floor, []))
+
+    async def _list(self, server: str, query: Query, limit: int = 0, resource: GVR | None = None) -> int:
+        """List all pages, and return their revision. Raises the errors of a request."""
+        floor, token = self._floor, None
+        pages: list[Object] = []
+        while token or not pages:
+            page = await self._servers[server].list(
+                resource or RESOURCES[query.kind],
+                query.namespace,
+                label_selector=_label_selector(query),
+                field_selector=_field_selector(query),
+                limit=limit,
+                continue_=token,
+            )
+            pages.append(page)
+            token = page["metadata"].get("continue")
+        revision = o.revision_of(pages[0])
+        items = [item for page in pages for item in page["items"]]
+        self._waiting.append(Read(server, query, floor, revision, items))
+        return revision
+
+    async def read_everything(self) -> None:
+        """List each kind at each server, while no CRD changes. Raises the errors of a request."""
+        stored = {obj["kind"] for obj in self._history.everything()}
+        stored |= {change.kind for change in self._history.changes}
+        for server in self._servers:
+            for kind in sorted(stored & RESOURCES.keys() - {WIDGETS.kind}):
+                await self._list(server, Query(kind))
+            for version in WIDGET_VERSIONS:
+                await self._read_widgets(server, WIDGETS._replace(version=version))
+
+    async def _read_widgets(self, server: str, resource: GVR) -> None:
+        is_served = resource.api_version in served_versions(self._history)
+        for path in (f"/apis/{resource.api_version}", resource.path()):
+            response = await self._servers[server].raw("GET", path)
+            if response.status == (404 if is_served else 200):
+                what = f"{server}: {path} returns {response.status}, which contradicts the CRD"
+                self._report(Violation(Read.rule, what))
+        if is_served:
+            await self._list(server, Query(WIDGETS.kind), resource=resource)
+
+    # -- watches ---------------------------------------------------------------------------------------------
+
+    async def _keep_watching(self, query: Query) -> None:
+        """Watch as an informer does, but resume at any server, and only after some changes were missed."""
+        position = 0
+        while True:
+            server = self._pick_server()
+            try:
+                position = position or await self._list(server, query)
+                events = self._servers[server].watch(
+                    RESOURCES[query.kind],
+                    resource_version=str(position),
+                    label_selector=_label_selector(query),
+                    field_selector=_field_selector(query),
+                    timeout_seconds=WATCH_SECONDS,
+                )
+                async with contextlib.aclosing(events):
+                    async for event in events:
+                        self._waiting.append(WatchStep(server, query, position, event.type, event.object))
+                        position = o.revision_of(event.object)
+            except FAILURES as error:
+                if errors.is_gone(error):
+                    position = 0
+            await asyncio.sleep(self._random.choice((0.5, INTERVAL, WATCH_SECONDS)))

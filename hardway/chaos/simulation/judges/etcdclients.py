@@ -1,0 +1,123 @@
+"""The judges' clients of etcd. They follow all keys of the API, and compare the members with that copy."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import time
+from collections.abc import Callable, Mapping
+from typing import Protocol
+
+import orjson
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from etcdlite.client import EtcdClient, EtcdError, prefix_end
+from etcdlite.pb.kv_pb2 import Event, KeyValue
+from hardway.chaos.checker.violation import Violation
+from hardway.chaos.simulation.judges.history import Change
+
+PREFIX = b"/registry/"
+EVENTS = PREFIX + b"events/"
+LEASED_KEY = PREFIX + b"judges"
+LEASE_SECONDS = 5
+SILENCE = 3.0  # seconds until the watch tries the next member; the leaders renew their leases every 2 s
+RETRY = 0.2  # seconds
+
+
+class Listener(Protocol):
+    def report(self, *violations: Violation) -> None: ...
+    def on_list(self, objects: list[Object], revision: int) -> None: ...
+    def on_changes(self, changes: list[Change], revision: int) -> None: ...
+
+
+def _decode(stored: KeyValue | None) -> Object | None:
+    """The API object of a key. None for Events, for what is encrypted, and for the servers' own records."""
+    if stored is None or stored.key.startswith(EVENTS) or not stored.value.startswith(b"{"):
+        return None
+    obj: Object = orjson.loads(stored.value)
+    if not o.uid(obj):
+        return None
+    obj["metadata"]["resourceVersion"] = str(stored.mod_revision)
+    return obj
+
+
+class EtcdClients:
+    """`members` has one client for each member, by its host."""
+
+    def __init__(self, members: Mapping[str, EtcdClient], listener: Listener) -> None:
+        self._members = members
+        self._listener = listener
+        self._stored: dict[bytes, KeyValue] = {}
+        self._revision = 0  # 0 while a list is needed
+
+    async def follow(self) -> None:
+        """List and watch until cancelled. After a failure, the next member takes over."""
+        for host, member in itertools.cycle(self._members.items()):
+            with contextlib.suppress(EtcdError, TimeoutError):
+                if not self._revision:
+                    await self._list(member)
+                await self._watch(host, member)
+            await asyncio.sleep(RETRY)
+
+    async def _list(self, member: EtcdClient) -> None:
+        response = await member.range(PREFIX, prefix_end(PREFIX))
+        self._stored = {stored.key: stored for stored in response.kvs}
+        self._revision = response.header.revision
+        self._listener.on_list([obj for obj in map(_decode, response.kvs) if obj], self._revision)
+
+    async def _watch(self, host: str, member: EtcdClient) -> None:
+        watch = member.watch(PREFIX, prefix_end(PREFIX), start_revision=self._revision + 1, prev_kv=False)
+        async with watch:
+            while self._revision:
+                async with asyncio.timeout(SILENCE):
+                    batch = await anext(watch)
+                if batch.compacted:
+                    self._revision = 0
+                elif batch.events:
+                    changes = [self._apply(host, event) for event in batch.events]
+                    self._revision = changes[-1].revision
+                    self._listener.on_changes([change for change in changes if change.object], self._revision)
+
+    def _apply(self, host: str, event: Event) -> Change:
+        key, revision = event.kv.key, event.kv.mod_revision
+        old = self._stored.pop(key, None)
+        if event.type == Event.DELETE:
+            follows = old is not None
+        else:
+            follows = event.kv.version == (old.version + 1 if old else 1)
+            self._stored[key] = event.kv
+        if not follows or revision <= self._revision:
+            what = f"{host} sent a change of {key.decode()} at {revision} that does not follow the one before"
+            self._listener.report(Violation("etcd members", what))
+        return Change(time.time(), revision, _decode(old), _decode(self._stored.get(key)))
+
+    async def compare_members(self) -> None:
+        """Check that each member has what the watch has shown. Raises EtcdError."""
+        for host, member in self._members.items():
+            expected, revision = dict(self._stored), self._revision
+            response = await member.range(PREFIX, prefix_end(PREFIX), revision=revision)
+            found = {stored.key: stored for stored in response.kvs}
+            different = [key for key in found.keys() | expected.keys() if found.get(key) != expected.get(key)]
+            if different and revision:
+                what = f"{host} differs from the watch in {min(different).decode()} at revision {revision}"
+                self._listener.report(Violation("etcd members", what))
+
+    async def let_leases_expire(self, is_calm: Callable[[], bool]) -> None:
+        """Put a key with a lease, again and again. It must go when the lease ends, and not before."""
+        for member in itertools.cycle(self._members.values()):
+            await asyncio.sleep(LEASE_SECONDS)
+            with contextlib.suppress(EtcdError):
+                expiry = time.monotonic() + LEASE_SECONDS
+                lease = await member.lease_grant(LEASE_SECONDS)
+                response = await member.put(LEASED_KEY, b"", lease=lease.ID)
+                while self._revision < response.header.revision or LEASED_KEY in self._stored:
+                    await asyncio.sleep(1.0)
+                    # Each new leader gives every lease its whole time again.
+                    if is_calm() and time.monotonic() > expiry + LEASE_SECONDS:
+                        self._listener.report(Violation("etcd leases", "a key outlives its lease"))
+                if time.monotonic() < expiry:
+                    self._listener.report(
+                        Violation("etcd leases", "a key was deleted before its lease ended")
+                    )

@@ -1,0 +1,151 @@
+"""Compares responses of the API with the history of etcd. Pure.
+
+A response can be judged once the history has reached its `revision`, and as long as the history still goes
+back to its `since`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import ClassVar
+
+from apimachinery import objects as o
+from apimachinery.objects import AnyObject, Object
+from hardway.chaos.simulation.judges.history import Change, History
+from hardway.chaos.simulation.judges.rules.common import has_labels
+
+
+@dataclass(frozen=True)
+class Query:
+    """The objects that a request is about."""
+
+    kind: str
+    namespace: str = ""
+    name: str = ""
+    labels: Mapping[str, str] = field(default_factory=dict)
+    node: str = ""
+
+    def matches(self, obj: AnyObject | None) -> bool:
+        return (
+            obj is not None
+            and self.namespace in ("", o.namespace(obj))
+            and self.name in ("", o.name(obj))
+            and self.node in ("", o.spec(obj).get("nodeName"))
+            and has_labels(obj, self.labels)
+        )
+
+    def select(self, history: History, revision: int) -> list[Object]:
+        return [obj for obj in history.state_at(self.kind, revision).values() if self.matches(obj)]
+
+    def __str__(self) -> str:
+        labels = (f"{key}={value}" for key, value in self.labels.items())
+        return " ".join(filter(None, (self.kind, self.namespace, self.name, self.node, *labels)))
+
+
+def _content(obj: AnyObject) -> Object:
+    """An object without its type, which the items of a list lack."""
+    return {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
+
+
+def _version(obj: AnyObject | None) -> str:
+    return "nothing" if obj is None else f"{o.key(obj)} of revision {o.revision_of(obj)}"
+
+
+def _first_difference(returned: Sequence[Object], stored: Sequence[Object]) -> str:
+    ours, theirs = ({o.key(obj): _content(obj) for obj in objects} for objects in (returned, stored))
+    if len(ours) < len(returned):
+        return "an object twice"
+    for key in sorted(ours.keys() | theirs.keys()):
+        if ours.get(key) != theirs.get(key):
+            return f"{_version(ours.get(key))}, which differs from {_version(theirs.get(key))} in etcd"
+    return ""
+
+
+@dataclass(frozen=True)
+class Read:
+    """A consistent GET or LIST. It shows the state at `revision`. etcd had reached `floor` when it began."""
+
+    rule: ClassVar[str] = "API reads"
+    server: str
+    query: Query
+    floor: int
+    revision: int
+    items: Sequence[Object]
+
+    @property
+    def since(self) -> int:
+        return self.floor
+
+    def problems(self, history: History) -> Iterator[str]:
+        # An older revision is right only if nothing that the query selects has changed since then.
+        stored = self.query.select(history, max(self.revision, self.floor))
+        if difference := _first_difference(self.items, stored):
+            yield f"a read of {self.query}, begun after revision {self.floor}, returned {difference}"
+
+
+@dataclass(frozen=True)
+class Write:
+    """An acknowledged write of `data` into a ConfigMap. `replaces` is the resourceVersion that it named."""
+
+    rule: ClassVar[str] = "API writes"
+    server: str
+    data: Mapping[str, str]
+    replaces: int | None
+    result: Object
+
+    @property
+    def revision(self) -> int:
+        return o.revision_of(self.result)
+
+    @property
+    def since(self) -> int:
+        return self.revision - 1
+
+    def problems(self, history: History) -> Iterator[str]:
+        changes = history.changes_between("ConfigMap", self.since, self.revision)
+        what = f"the acknowledged write of {_version(self.result)}"
+        if not changes or changes[0].new != self.result or changes[0].old is None:
+            yield f"{what} is not in etcd"
+            return
+        old = changes[0].old
+        if self.replaces not in (None, o.revision_of(old)):
+            yield f"{what} was meant for revision {self.replaces}, and replaced {o.revision_of(old)}"
+        elif self.result.get("data") != {**old.get("data", {}), **self.data}:
+            yield f"{what} turned {old.get('data')} and {self.data} into {self.result.get('data')}"
+
+
+@dataclass(frozen=True)
+class WatchStep:
+    """An event or a bookmark at `revision`. The watch was at `since` before."""
+
+    rule: ClassVar[str] = "API watches"
+    server: str
+    query: Query
+    since: int
+    type: str
+    object: Object
+
+    @property
+    def revision(self) -> int:
+        return o.revision_of(self.object)
+
+    def problems(self, history: History) -> Iterator[str]:
+        changes = history.changes_between(self.query.kind, self.since, self.revision)
+        changes = [change for change in changes if self._event_type(change)]
+        expected = [f"{self._event_type(each)} {o.key(each.object)} at {each.revision}" for each in changes]
+        shown = [] if self.type == "BOOKMARK" else [f"{self.type} {o.key(self.object)} at {self.revision}"]
+        what = f"a watch of {self.query} went from revision {self.since} to {self.revision}"
+        if shown != expected or self.revision < self.since:
+            yield f"{what} with {shown} instead of {expected[:3]}"
+        elif self.type in ("ADDED", "MODIFIED") and _content(self.object) != _content(changes[0].new):
+            yield f"{what} with another {o.key(self.object)} than etcd has"
+
+    def _event_type(self, change: Change) -> str:
+        """An object that begins to match is added, and one that ceases to match is deleted."""
+        if self.query.matches(change.old):
+            return "MODIFIED" if self.query.matches(change.new) else "DELETED"
+        return "ADDED" if self.query.matches(change.new) else ""
+
+
+Response = Read | Write | WatchStep

@@ -1,0 +1,125 @@
+"""Rules for PersistentVolumes and their claims. The user makes all volumes, with the policy Retain."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+
+from apimachinery import objects as o
+from apimachinery import quantity
+from apimachinery.api import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
+from hardway.chaos.simulation.judges.rules.common import Findings, claim_names, node_of
+
+VOLUME = "PersistentVolume"
+CLAIM = "PersistentVolumeClaim"
+
+
+def _claim_uid(volume: PersistentVolume) -> str:
+    return o.dig(volume, "spec", "claimRef", "uid") or ""
+
+
+def _satisfies(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    size = quantity.parse(volume["spec"]["capacity"]["storage"])
+    is_large_enough = size >= quantity.parse(claim["spec"]["resources"]["requests"]["storage"])
+    return is_large_enough and volume["spec"]["storageClassName"] == claim["spec"]["storageClassName"]
+
+
+def _free_volumes(claim: PersistentVolumeClaim, history: History) -> list[PersistentVolume]:
+    """The volumes that a claim can get. If one is reserved for it, it gets no other."""
+    reserved = [volume for volume in history.living(VOLUME) if _claim_uid(volume) == o.uid(claim)]
+    free = [volume for volume in history.living(VOLUME) if not _claim_uid(volume)]
+    return reserved or [volume for volume in free if _satisfies(volume, claim)]
+
+
+def _is_reachable(volume: PersistentVolume, node: Node) -> bool:
+    terms = o.dig(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
+    return not terms or o.name(node) in terms[0]["matchExpressions"][0]["values"]
+
+
+def _waits_for_pod(claim: PersistentVolumeClaim, history: History) -> bool:
+    storage_class = history.get("StorageClass", claim["spec"]["storageClassName"])
+    return bool(storage_class and storage_class["volumeBindingMode"] == "WaitForFirstConsumer")
+
+
+def binding_objection(pod: Pod, node: Node, history: History) -> str:
+    """Why the claims of a pod forbid binding it to a node now, or the empty string."""
+    if any(change.new is None for change in history.recent_changes(CLAIM)):
+        return ""
+    for name in claim_names(pod):
+        claim = history.get(CLAIM, name, o.namespace(pod))
+        if claim is None or not claim["spec"].get("volumeName"):
+            return f"its claim {name} is not bound"
+        volume = history.get(VOLUME, claim["spec"]["volumeName"])
+        if volume is not None and not _is_reachable(volume, node):
+            return f"its volume {o.name(volume)} is on another node"
+    return ""
+
+
+def can_serve(pod: Pod, node: Node, history: History) -> bool:
+    """True if each claim of a pod has a volume on this node, or can get one of its own there."""
+    choices = []
+    for name in claim_names(pod):
+        claim = history.get(CLAIM, name, o.namespace(pod))
+        if claim is None or o.is_terminating(claim):
+            return False
+        phase = o.status(claim).get("phase")
+        if phase == "Bound":
+            candidates = [history.get(VOLUME, claim["spec"]["volumeName"])]
+        elif phase == "Pending" and _waits_for_pod(claim, history):
+            candidates = _free_volumes(claim, history)
+        else:
+            return False
+        choices.append([o.name(volume) for volume in candidates if volume and _is_reachable(volume, node)])
+    return any(len(set(choice)) == len(choice) for choice in itertools.product(*choices))
+
+
+def volume_is_bound_once(change: Change, history: History) -> Iterator[str]:
+    if not change.is_update:
+        return
+    if change.kind == CLAIM:
+        before, after = (claim["spec"].get("volumeName") for claim in (change.old, change.new))
+        if before and before != after:
+            yield f"was moved from the volume {before} to {after}"
+    elif _claim_uid(change.old) != _claim_uid(change.new):
+        former, claim = history.by_uid(_claim_uid(change.old)), history.by_uid(_claim_uid(change.new))
+        if former is not None and former["spec"].get("volumeName") == o.name(change.old):
+            yield f"was taken away from {describe(former)}"
+        if claim is not None and _claim_uid(change.old):
+            yield f"was given to {describe(claim)} with the data of another claim"
+        if claim is not None and not claim["spec"].get("volumeName") and not _satisfies(change.new, claim):
+            yield f"was bound to {describe(claim)}, which it does not satisfy"
+
+
+def storage_in_use_stays(change: Change, history: History) -> Iterator[str]:
+    if change.new is not None:
+        return
+    if change.kind == VOLUME:
+        if all(o.status(version).get("phase") == "Bound" for version in history.recent_versions(change.old)):
+            yield "was removed while it was bound"
+        return
+    for pod in history.all("Pod", o.namespace(change.old)):
+        is_using = (
+            node_of(pod)
+            and o.name(change.old) in claim_names(pod)
+            and o.status(pod).get("phase") == "Running"
+        )
+        if is_using and history.unchanged_for(pod) > LAG:
+            yield f"was removed while {describe(pod)} used it"
+
+
+def volumes_converge(history: History) -> Findings:
+    for claim in history.living(CLAIM):
+        phase = o.status(claim).get("phase")
+        volume = history.get(VOLUME, claim["spec"].get("volumeName", ""))
+        if phase == "Bound" and (volume is None or _claim_uid(volume) != o.uid(claim)):
+            yield claim, f"is Bound to the volume {claim['spec']['volumeName']}, which is not bound to it"
+        if phase == "Pending" and not _waits_for_pod(claim, history) and _free_volumes(claim, history):
+            yield claim, "is Pending, although a volume for it is free"
+    for volume in history.all(VOLUME):
+        claim = history.by_uid(_claim_uid(volume))
+        expected = "Bound" if claim else "Released" if _claim_uid(volume) else "Available"
+        if o.status(volume).get("phase") != expected:
+            yield volume, f"is {o.status(volume).get('phase')} instead of {expected}"
+        if claim and not o.is_terminating(volume) and claim["spec"].get("volumeName") != o.name(volume):
+            yield volume, f"is reserved for {describe(claim)}, which does not use it"

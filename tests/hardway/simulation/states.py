@@ -1,0 +1,79 @@
+"""Small objects and histories for the tests of the judges. An object's UID is its name."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from apimachinery.objects import Object
+from hardway.chaos.simulation.judges.history import Change, Container, History
+from hardway.chaos.simulation.user import manifests
+from hardway.chaos.simulation.user.actions import RESOURCES, Action
+
+LONG_AGO = "1970-01-01T00:00:01Z"
+READY = [{"type": "Ready", "status": "True"}]
+
+
+def merged(base: Object, **patch: Any) -> Object:
+    result = dict(base)
+    for key, value in patch.items():
+        result[key] = merged(base.get(key, {}), **value) if isinstance(value, dict) else value
+    return result
+
+
+def make(kind: str, name: str, owner: Object | None = None, **parts: Any) -> Object:
+    metadata: Object = {"name": name, "uid": name, "resourceVersion": "1", "creationTimestamp": LONG_AGO}
+    if RESOURCES[kind].namespaced:
+        metadata["namespace"] = "default"
+    if owner:
+        reference = {"apiVersion": RESOURCES[owner["kind"]].api_version, "kind": owner["kind"]}
+        reference |= {"name": owner["metadata"]["name"], "uid": owner["metadata"]["uid"]}
+        metadata["ownerReferences"] = [{**reference, "controller": True, "blockOwnerDeletion": True}]
+    return merged({"kind": kind, "metadata": metadata}, **parts)
+
+
+def terminating(obj: Object, *finalizers: str) -> Object:
+    return merged(obj, metadata={"deletionTimestamp": LONG_AGO, "finalizers": list(finalizers)})
+
+
+def pod(name: str, owner: Object | None = None, *traits: str, node: str = "a", **parts: Any) -> Object:
+    """A ready pod, or a pending one if it has no node."""
+    template = manifests.pod_template("web", "server:1", traits)
+    template["spec"] |= {"nodeName": node, "restartPolicy": "Always"}
+    status: Object = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False"}]}
+    if node:
+        status = {"phase": "Running", "conditions": READY, "podIP": "10.0.0.1"}
+        status["containerStatuses"] = [{"restartCount": 0, "containerID": "hollow://1"}]
+    return merged(make("Pod", name, owner, **template, status=status), **parts)
+
+
+def container(pod_name: str) -> Container:
+    return Container("a", f"default/{pod_name}", pod_name, "main", "1", "server:1")
+
+
+def workload(
+    kind: str, name: str = "web", owner: Object | None = None, image: str = "server:1", **spec: Any
+) -> Object:
+    spec |= {
+        "selector": {"matchLabels": {"app": "web"}},
+        "template": manifests.pod_template("web", image, ()),
+    }
+    return make(kind, name, owner, spec=spec)
+
+
+def node(name: str = "a", **spec: Any) -> Object:
+    status = {"conditions": READY, "allocatable": {"cpu": "4", "memory": "16Gi"}}
+    return make("Node", name, spec=spec, status=status)
+
+
+def history_of(*facts: Object | Container | Action | tuple[Any, Any]) -> History:
+    """The objects are ten seconds old. Actions, and changes as (old, new), have just happened."""
+    objects = [make("Namespace", "default"), node(), *(fact for fact in facts if isinstance(fact, dict))]
+    history = History(objects, 1)
+    history.now = 10.0
+    history.containers = [fact for fact in facts if isinstance(fact, Container)]
+    for fact in facts:
+        if isinstance(fact, Action):
+            history.note_action(fact)
+        elif type(fact) is tuple:
+            history.apply(Change(history.now, history.revision + 1, *fact))
+    return history

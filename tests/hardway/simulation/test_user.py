@@ -1,0 +1,34 @@
+"""The generated user's actions."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import typing
+from random import Random
+
+from hardway.chaos.simulation.user.actions import Action, Verb
+from hardway.chaos.simulation.user.generator import WORKLOADS, generate_actions
+
+
+def test_a_seed_decides_the_actions():
+    actions = generate_actions(Random(1), 120)
+    assert actions == generate_actions(Random(1), 120) != generate_actions(Random(2), 120)
+    assert [Action(**json.loads(json.dumps(dataclasses.asdict(action)))) for action in actions] == actions
+
+
+def test_each_seed_uses_a_part_and_a_few_seeds_use_everything():
+    runs = [generate_actions(Random(seed), 301) for seed in range(20)]
+    kinds = [{action.kind for action in run if action.verb == "create"} for run in runs]
+    assert not any(used >= WORKLOADS.keys() for used in kinds)
+    assert set().union(*kinds) >= {*WORKLOADS, "Service", "PersistentVolumeClaim", "Widget"}
+    assert {action.verb for run in runs for action in run} == set(typing.get_args(Verb))
+    lines = "\n".join(str(action) for run in runs for action in run)
+    for words in ("--force", "--cascade=orphan", "--cascade=foreground", "delete namespace team", "serve v2"):
+        assert words in lines
+
+
+def test_ten_hours_use_few_names():
+    actions = generate_actions(Random(3), 36_000)
+    assert len(actions) > 10_000
+    assert len({(action.kind, action.namespace, action.name) for action in actions}) < 70
