@@ -8,7 +8,6 @@ from functools import lru_cache
 from typing import Any
 
 from apimachinery.scheme import Scheme
-from apiserver import tls
 from apiserver.auth import configuration, flagconfig, statictokens, tokens
 from apiserver.auth.authenticate import Authenticator, FrontProxy, TokenCheck
 from apiserver.auth.authorize import AlwaysAllow, AlwaysDeny, Authorizer, Union
@@ -22,6 +21,7 @@ from apiserver.registry.registry import Registry
 from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.request.user import User
 from apiserver.storage import codec
+from componentbase import tlsutil
 
 
 class Access:
@@ -62,7 +62,11 @@ class Access:
         document = await asyncio.to_thread(self._authentication)
         if document.get("anonymous") != self.authentication.get("anonymous"):
             raise ValueError("anonymous: Forbidden: changed from initial configuration file")
-        self._issuers = await asyncio.to_thread(self._renew_issuers, document.get("jwt") or ())
+        issuers = await asyncio.to_thread(self._renew_issuers, document.get("jwt") or ())
+        for issuer in self._issuers:
+            if issuer not in issuers:
+                issuer.metrics.remove()
+        self._issuers = issuers
         self.authentication = document
 
     def _renew_issuers(self, entries: Sequence[dict[str, Any]]) -> list[JwtIssuer]:
@@ -164,14 +168,14 @@ class Access:
         values, proxy = self.values, None
         if values.requestheader_client_ca_file:
             proxy = FrontProxy(
-                tls.read_authority(values.requestheader_client_ca_file),
+                tlsutil.read_authority(values.requestheader_client_ca_file),
                 values.requestheader_allowed_names,
                 [name.lower() for name in values.requestheader_username_headers],
                 [name.lower() for name in values.requestheader_group_headers],
                 [name.lower() for name in values.requestheader_extra_headers_prefix],
                 [name.lower() for name in values.requestheader_uid_headers],
             )
-        authority = tls.read_authority(values.client_ca_file) if values.client_ca_file else None
+        authority = tlsutil.read_authority(values.client_ca_file) if values.client_ca_file else None
         # An empty section counts too: it turns anonymous requests off.
         anonymous = self.authentication.get("anonymous", {"enabled": values.anonymous_auth})
         paths = frozenset(each.get("path", "") for each in anonymous.get("conditions") or ())

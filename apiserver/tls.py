@@ -47,7 +47,7 @@ def serving_context(values: Any) -> ssl.SSLContext:
     ca_files = [name for name in (values.client_ca_file, values.requestheader_client_ca_file) if name]
 
     def build() -> ssl.SSLContext:
-        authorities = b"\n".join(map(read_authority, ca_files))
+        authorities = b"\n".join(map(tlsutil.read_authority, ca_files))
         context = tlsutil.server_context(
             *pair,
             authorities or None,
@@ -69,16 +69,6 @@ def kubelet_context(values: Any) -> ssl.SSLContext:
         return tlsutil.client_context(authority, *pair, insecure=authority is None)
 
     return tlsutil.ReloadingContext(build, *filter(None, [authority, *pair]))
-
-
-def read_authority(file: str) -> bytes:
-    """The certificates in a file. Raises OSError, also if it has none or a damaged one."""
-    content = Path(file).read_bytes()
-    try:
-        tlsutil.client_context(content)
-    except ssl.SSLError as error:
-        raise OSError(f"{file}: {error}") from None
-    return content
 
 
 def _find_or_make_serving_pair(values: Any) -> tuple[str, str]:

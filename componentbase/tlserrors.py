@@ -27,6 +27,8 @@ _IN_GO = {
 
 def in_go(reason: str) -> str:
     """Go's message for one of OpenSSL, which follows in brackets."""
+    if reason.startswith("x509: "):
+        return reason
     return next((f"{go} ({reason})" for part, go in _IN_GO.items() if part in reason), reason)
 
 

@@ -14,6 +14,7 @@ import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,12 @@ class Identity:
     common_name: str
     organizations: tuple[str, ...]
     der: bytes
+
+
+class PeerCertificate(bytes):
+    """A client's certificate in DER. `issuers` is the rest of the chain that the handshake has verified."""
+
+    issuers: tuple[bytes, ...] = ()
 
 
 def server_context(
@@ -79,7 +86,24 @@ def peer(connection: ssl.SSLObject) -> dict[str, bytes | str | None]:
     verifier = getattr(connection.context, "verifier", None)
     if der is not None and verifier is not None and (reason := verifier.reason(der)):
         return {"peer_cert_der": None, "peer_cert_error": reason}
-    return {"peer_cert_der": der}
+    return {"peer_cert_der": None if der is None else _with_issuers(der, connection)}
+
+
+def _with_issuers(der: bytes, connection: ssl.SSLObject) -> PeerCertificate:
+    # SSLObject has this method itself only since Python 3.13.
+    chain = connection._sslobj.get_verified_chain()  # type: ignore[attr-defined]
+    issuers = _last_issuers(der)
+    if chain:
+        issuers[:] = [ssl.PEM_cert_to_DER_cert(issuer.public_bytes()) for issuer in chain[1:]]
+    certificate = PeerCertificate(der)
+    certificate.issuers = tuple(issuers)
+    return certificate
+
+
+@lru_cache(1024)
+def _last_issuers(der: bytes) -> list[bytes]:
+    """The place for the chain of a certificate's last full handshake. A resumed session has none."""
+    return []
 
 
 class _NamingContext(ssl.SSLContext):
@@ -196,6 +220,16 @@ def identity(der: bytes) -> Identity:
         organizations=tuple(str(each.value) for each in organizations),
         der=der,
     )
+
+
+def read_authority(file: str) -> bytes:
+    """The certificates in a file. Raises OSError, also if it has none or a damaged one."""
+    content = Path(file).read_bytes()
+    try:
+        client_context(content)
+    except ssl.SSLError as error:
+        raise OSError(f"{file}: {error}") from None
+    return content
 
 
 def check_ca_file(path: str) -> None:

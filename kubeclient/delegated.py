@@ -2,7 +2,7 @@
 
 This is the delegated authentication and authorization of kube-apiserver's library, for every server that is
 not the API server itself. A caller is identified by the headers of a known front proxy (the aggregation
-layer), by a client certificate that the TLS layer has verified, or by a bearer token (TokenReview). A
+layer), by a client certificate that is still valid, or by a bearer token (TokenReview). A
 SubjectAccessReview then authorizes the request. Results are cached for ten seconds, as there.
 """
 
@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote
 
 from apimachinery.errors import StatusError
-from componentbase import tlsutil
+from componentbase import clientcerts, tlsutil
 from componentbase.health import Receive, Scope, Send, respond
+from componentbase.tlserrors import log_unverified
 from kubeclient.resources import SUBJECTACCESSREVIEWS, TOKENREVIEWS
 from kubeclient.rest import ConnectionFailed, RestClient
 
@@ -108,14 +108,17 @@ class Delegated:
         bearer = headers.get("authorization", [""])[0]
         if bearer.lower().startswith("bearer "):
             return await self._review_token(bearer[len("bearer ") :].strip())
-        if peer is not None and (self._client_ca is None or signed_by(peer, self._client_ca)):
-            identity = tlsutil.identity(peer)
-            return User(identity.common_name, (*identity.organizations, "system:authenticated"))
-        return ANONYMOUS
+        if peer is None:
+            return ANONYMOUS
+        if flaw := clientcerts.flaw(peer, self._client_ca):
+            log_unverified(flaw)
+            return None
+        identity = tlsutil.identity(peer)
+        return User(identity.common_name, (*identity.organizations, "system:authenticated"))
 
     def _speaks_for_others(self, peer: bytes) -> bool:
         proxy = self._front_proxy
-        if proxy is None or not signed_by(peer, proxy.ca_pem):
+        if proxy is None or clientcerts.flaw(peer, proxy.ca_pem):
             return False
         return not proxy.allowed_names or tlsutil.identity(peer).common_name in proxy.allowed_names
 
@@ -158,25 +161,6 @@ class Delegated:
         decision = bool(status.get("allowed")), str(status.get("reason") or "")
         self._decisions.put(key, decision)
         return decision
-
-
-@lru_cache(CACHE)
-def signed_by(der: bytes, ca_pem: bytes) -> bool:
-    """True if an authority in the bundle signed this certificate directly.
-
-    The TLS layer has already checked dates and usages.
-    """
-    from cryptography import x509
-    from cryptography.exceptions import InvalidSignature
-
-    certificate = x509.load_der_x509_certificate(der)
-    for authority in x509.load_pem_x509_certificates(ca_pem) if ca_pem else ():
-        try:
-            certificate.verify_directly_issued_by(authority)
-        except (ValueError, TypeError, InvalidSignature):
-            continue
-        return True
-    return False
 
 
 def header_lists(scope: Scope) -> dict[str, list[str]]:

@@ -12,13 +12,13 @@ from typing import Protocol
 from urllib.parse import unquote
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from apimachinery import errors
 from apiserver.request.message import values_of
 from apiserver.request.user import ANONYMOUS_USER, EXTRA_CREDENTIAL, User, authenticated
-from componentbase import features, tlsutil
+from componentbase import clientcerts, features, tlsutil
+from componentbase.tlserrors import log_unverified
 
 TokenCheck = Callable[[str], User | None]
 UID = x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")  # Kubernetes' attribute of a subject
@@ -28,7 +28,7 @@ UID = x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")  # Kubernetes' attribute of a
 def user_of_certificate(der: bytes) -> User | None:
     """The user of a client certificate: CN is the name, O are the groups, and `UID` is the uid.
     None if it is not for clients, or has an empty uid or several.
-    The TLS layer has already verified the chain. Each certificate is parsed only once.
+    The caller checks its chain and dates. Each certificate is parsed only once.
     """
     certificate = x509.load_der_x509_certificate(der)
     try:
@@ -48,23 +48,6 @@ def user_of_certificate(der: bytes) -> User | None:
     return authenticated(User(identity.common_name, identity.organizations, "".join(uids), extra))
 
 
-def certificates(pem: bytes) -> list[x509.Certificate]:
-    return x509.load_pem_x509_certificates(pem)
-
-
-@lru_cache(4096)
-def issued_by(der: bytes, authority_pem: bytes) -> bool:
-    """True if one of the PEM authorities signed this certificate. The handshake accepts several."""
-    certificate = x509.load_der_x509_certificate(der)
-    for authority in certificates(authority_pem):
-        try:
-            certificate.verify_directly_issued_by(authority)
-        except (ValueError, TypeError, InvalidSignature):
-            continue
-        return True
-    return False
-
-
 @dataclass(frozen=True, slots=True)
 class FrontProxy:
     """The `--requestheader-*` configuration: a proxy with a certificate of this CA
@@ -79,7 +62,7 @@ class FrontProxy:
     uid_headers: Sequence[str] = ()
 
     def user(self, der: bytes, headers: Mapping[str, str]) -> User | None:
-        if not issued_by(der, self.ca_pem):
+        if clientcerts.flaw(der, self.ca_pem):
             return None
         if self.allowed_names and tlsutil.identity(der).common_name not in self.allowed_names:
             return None
@@ -117,14 +100,12 @@ class Authenticator:
 
     def authenticate(self, der: bytes | None, headers: Mapping[str, str], path: str = "") -> User:
         """Raises 401 for an invalid token or certificate, and for anonymous requests that are not allowed."""
+        flaw = ""
         if der is not None:
             if self.front_proxy is not None and (user := self.front_proxy.user(der, headers)):
                 return user
-            if (
-                self.client_ca_pem is not None
-                and issued_by(der, self.client_ca_pem)
-                and (user := user_of_certificate(der))
-            ):
+            flaw = clientcerts.flaw(der, self.client_ca_pem or b"")
+            if not flaw and (user := user_of_certificate(der)):
                 return user
         authorization = headers.get("authorization", "")
         scheme, _, token = authorization.partition(" ")
@@ -135,4 +116,6 @@ class Authenticator:
             return user
         if self.anonymous and der is None and (not self.anonymous_paths or path in self.anonymous_paths):
             return ANONYMOUS_USER  # RBAC decides what anonymous users may read: health and version
+        if flaw:
+            log_unverified(flaw)
         raise errors.unauthorized()

@@ -37,6 +37,12 @@ class KeySetMetrics:
         if features.enabled(_GATE):
             _FETCHED.labels(*self._labels, "failure").set_to_current_time()
 
+    def remove(self) -> None:
+        """End the series of an issuer that has left the configuration."""
+        _KEY_SET.remove(*self._labels, self._key_set)
+        for result in ("success", "failure"):
+            _FETCHED.remove(*self._labels, result)
+
 
 def server_id_hash() -> str:
     return _hash(server_id(socket.gethostname()).encode())

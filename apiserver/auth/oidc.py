@@ -52,7 +52,7 @@ class JwtIssuer:
         self._fetch = fetch or fetcher(issuer.get("certificateAuthority") or "")
         self._keys: dict[str, Any] = {}
         self._looked = float("-inf")
-        self._metrics = KeySetMetrics(self._url)
+        self.metrics = KeySetMetrics(self._url)
 
     def user(self, token: str) -> User | None:
         """The token's user. None for invalid tokens and those of other issuers.
@@ -97,10 +97,10 @@ class JwtIssuer:
             body = await self._fetch(str(found.get("jwks_uri")))
             keys = jwt.PyJWKSet.from_dict(webhookresponses.parse(body))
             self._keys = {key.key_id or str(at): key.key for at, key in enumerate(keys.keys)}
-            self._metrics.fetched(body)
+            self.metrics.fetched(body)
         except (ValueError, OSError, jwt.PyJWTError, httpx.HTTPError, webhookresponses.Unusable) as error:
             logger.warning("the keys of issuer %s cannot be fetched: %s", self._url, error)
-            self._metrics.failed()
+            self.metrics.failed()
 
 
 def fetcher(authority: str) -> Fetch:

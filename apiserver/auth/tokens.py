@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import logging
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -23,6 +24,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from apimachinery import objects as o
 from apiserver.auth.pending import Pending
 from apiserver.request.user import EXTRA_CREDENTIAL, User, service_account
+from componentbase.log import Limited
 
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
@@ -219,6 +221,7 @@ class Verifier:
         self.audiences = list(audiences)
         self._find_uid = find_uid
         self._clock = clock
+        self._refusals = Limited(logging.getLogger("apiserver.auth"), clock)
         self._checked: dict[tuple[str, tuple[str, ...]], _Checked] = {}
 
     def user(self, token: str, audiences: Sequence[str] | None = None) -> User | None:
@@ -228,6 +231,7 @@ class Verifier:
             if all(self._find_uid(*where) == uid for *where, uid in checked.bound):
                 return checked.user
             if checked.caught_up or self._catch_up is None:
+                self._log_refusal("service account token has been invalidated")
                 return None
             raise Pending(partial(self._look_again, checked, self._catch_up))
         meant = not audiences or not set(audiences).isdisjoint(self.audiences)
@@ -299,9 +303,17 @@ class Verifier:
                     leeway=LEEWAY,
                     options={"require": ["exp", "iss", "sub"]},
                 )
+            except jwt.ImmatureSignatureError:  # the clock of the server that has issued it is ahead of ours
+                self._log_refusal("service account token is not valid yet")
+            except jwt.ExpiredSignatureError:
+                self._log_refusal("service account token has expired")
             except jwt.InvalidTokenError:
                 continue
         return None
+
+    def _log_refusal(self, cause: str) -> None:
+        """The client gets only a 401, so the log is the one place that has the cause."""
+        self._refusals.warning(f"Unable to authenticate the request: [invalid bearer token, {cause}]")
 
 
 def _read(claims: dict[str, Any], until: float) -> _Checked:

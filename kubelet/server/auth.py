@@ -6,6 +6,8 @@ their results are cached.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import logging
 from collections import OrderedDict
 from dataclasses import dataclass
@@ -14,8 +16,9 @@ from typing import Any
 import orjson
 
 from apimachinery.errors import StatusError
-from componentbase import tlsutil
+from componentbase import clientcerts, tlsutil
 from componentbase.clock import Clock
+from componentbase.tlserrors import log_unverified
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.config.file import KubeletConfig
 
@@ -81,6 +84,9 @@ class Guard:
     def __init__(self, client: RestClient, config: KubeletConfig, node: str, clock: Clock) -> None:
         self._client, self._config, self._node = client, config, node
         self._users, self._decisions = _Cache(clock), _Cache(clock)
+        self._clock = clock
+        self._authorities: bytes | None = None
+        self._authorities_read = float("-inf")
 
     async def check(self, method: str, path: str, token: str, certificate: bytes | None) -> User:
         """The caller, if the request is allowed. Raises `Denied`."""
@@ -90,14 +96,28 @@ class Guard:
         return user
 
     async def _identify(self, token: str, certificate: bytes | None) -> User:
+        flaw = ""
         if certificate is not None and self._config.client_ca_file:
-            who = tlsutil.identity(certificate)
-            return User(who.common_name, groups=(*who.organizations, "system:authenticated"))
+            flaw = clientcerts.flaw(certificate, await self._client_authorities())
+            if not flaw:
+                who = tlsutil.identity(certificate)
+                return User(who.common_name, groups=(*who.organizations, "system:authenticated"))
+            log_unverified(flaw)
         if token and self._config.webhook_authentication:
             return await self._review_token(token)
-        if self._config.anonymous and not token:
+        if self._config.anonymous and not token and not flaw:
             return User("system:anonymous", groups=("system:unauthenticated",))
         raise Denied(401, "Unauthorized")
+
+    async def _client_authorities(self) -> bytes | None:
+        """The CAs in the file, so that removing one affects open connections. A bad file changes nothing."""
+        if self._clock.monotonic() - self._authorities_read >= tlsutil.RELOAD_SECONDS:
+            with contextlib.suppress(OSError):  # the listener logs it
+                self._authorities = await asyncio.to_thread(
+                    tlsutil.read_authority, self._config.client_ca_file
+                )
+            self._authorities_read = self._clock.monotonic()
+        return self._authorities
 
     async def _review_token(self, token: str) -> User:
         known = self._users.get(token)

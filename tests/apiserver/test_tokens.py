@@ -77,6 +77,14 @@ def test_deleting_what_a_token_is_bound_to_revokes_it_at_once() -> None:
     assert world.verifier.user(free) is None
 
 
+@pytest.mark.parametrize(("skew", "cause"), [(600, "is not valid yet"), (-7200, "has expired")])
+def test_the_log_names_the_time_as_the_cause(skew: int, cause: str, caplog: pytest.LogCaptureFixture) -> None:
+    world = World(KEYS[0])
+    world.now += skew
+    assert world.verifier.user(world.issue()) is None
+    assert f"service account token {cause}" in caplog.text
+
+
 def test_expired_foreign_and_misdirected_tokens_are_no_identity() -> None:
     world, other = World(KEYS[0]), World(ec.generate_private_key(ec.SECP256R1()))
     assert world.verifier.user(other.issue()) is None

@@ -56,7 +56,7 @@ def test_configurations_may_have_tabs_after_values(tmp_path: Path) -> None:
         return file
 
     head = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n"
-    assert kubelet.parse(kubelet.read(saved(f"{head}maxPods: 7\n"))).max_pods == 7
+    assert kubelet.parse(kubelet.decode(kubelet.load(saved(f"{head}maxPods: 7\n")))).max_pods == 7
     head = "apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\n"
     assert proxy.load(saved(f"{head}mode: iptables\n")).mode == "iptables"
     head = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"

@@ -118,7 +118,7 @@ def test_only_the_front_proxy_names_users_in_headers() -> None:
 
             bob = User("bob", ("dev",), "", (("a/b", ("1",)),))
             assert await caller(certificate(ours, "front-proxy-client"), **named) == bob
-            assert await caller(certificate(ours, "somebody"), **named) == ANONYMOUS
+            assert await caller(certificate(ours, "somebody"), **named) is None
             eve = await caller(certificate(others, "front-proxy-client", "evil"), **named)
             assert eve == User("front-proxy-client", ("evil", "system:authenticated"))
             assert await caller(None, **named) == ANONYMOUS
@@ -166,6 +166,6 @@ def test_only_an_administrator_needs_no_review() -> None:
     assert asyncio.run(status_and_reviews(certificate(cluster, "bob", "system:masters"))) == (200, 0)
     assert asyncio.run(status_and_reviews(certificate(cluster, "bob", "team"))) == (403, 1)
     assert asyncio.run(status_and_reviews(certificate(authority("other"), "bob", "system:masters"))) == (
-        403,
-        1,
+        401,
+        0,
     )

@@ -28,6 +28,7 @@ from kubelet.server.upgrade import Refused, wanted_pipes
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
+from tests.kubeclient import test_delegated
 from tests.kubelet.world import World
 from tests.ports import free_port
 
@@ -136,13 +137,12 @@ def test_an_apiserver_that_cannot_be_reached_means_no() -> None:
     assert caught.value.status == 500
 
 
-def test_a_client_certificate_names_user_and_groups(monkeypatch: pytest.MonkeyPatch) -> None:
-    from componentbase import tlsutil
-
-    identity = tlsutil.Identity("kube-apiserver", ("system:masters",), b"der")
-    monkeypatch.setattr(tlsutil, "identity", lambda der: identity)
-    made = guard(Reviewer(), client_ca_file="/ca", authorization_mode="AlwaysAllow")
-    user = asyncio.run(made.check("GET", "/pods", "", b"der"))
+def test_a_client_certificate_names_user_and_groups(tmp_path: Path) -> None:
+    cluster = test_delegated.authority("cluster")
+    (tmp_path / "ca").write_bytes(cluster.pem)
+    made = guard(Reviewer(), client_ca_file=str(tmp_path / "ca"), authorization_mode="AlwaysAllow")
+    der = test_delegated.certificate(cluster, "kube-apiserver", "system:masters")
+    user = asyncio.run(made.check("GET", "/pods", "", der))
     assert user == User("kube-apiserver", groups=("system:masters", "system:authenticated"))
 
 

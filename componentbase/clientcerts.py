@@ -1,0 +1,87 @@
+"""Checks a client's certificate for each request.
+
+The handshake has verified its chain, with the constraints of each CA. But it did so once, and against all CAs
+of the listener. A connection can outlive a certificate or a CA, and a front proxy has another CA than users.
+So each request asks again: does the chain lead to this CA, and is all of it valid now?
+
+Upstream: `authentication/request/x509`.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from functools import lru_cache
+from typing import TYPE_CHECKING, NamedTuple
+
+from componentbase.tlsutil import PeerCertificate
+
+if TYPE_CHECKING:
+    from cryptography import x509
+
+UNKNOWN_AUTHORITY = "x509: certificate signed by unknown authority"
+OUT_OF_DATE = "x509: certificate has expired or is not yet valid"
+
+
+class Validity(NamedTuple):
+    """The time in which all certificates of a chain are valid."""
+
+    not_before: float
+    not_after: float
+
+
+def flaw(der: bytes, authorities: bytes | None) -> str:
+    """Why the certificate does not count now, or "". With None for the PEM bundle, any CA will do."""
+    issuers = der.issuers if isinstance(der, PeerCertificate) else ()
+    now = time.time()
+    reason = UNKNOWN_AUTHORITY
+    for validity in _validities((der, *issuers), authorities):
+        if now < validity.not_before:
+            reason = f"{OUT_OF_DATE}: current time is before {_format(validity.not_before)}"
+        elif now > validity.not_after:
+            reason = f"{OUT_OF_DATE}: current time is after {_format(validity.not_after)}"
+        else:
+            return ""
+    return reason
+
+
+@lru_cache(4096)
+def _validities(encoded_chain: tuple[bytes, ...], authorities: bytes | None) -> tuple[Validity, ...]:
+    """One for each path to a CA: a bundle may have a CA and its renewal. The time plays no part in it."""
+    from cryptography import x509  # many daemons never see a client certificate
+
+    chain = [x509.load_der_x509_certificate(der) for der in encoded_chain]
+    if authorities is None:
+        return (_validity_of(chain),)
+    trusted = x509.load_pem_x509_certificates(authorities) if authorities else []
+    found = []
+    path: list[x509.Certificate] = []
+    for certificate in chain:
+        if path and not _is_issued_by(path[-1], certificate):
+            break
+        path.append(certificate)
+        ends = [ca for ca in trusted if certificate == ca or _is_issued_by(certificate, ca)]
+        found += [_validity_of([*path, ca]) for ca in ends]
+    return tuple(found)
+
+
+def _is_issued_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
+    from cryptography.exceptions import InvalidSignature
+
+    try:
+        certificate.verify_directly_issued_by(issuer)
+    except (ValueError, TypeError, InvalidSignature):
+        return False
+    return True
+
+
+def _validity_of(chain: Sequence[x509.Certificate]) -> Validity:
+    return Validity(
+        max(certificate.not_valid_before_utc for certificate in chain).timestamp(),
+        min(certificate.not_valid_after_utc for certificate in chain).timestamp(),
+    )
+
+
+def _format(seconds: float) -> str:
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%SZ}"
