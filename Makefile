@@ -8,6 +8,7 @@ BIN    := $(VENV)/bin
 SYSTEM := $(VENV)/.system-packages
 CHECKS := $(VENV)/.check-packages
 TESTS  := $(VENV)/.test-packages
+GROUP  := $(VENV)/.programs-
 DOCS   := $(VENV)/.docs-packages
 READY  := $(VENV)/.ready
 
@@ -57,11 +58,20 @@ PYTEST := $(BIN)/pytest -q $(LISTED)
 TWO    := -n 2 --dist loadfile
 # Where many tests wait for a daemon or a timeout, it takes three workers to fill two cores.
 THREE  := -n 3 --dist loadfile
+# Tests on a cluster mostly wait, so several clusters run at once. With CLUSTERS=0, pytest starts no workers.
+CLUSTERS ?= 2
+SIDE_BY_SIDE := -n $(CLUSTERS) --no-loadscope-reorder
+test-e2e test-bare: SPREAD := $(SIDE_BY_SIDE) --dist loadfile
+test-drills test-released: SPREAD := $(SIDE_BY_SIDE) --dist loadgroup
 
 # The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
 test: $(TESTS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
-	@echo "The static checks and the quick tests run beside those on a cluster. Each reports when it is done."
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target verify test-core test-quick
+	@echo "The static checks run, and then the quick tests. Those on a cluster run beside them, and report when they are done."
+	@$(MAKE) --no-print-directory --jobs=2 verify core-in-background test-quick
+
+.PHONY: core-in-background
+core-in-background:
+	@said=$$($(MAKE) --no-print-directory test-core 2>&1); code=$$?; printf '\nOn the cluster:\n%s\n' "$$said"; exit $$code
 
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
 test-quick: $(TESTS)
@@ -81,6 +91,10 @@ programs: $(TESTS) ## Fetch Go, client-go, Helm and the real daemons for tests a
 	@$(AS_OWNER) $(BIN)/python -m tests.programs
 
 test-real test-e2e test-bare test-random bench robustness: programs
+# Beyond what `make test` uses, each part brings its own packages (tests/programs/system.py).
+test-e2e test-browser test-labs labs pictures: $(GROUP)manual
+test-browser pictures: $(GROUP)browser
+test-machines test-bare test-released test-install: $(GROUP)hosts
 
 test-slow: $(TESTS)
 	@$(PYTEST) $(TWO) --part slow
@@ -113,11 +127,14 @@ test-etcd: $(TESTS)
 	@$(BIN)/python -m tests.apiserver.on_etcd $(LISTED) --part quick tests/apiserver
 
 test-labs: $(TESTS)
+	@$(MAKE) --no-print-directory --jobs=$(if $(filter 0 1,$(CLUSTERS)),1,2) lab-mistakes labs
+
+.PHONY: lab-mistakes
+lab-mistakes:
 	@$(PYTEST) --part labs
-	@$(MAKE) --no-print-directory labs
 
 $(PLAIN): test-%: $(TESTS)
-	@$(PYTEST) --part $*
+	@$(PYTEST) $(SPREAD) --part $*
 
 unit: $(TESTS) ## Run the tests that need no cluster
 	@$(MAKE) --no-print-directory --jobs=1 test-quick test-slow test-serial
@@ -197,7 +214,11 @@ $(DOCS): $(READY) requirements-docs.lock
 	@$(STEP) "Python libraries for the manual" $(PIP) -r requirements-docs.lock
 	@$(AS_OWNER) touch $@
 
-$(TESTS): $(CHECKS) deploy/system/packages.py deploy/system/debs.py deploy/system/pinned.py
-	@$(BIN)/hardway install-packages --tests
+$(GROUP)%: $(TESTS)
+	@$(BIN)/python -m tests.programs.system $*
+	@$(AS_OWNER) touch $@
+
+$(TESTS): $(CHECKS) tests/programs/system.py deploy/system/packages.py deploy/system/debs.py deploy/system/pinned.py
+	@$(BIN)/python -m tests.programs.system basic
 	@$(STEP) "container images" $(BIN)/python -m deploy.images.stock
 	@$(AS_OWNER) touch $@

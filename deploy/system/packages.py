@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -166,10 +166,10 @@ def needed(runtime: str, proxy_mode: str = "nftables") -> tuple[Package, ...]:
 
 
 def missing(
-    *, runtime: str = "containerd", proxy_mode: str = "nftables", tests: bool = False
+    *, runtime: str = "containerd", proxy_mode: str = "nftables", for_tests: Sequence[Package] = ()
 ) -> list[Package]:
-    """The missing packages; with `tests`, also those that only the tests need."""
-    wanted = needed(runtime, proxy_mode) + (FOR_TESTS if tests else ())
+    """The missing packages, of those that a cluster needs and of `for_tests`."""
+    wanted = (*needed(runtime, proxy_mode), *for_tests)
     return [package for package in wanted if not package.present()]
 
 

@@ -20,19 +20,23 @@ from deploy.system.packages import (
 )
 
 
-def provide(*, tests: bool = False) -> int:
-    """Returns the exit code. It fails only if no cluster can start, or with `tests` no test can run."""
+def provide(*, for_tests: Sequence[Package] = (), for_hosts: bool = True) -> int:
+    """Returns the exit code. It fails only if no cluster can start, or with `for_tests` no test can run.
+
+    With `for_hosts`, it also downloads what bare hosts and test machines are made of.
+    """
+    tests = bool(for_tests)
     causes: dict[Package, str] = {}
     with terminal.step("programs for the tests" if tests else "programs") as tell:
         warnings = [newer.bring(program, tell) for program in newer.programs()]
         if shutil.which("apt-get") is not None:
-            causes = _from_apt(missing(tests=tests), tell)
+            causes = _from_apt(missing(for_tests=for_tests), tell)
             tell("downloading packages for later use")
-            warnings.append(_download_for_later(tests=tests))
+            warnings.append(_download_for_later(tests=tests, for_hosts=for_hosts))
     for warning in filter(None, warnings):
         print(f"warning: {warning}", file=sys.stderr)
     extend_path()
-    lacking = missing(tests=tests)
+    lacking = missing(for_tests=for_tests)
     for package in lacking:
         print(_advice(package, causes.get(package)), file=sys.stderr)
     if not lacking:
@@ -40,10 +44,12 @@ def provide(*, tests: bool = False) -> int:
     return int(any(not each.optional and (tests or not each.runtime) for each in lacking))
 
 
-def _download_for_later(*, tests: bool) -> str:
+def _download_for_later(*, tests: bool, for_hosts: bool) -> str:
     """Download what is unpacked at its first use. Returns a warning for the first failure, or ""."""
     if cause := debs.download_wanted():
         return f"the local registry, nginx and the toolbox need a download at their first use: {cause}"
+    if not for_hosts:
+        return ""
     if (names := absent_for_bare_hosts()) and (cause := debs.download_wanted(names)):
         return f"bare hosts need a download at their first start: {cause}"
     if (names := absent_tools_for_bare_hosts()) and (cause := debs.download_wanted(names)):

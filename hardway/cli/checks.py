@@ -12,7 +12,7 @@ from deploy.bringup.checkresult import CheckResult, render
 from deploy.machines import firewalls
 from deploy.machines.ssh import MachineError
 from deploy.machines.up import Up, ask, each
-from deploy.system import provide
+from deploy.system import packages, provide
 from deploy.topology import Host
 from hardway.cli import output
 from hardway.cli.context import Context
@@ -118,4 +118,4 @@ def install_options(parser: argparse.ArgumentParser) -> None:
 
 
 def install_packages(arguments: argparse.Namespace) -> int:
-    return provide.provide(tests=arguments.tests)
+    return provide.provide(for_tests=packages.FOR_TESTS if arguments.tests else ())

@@ -1,6 +1,6 @@
 """The cluster of the end-to-end tests, made with the command that users type.
 
-Files share one cluster, in any order. A file that breaks it is marked `own_cluster`, and gets a new one.
+A worker's files share a cluster, in any order. A file that breaks it has `own_cluster`, and gets a new one.
 `own_cluster(hosts=...)` gives it only some of the hosts, and those in `real_kubelets` run that program.
 Other keywords are fields of its topology.
 """
@@ -19,6 +19,7 @@ import yaml
 from deploy.topology import TOPOLOGIES
 from tests.e2e.cluster import OUTSIDE, Cluster
 from tests.needs import require
+from tests.ports import free_port
 
 DAEMONS = (
     "apiserver",
@@ -42,6 +43,7 @@ def _running(
         document["name"], document["outside"] = "e2e", OUTSIDE
         # In the cluster, where the clients of these tests are.
         document["network"]["loadBalancers"] = "10.240.1.0/27"
+        document["localRegistry"] = free_port()
         document["units"] = DEBUG
         document["hosts"] = [host for host in document["hosts"] if not hosts or host["name"] in hosts]
         for host in document["hosts"]:

@@ -35,6 +35,12 @@ def _point_to_busybox(tree: Path, busybox: Path) -> None:
         source.write_text(source.read_text().replace('"/bin/busybox"', repr(str(busybox))))
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """The tests of one release run in one worker, so that it is built only once."""
+    if hasattr(item, "callspec") and "release" in item.callspec.params:
+        item.add_marker(pytest.mark.xdist_group(item.callspec.params["release"]))
+
+
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request: pytest.FixtureRequest) -> Iterator[Version]:
     with tempfile.TemporaryDirectory(prefix="hardway-released-") as name:

@@ -41,11 +41,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The default cluster, with objects of a user."""
     given = os.environ.get("HARDWAY_DRILL_STATE")
     state = Path(given).absolute() if given else tmp_path_factory.mktemp("drills") / "state"
+    name = f"drilled{os.environ.get('PYTEST_XDIST_WORKER', '')}"  # it decides the address
     made = Cluster(state / "topology.yaml", state)
     try:
         if not given:
             run(
-                [sys.executable, "-m", "hardway", "up", "--name", "drilled", "--state", str(state)],
+                [sys.executable, "-m", "hardway", "up", "--name", name, "--state", str(state)],
                 timeout=300,
             )
         made.kubectl("create", "configmap", "mine", "--from-literal=kept=yes", code=None)
@@ -129,6 +130,7 @@ def contained(
         pool.shutdown(cancel_futures=True)
 
 
+@pytest.mark.xdist_group("contained")  # their fixture proves all of them
 @pytest.mark.parametrize("name", [name for name in DRILLS if name not in ALONE])
 def test_a_drill_in_its_namespace(contained: dict[str, Future[None]], name: str) -> None:
     contained[name].result()

@@ -23,6 +23,7 @@ def cluster() -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="hardway-labs-") as folder:
         document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
         document["outside"] = f"127.0.0.1:{free_port()}"
+        document["localRegistry"] = free_port()  # `make labs` runs meanwhile
         topology = Path(folder) / "lab.yaml"
         topology.write_text(yaml.safe_dump(document, sort_keys=False))
         made = Cluster(topology, Path(folder) / "state")
