@@ -27,6 +27,9 @@ SHUTDOWN_GRACE = 30.0
 with 1.
 """
 
+loop_factory: Callable[[], asyncio.AbstractEventLoop] = uvloop.new_event_loop
+"""Makes a daemon's event loop. `virtualtime.install` replaces it."""
+
 
 class Exit(Exception):
     """Terminates a daemon for a foreseen cause, which is logged without a traceback."""
@@ -47,7 +50,7 @@ def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = SHUTDOWN
     signal, or a shutdown longer than `shutdown_grace` seconds, terminates the process at once.
     """
     timeouts.correct()
-    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+    with asyncio.Runner(loop_factory=loop_factory) as runner:
         status = runner.run(_supervise(main, shutdown_grace))
     tracing.shut_down()
     return status

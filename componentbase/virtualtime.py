@@ -11,10 +11,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import selectors
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, Final, TypeVar
+
+from componentbase import tasks
+from componentbase.clock import RealClock
 
 T = TypeVar("T")
 Ready = list[tuple[selectors.SelectorKey, int]]
@@ -26,12 +30,12 @@ EPOCH: Final = 1_767_225_600.0
 SOCKET_WAIT: Final = 0.1
 """Real seconds in which the kernel delivers what one socket of the loop has sent to another."""
 
-# `replace_time` does not change these.
+# `install` and `replace_time` do not change these.
 real_monotonic: Final = time.monotonic
 real_time: Final = time.time
 
 
-class VirtualClock:
+class VirtualClock(RealClock):
     """Time that stands still while the loop works, and skips to the next timer when it has nothing to do."""
 
     def __init__(self, epoch: float = EPOCH) -> None:
@@ -52,6 +56,10 @@ class VirtualClock:
     def jump(self, seconds: float) -> None:
         """Move only the time of day, as when somebody sets the machine's clock."""
         self._epoch += seconds
+
+    async def settle(self) -> None:
+        """Wait until nothing more happens without time passing."""
+        await _running_loop().wait_idle()
 
     def wait(self, select: Select, timeout: float | None, longest_real_wait: float) -> Ready:
         """Wait for input, or until the loop's next timer is due in `timeout` seconds.
@@ -103,17 +111,27 @@ class BaseVirtualLoop(asyncio.BaseEventLoop):
 class _Selector(selectors.DefaultSelector):
     """Leaves the waiting to the clock."""
 
-    def __init__(self, clock: VirtualClock) -> None:
+    def __init__(self, clock: VirtualClock, real_timeout: float) -> None:
         super().__init__()
         self._clock = clock
+        self._real_deadline = real_monotonic() + real_timeout
         self.jobs: set[asyncio.Future[Any]] = set()  # those that run in threads
+        self.idle_waiters: list[asyncio.Event] = []
 
     def select(self, timeout: float | None = None) -> Ready:
-        return self._clock.wait(super().select, timeout, self._longest_real_wait())
+        if real_monotonic() > self._real_deadline:
+            self._real_deadline = real_monotonic() + 1  # to cancel the tasks
+            raise TimeoutError(f"the loop still runs, after {self._clock.monotonic():g} virtual seconds")
+        if timeout == 0 or self.jobs or not self.idle_waiters:
+            return self._clock.wait(super().select, timeout, self._longest_real_wait())
+        ready = super().select(0)
+        if not ready:
+            self.idle_waiters.pop(0).set()
+        return ready
 
     def _longest_real_wait(self) -> float:
         if self.jobs:
-            return float("inf")
+            return math.inf
         has_sockets = len(self.get_map()) > 1  # one is the loop's own, by which threads wake it
         return SOCKET_WAIT if has_sockets else 0.0
 
@@ -125,11 +143,12 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     other threads and processes.
     """
 
-    def __init__(self, clock: VirtualClock) -> None:
-        selector = _Selector(clock)
+    def __init__(self, clock: VirtualClock, real_timeout: float = math.inf) -> None:
+        selector = _Selector(clock, real_timeout)
         super().__init__(selector)
         self.clock = clock
         self._jobs = selector.jobs
+        self._idle_waiters = selector.idle_waiters
         self._clock_resolution = 1e-6  # see BaseVirtualLoop
 
     def time(self) -> float:
@@ -140,6 +159,30 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self._jobs.add(job)
         job.add_done_callback(self._jobs.discard)
         return job
+
+    async def wait_idle(self) -> None:
+        """Return when the loop would otherwise let time pass."""
+        is_idle = asyncio.Event()
+        self._idle_waiters.append(is_idle)
+        await is_idle.wait()
+
+
+def _running_loop() -> VirtualLoop:
+    loop = asyncio.get_running_loop()
+    if not isinstance(loop, VirtualLoop):
+        raise TypeError("this loop is on the machine's time: use virtualtime.run in place of asyncio.run")
+    return loop
+
+
+def running_clock() -> VirtualClock:
+    """The clock of the running loop, for a test that moves it by hand."""
+    return _running_loop().clock
+
+
+def install(clock: VirtualClock) -> None:
+    """Put the daemon of this process on this clock, for good. Call it before the daemon is imported."""
+    time.time, time.monotonic = clock.now, clock.monotonic
+    tasks.loop_factory = lambda: VirtualLoop(clock)
 
 
 @contextlib.contextmanager
@@ -153,12 +196,15 @@ def replace_time(clock: VirtualClock) -> Iterator[None]:
         time.time, time.monotonic = before
 
 
-def run(main: Awaitable[T], clock: VirtualClock | None = None) -> T:
-    """Like `asyncio.run`, on virtual time: `await asyncio.sleep(3600)` returns at once, an hour later."""
+def run(main: Awaitable[T], clock: VirtualClock | None = None, *, real_timeout: float = 100.0) -> T:
+    """Like `asyncio.run`, on virtual time: `await asyncio.sleep(3600)` returns at once, an hour later.
+
+    Periodic timers would keep it busy for ever if `main` hangs. So it fails after `real_timeout` seconds.
+    """
 
     async def wait_for_main() -> T:
         return await main
 
-    loop = VirtualLoop(clock or VirtualClock())
+    loop = VirtualLoop(clock or VirtualClock(), real_timeout)
     with replace_time(loop.clock), asyncio.Runner(loop_factory=lambda: loop) as runner:
         return runner.run(wait_for_main())

@@ -91,6 +91,7 @@ class _Connection(asyncio.Protocol):
     def __init__(self, others: set[_Connection], on_silence: Callable[[], None]) -> None:
         self._loop = asyncio.get_running_loop()
         self.core: ClientEndpoint[_Watch] = ClientEndpoint(LIMITS, self._loop.time)
+        self.now = self._loop.time
         self.is_http2 = self.retired = False
         self._others = others
         self._transport: asyncio.Transport | None = None
@@ -209,10 +210,13 @@ class _Watch(Stream):
         if self._failure:
             raise ConnectionFailed(self._failure)
         self._news.clear()
+        due = self._owner.now() + self._timeout
         try:
-            async with asyncio.timeout(self._timeout):
+            async with asyncio.timeout_at(due):
                 await self._news.wait()
         except TimeoutError:
+            if self._owner.now() - due > STOOD_STILL:
+                return  # this process was paused, which says nothing about the server
             raise ConnectionFailed(f"nothing received for {self._timeout:g}s") from None
 
     async def response(self) -> Response:

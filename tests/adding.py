@@ -12,7 +12,7 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 FUTURE = "from __future__ import annotations\n"
 RUN_CONTROLLER = """
-import asyncio
+from componentbase import virtualtime
 from controllers.registry import select
 from kubeclient import resources as r
 from tests.controllers import make
@@ -27,7 +27,7 @@ async def scenario():
         await world.settle()
         print(world.api.get(r.NAMESPACES, "plain")["metadata"]["labels"])
 
-asyncio.run(scenario())
+virtualtime.run(scenario())
 """
 RUN_PLUGIN = """
 import random

@@ -5,13 +5,51 @@ Its arguments are debugpy's port (0 for pdb), the process's name, the daemon's p
 
 from __future__ import annotations
 
+import asyncio
 import os
 import pdb
 import sys
+from collections.abc import Callable
 from typing import NoReturn
 
+from componentbase import virtualtime
 from deploy.system import proctitle
-from hardway.develop import pausedclock
+
+TICK = 0.05
+LONGEST_STEP = 0.1
+
+
+class BreakpointClock(virtualtime.VirtualClock):
+    """A monotonic clock that stands still while the daemon is at a breakpoint. All threads may read it.
+
+    With the machine's clock, all deadlines would expire after a pause, and cancel the very request that the
+    user is following. No debugger reports its pauses, but each stops the event loop. So the loop turns at
+    least once in a TICK, and the clock never runs more than LONGEST_STEP beyond its last turn.
+    """
+
+    def __init__(self, real: Callable[[], float] = virtualtime.real_monotonic) -> None:
+        super().__init__()
+        self._real = real
+        self._last_turn = (0.0, 0.0)  # by the machine's clock, and by this one
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def monotonic(self) -> float:
+        real_then, shown_then = self._last_turn
+        passed = self._real() - real_then
+        if self._loop is not None and self._loop.is_running():
+            passed = min(passed, LONGEST_STEP)
+        return shown_then + passed
+
+    def now(self) -> float:
+        """The machine's time of day, because the rest of the cluster reads this daemon's timestamps."""
+        return virtualtime.real_time()
+
+    def wait(
+        self, select: virtualtime.Select, timeout: float | None, longest_real_wait: float
+    ) -> virtualtime.Ready:
+        self._last_turn = (self._real(), self.monotonic())
+        self._loop = asyncio.get_running_loop()
+        return select(TICK if timeout is None else min(timeout, TICK))
 
 
 class Debugger(pdb.Pdb):
@@ -43,7 +81,7 @@ def main(port: str, name: str, package: str, *flags: str) -> None:
         _wait_for_editor(int(port))
     elif not os.environ.get("PYTHONBREAKPOINT"):  # it may name another debugger
         sys.breakpointhook = _enter_pdb
-    pausedclock.install()
+    virtualtime.install(BreakpointClock())
     proctitle.run(name, package, flags)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import warnings
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,7 @@ from hardway.testing.waiting import eventually
 GONE_SECONDS = 30.0
 LONG_GONE_SECONDS = 120.0  # in a full cluster, where containers have 30 s to terminate
 HELD_SECONDS = 2.0
+NODE_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 
 class BaseCluster:
@@ -105,7 +107,10 @@ class BaseCluster:
         """
         if self.level == EXISTING:
             raise ValueError("the clock of an existing cluster cannot be moved")
-        RunDirectory(self.folder).put_forward(seconds)
+        if not 0 <= seconds < math.inf:
+            raise ValueError(f"the clock only moves forward, and not by {seconds} seconds")
+        # A list waits until the API server's cache is up to date. Its watchers then have the changes, too.
+        RunDirectory(self.folder).put_forward(seconds, lambda: self.fixture_api.get(NODE_LEASES))
 
     def close(self) -> None:
         """Stop the fault proxy, and close the access to the API."""

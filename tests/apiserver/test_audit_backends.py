@@ -26,7 +26,8 @@ from apiserver.rest.auditbackends import (
     Webhook,
 )
 from apiserver.rest.auditlog import MEGABYTE, AuditLog
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
+from componentbase.virtualtime import VirtualClock
 from tests.apiserver.harness import CONFIG_MAPS, config_map, harness
 
 EVENT: Object = {
@@ -62,7 +63,7 @@ class Recorder:
 
 
 @contextlib.asynccontextmanager
-async def queue(limits: Batching, clock: FakeClock) -> AsyncIterator[tuple[Batches, Recorder]]:
+async def queue(limits: Batching, clock: VirtualClock) -> AsyncIterator[tuple[Batches, Recorder]]:
     recorder = Recorder()
     batches = Batches(recorder, limits, clock)
     async with asyncio.TaskGroup() as group:
@@ -73,7 +74,7 @@ async def queue(limits: Batching, clock: FakeClock) -> AsyncIterator[tuple[Batch
 
 def test_a_batch_leaves_when_it_is_full_or_old() -> None:
     async def body() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with queue(Batching(most=2, wait=30), clock) as (batches, recorder):
             for event in (b"1", b"2", b"3"):
                 await batches.process([event])
@@ -85,23 +86,23 @@ def test_a_batch_leaves_when_it_is_full_or_old() -> None:
             await batches.process([b"4"])
         assert recorder.batches[-1] == [b"4"], "the rest is sent at shutdown"
 
-    asyncio.run(body())
+    virtualtime.run(body())
 
 
 def test_a_full_queue_drops_events_and_a_batch_has_a_largest_size() -> None:
     async def body() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with queue(Batching(buffer=3, most=3, most_bytes=5), clock) as (batches, recorder):
             assert await batches.process([b"111", b"22", b"3", b"lost"]), "no request waits or fails"
             await clock.settle()
         assert recorder.batches == [[b"111", b"22"], [b"3"]]
 
-    asyncio.run(body())
+    virtualtime.run(body())
 
 
 def test_batches_are_limited_per_second() -> None:
     async def body() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with queue(Batching(most=1, rate=0.5, burst=1), clock) as (batches, recorder):
             await batches.process([b"1", b"2"])
             await clock.settle()
@@ -110,12 +111,12 @@ def test_batches_are_limited_per_second() -> None:
             await clock.settle()
             assert recorder.batches == [[b"1"], [b"2"]]
 
-    asyncio.run(body())
+    virtualtime.run(body())
 
 
 def test_queued_events_are_sent_at_shutdown() -> None:
     async def body() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with queue(Batching(most=1), clock) as (batches, recorder):
             recorder.held.clear()
             await batches.process([b"1"])
@@ -124,7 +125,7 @@ def test_queued_events_are_sent_at_shutdown() -> None:
             asyncio.get_running_loop().call_soon(recorder.held.set)
         assert recorder.batches == [[b"1"]]
 
-    asyncio.run(body())
+    virtualtime.run(body())
 
 
 @pytest.mark.parametrize(("failures", "arrives"), [(0, True), (ATTEMPTS - 1, True), (ATTEMPTS, False)])
@@ -137,7 +138,7 @@ def test_a_webhook_gets_lists_and_is_called_again(failures: int, arrives: bool) 
             raise Unsent("down")
 
     async def body() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with asyncio.TaskGroup() as group:
             calling = group.create_task(Webhook(post, 10, clock).process([encoded(), encoded()]))
             for attempt in range(min(failures + 1, ATTEMPTS)):
@@ -146,7 +147,7 @@ def test_a_webhook_gets_lists_and_is_called_again(failures: int, arrives: bool) 
                 clock.advance(10 * 1.5**attempt * 1.2)  # the back-off with its largest random part
         assert calling.result() is arrives
 
-    asyncio.run(body())
+    virtualtime.run(body())
     assert sent[-1] == {
         "kind": "EventList",
         "apiVersion": "audit.k8s.io/v1",
@@ -180,7 +181,7 @@ def test_a_line_of_the_legacy_format() -> None:
         lines.append(line)
         return True
 
-    asyncio.run(LogLines(write, "legacy").process([encoded()]))
+    virtualtime.run(LogLines(write, "legacy").process([encoded()]))
     assert lines[0].decode() == (
         '2026-01-01T00:00:00.12Z AUDIT: id="7" stage="ResponseComplete" ip="10.0.0.1" method="get" '
         'user="alice" groups="\\"a\\",\\"b\\"" as="<self>" asgroups="<lookup>" user-agent="test" '

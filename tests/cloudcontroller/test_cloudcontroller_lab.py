@@ -15,7 +15,7 @@ from cloudcontroller.cloud import Balancer, CloudError, Listener, Route
 from cloudcontroller.lab.cloud import LabCloud, load_cloud
 from cloudcontroller.lab.health import Check, Health
 from cloudcontroller.lab.router import Router, listener_rules, route_words
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from tests.netns import namespace
 
 needs_root = pytest.mark.needs("root", "ip")
@@ -82,7 +82,7 @@ def test_a_balancer_is_announced_for_the_nodes_that_respond(netns: str, tmp_path
         return check.node in well
 
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         cloud = LabCloud(str(file), ask=ask, clock=clock)
 
         async def until(*words: str) -> None:
@@ -107,7 +107,7 @@ def test_a_balancer_is_announced_for_the_nodes_that_respond(netns: str, tmp_path
             assert await cloud.list_balancers() == [] and len(await cloud.list_routes()) == 1
             work.cancel()
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 @needs_root

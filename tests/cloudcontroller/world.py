@@ -11,7 +11,7 @@ from typing import Any
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Instance
 from cloudcontroller.runtime import Context, Options
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from kubeclient.informer import InformerFactory
 from kubeclient.manager.loops import Runnable
 from kubeclient.resources import NODES, SERVICES
@@ -29,8 +29,8 @@ UNINITIALIZED = {
 
 
 def run(work: Coroutine[Any, Any, None]) -> None:
-    """Run an asynchronous test, for a minute at most."""
-    asyncio.run(asyncio.wait_for(work, 60))
+    """Run an asynchronous test on virtual time."""
+    virtualtime.run(work)
 
 
 def node(name: str, address: str = "10.240.0.20", *, ready: str = "True", **spec: Any) -> Object:
@@ -62,7 +62,7 @@ class World:
     """One API, one cloud, one clock, and one manager at a time."""
 
     def __init__(self) -> None:
-        self.api, self.clock, self.events = MemoryApi(), FakeClock(), Events()
+        self.api, self.clock, self.events = MemoryApi(), virtualtime.running_clock(), Events()
         self.cloud = FakeCloud(pool=tuple(IPv4Network("10.240.1.0/29").hosts()))
 
     def node(self, name: str) -> Object:
@@ -96,7 +96,7 @@ class World:
 
     async def settle(self) -> None:
         """Wait until nothing more happens without time passing."""
-        await self.clock.settle(300)
+        await self.clock.settle()
 
     async def after(self, seconds: float) -> None:
         """Move the clock."""

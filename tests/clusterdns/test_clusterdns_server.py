@@ -19,8 +19,8 @@ from clusterdns.forward import Forwarder, Upstream, parse_upstream
 from clusterdns.plugins import Chain
 from clusterdns.resolver import Received, Resolver
 from clusterdns.server import serve
+from componentbase import virtualtime
 from tests.clusterdns.test_clusterdns_records import VIEW, Fixed, endpoint, service, slice_of
-from tests.idle import in_idle_time
 from tests.kubeclient.loops import eventually, on_loop
 from tests.ports import free_port
 
@@ -292,7 +292,7 @@ def test_a_dead_upstream_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None
             async with serving(upstreams=[mute.getsockname()]) as (port, _):
                 assert rcode(await udp(port, question("example.org"))) == "SERVFAIL"
 
-    in_idle_time(test)
+    virtualtime.run(test())
 
 
 def test_an_upstream_that_asks_us_back_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -305,7 +305,7 @@ def test_an_upstream_that_asks_us_back_is_dropped(monkeypatch: pytest.MonkeyPatc
             assert not forwarder.available
             assert rcode(await udp(port, question("example.org"))) == "REFUSED"
 
-    in_idle_time(test)
+    virtualtime.run(test())
 
 
 @pytest.mark.parametrize(

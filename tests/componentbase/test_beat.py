@@ -7,8 +7,10 @@ import inspect
 
 import pytest
 
-from componentbase.clock import FakeClock, until_beat
+from componentbase import virtualtime
+from componentbase.clock import until_beat
 from componentbase.tasks import Background, forever
+from componentbase.virtualtime import VirtualClock
 
 
 @pytest.mark.parametrize(("now", "seconds"), [(0.0, 2.0), (4.5, 1.5), (5.9, 0.1), (5.999, 2.001)])
@@ -17,7 +19,7 @@ def test_the_time_until_the_next_beat(now: float, seconds: float) -> None:
 
 
 def test_a_loop_joins_the_beat_after_its_first_step() -> None:
-    clock, steps = FakeClock(), list[float]()
+    clock, steps = VirtualClock(), list[float]()
 
     async def step() -> None:
         steps.append(clock.monotonic())
@@ -29,7 +31,7 @@ def test_a_loop_joins_the_beat_after_its_first_step() -> None:
                 clock.advance(0.25)
                 await clock.settle()
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)
     assert steps == [0.25, 1.0, 2.0]
 
 

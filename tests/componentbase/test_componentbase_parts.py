@@ -20,9 +20,8 @@ from typing import Any
 import pytest
 
 from componentbase import log as logs
-from componentbase import metrics, tasks, tlsutil
+from componentbase import metrics, tasks, tlsutil, virtualtime
 from componentbase.backoff import Backoff
-from componentbase.clock import FakeClock
 from componentbase.health import Health
 from tests.componentbase.conftest import Certificates
 
@@ -43,30 +42,6 @@ def test_backoff_jitter_only_stretches() -> None:
 def test_backoff_refuses_nonsense(arguments: Any) -> None:
     with pytest.raises(ValueError, match="back-off needs"):
         Backoff(*arguments)
-
-
-def test_a_fake_clock_wakes_sleepers_in_order() -> None:
-    async def test() -> None:
-        clock = FakeClock(1000)
-        woken: list[str] = []
-
-        async def sleeper(name: str, seconds: float) -> None:
-            await clock.sleep(seconds)
-            woken.append(name)
-
-        async with asyncio.TaskGroup() as group:
-            for name, seconds in (("c", 3.0), ("a", 1.0), ("b", 1.0)):
-                group.create_task(sleeper(name, seconds))
-            await clock.settle()
-            assert clock.sleeping == 3
-            clock.advance(0.5)
-            await clock.settle()
-            assert woken == []
-            clock.advance(2.5)
-        assert woken == ["a", "b", "c"]
-        assert (clock.now(), clock.monotonic()) == (1003, 3)
-
-    asyncio.run(test())
 
 
 @pytest.fixture
@@ -101,7 +76,7 @@ def test_log_lines() -> None:
 
 def test_forever_goes_on_after_failures_and_backs_off(caplog: pytest.LogCaptureFixture) -> None:
     async def test() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         outcomes = iter([None, RuntimeError("first"), RuntimeError("second"), None, None])
         times: list[float] = []
 
@@ -124,7 +99,7 @@ def test_forever_goes_on_after_failures_and_backs_off(caplog: pytest.LogCaptureF
             loop.cancel()
         assert times == [0, 5, 6, 8, 13]
 
-    asyncio.run(test())
+    virtualtime.run(test())
     assert "sync failed: RuntimeError: first" in caplog.text
 
 
@@ -144,11 +119,11 @@ def test_background_tasks_fail_alone_and_stop_with_their_owner(caplog: pytest.Lo
         async with tasks.Background("owner") as background:
             background.spawn("waiter", wait())
             background.spawn("failing", fail())
-            await FakeClock().settle()
+            await virtualtime.running_clock().settle()
             assert len(background) == 1
         assert ended == ["waiter"]
 
-    asyncio.run(test())
+    virtualtime.run(test())
     assert "owner/failing failed: alone" in caplog.text
 
 

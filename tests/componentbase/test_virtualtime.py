@@ -50,3 +50,30 @@ def test_a_loop_without_input_reports_a_deadlock() -> None:
         assert loop.time() == YEAR
         with pytest.raises(RuntimeError, match="deadlock"):
             loop.run_until_complete(loop.create_future())
+
+
+def test_a_test_moves_the_clock_by_hand() -> None:
+    async def main() -> None:
+        clock = virtualtime.running_clock()
+        fired: list[int] = []
+        for seconds in (3, 1, 2):
+            asyncio.get_running_loop().call_later(seconds, fired.append, seconds)
+        clock.advance(0.5)
+        clock.jump(100)
+        await clock.settle()
+        assert fired == []
+        clock.advance(2.5)
+        await clock.settle()
+        assert fired == [1, 2, 3]
+        assert (clock.now(), clock.monotonic()) == (1103, 3)
+
+    virtualtime.run(main(), VirtualClock(1000))
+
+
+def test_a_test_that_hangs_fails() -> None:
+    async def hang() -> None:
+        while True:  # noqa: ASYNC110
+            await asyncio.sleep(1)
+
+    with pytest.raises(TimeoutError, match="still runs"):
+        virtualtime.run(hang(), real_timeout=0.01)

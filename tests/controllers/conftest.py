@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
 import pytest
 
+from componentbase import virtualtime
 from tests.controllers.world import World
 
 
@@ -17,8 +17,8 @@ def _detector(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def run(work: Coroutine[Any, Any, None]) -> None:
-    """Run an asynchronous test, for a minute at most."""
-    asyncio.run(asyncio.wait_for(work, 60))
+    """Run an asynchronous test on virtual time."""
+    virtualtime.run(work)
 
 
 __all__ = ["World", "run"]

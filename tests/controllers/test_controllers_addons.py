@@ -14,7 +14,8 @@ import pytest
 
 from apimachinery import yamldoc
 from apimachinery.objects import Object
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
+from componentbase.virtualtime import VirtualClock
 from controllers.addons import folder as files
 from controllers.addons.controller import LOOK, QUIET, TICK, AddonController
 from controllers.addons.folder import BadManifest
@@ -33,7 +34,6 @@ from controllers.addons.plan import (
 from kubeclient import resources as r
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
-from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
 
 OURS = [{"manager": FIELD_MANAGER, "operation": "Apply"}]
@@ -210,7 +210,7 @@ class Cluster:
     """One leader at work on a folder."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder, self.api, self.clock = folder, ApplyingApi(), FakeClock()
+        self.folder, self.api, self.clock = folder, ApplyingApi(), VirtualClock()
 
     def save(self, name: str, *objects: Object) -> None:
         (self.folder / name).write_bytes(b"---\n".join(map(yamldoc.write, objects)))
@@ -237,7 +237,7 @@ class Cluster:
                 await controller.tick()
                 await scenario(controller)
 
-        run(work())
+        virtualtime.run(work(), self.clock)
 
 
 @pytest.fixture
@@ -247,7 +247,7 @@ def cluster(tmp_path: Path) -> Cluster:
 
 @pytest.mark.parametrize(("discovery", "wait"), [(1, 0), (3, 45)])
 def test_a_new_leader_gives_way_if_the_api_is_slow(tmp_path: Path, discovery: int, wait: int) -> None:
-    clock = FakeClock()
+    clock = VirtualClock()
     controller = AddonController(Mock(), tmp_path, clock)
     slow, tick = AsyncMock(side_effect=lambda _: clock.advance(discovery)), AsyncMock()
 
@@ -262,7 +262,7 @@ def test_a_new_leader_gives_way_if_the_api_is_slow(tmp_path: Path, discovery: in
             running.cancel()
 
     with patch("controllers.addons.controller.discover", slow), patch.object(controller, "tick", tick):
-        run(scenario())
+        virtualtime.run(scenario(), clock)
 
 
 def test_objects_are_made_restored_and_removed(cluster: Cluster) -> None:

@@ -180,7 +180,7 @@ def test_a_terminating_namespace_loses_its_pods_first_then_the_rest_then_itself(
         doomed["metadata"]["deletionTimestamp"] = make.START
         world.api.put(r.NAMESPACES, doomed)
         async with world.running(NamespaceController):
-            await world.settle(2000)
+            await world.settle()
             assert world.api.get(r.CONFIGMAPS, "c", "doomed") is not None  # a pod may still use it
             conditions = o.status(fresh(world.api, r.NAMESPACES, "doomed"))["conditions"]
             assert {each["type"]: each["status"] for each in conditions} == {
@@ -211,12 +211,12 @@ def test_the_last_pod_takes_its_namespace_along_at_once() -> None:
             pod["metadata"].update(namespace="doomed", deletionTimestamp=make.START)
             world.api.put(r.PODS, pod)
         async with world.running(NamespaceController):
-            await world.settle(2000)
+            await world.settle()
             world.api.drop(r.PODS, "p", "doomed")
-            await world.settle(2000)
+            await world.settle()
             assert world.api.get(r.NAMESPACES, "doomed") is not None
             world.api.drop(r.PODS, "q", "doomed")
-            await world.settle(2000)  # and not a second has passed
+            await world.settle()  # and not a second has passed
             assert world.api.get(r.NAMESPACES, "doomed") is None
 
     run(scenario())
@@ -477,7 +477,7 @@ def gone(api: MemoryApi, gvr: r.GVR, name: str) -> bool:
 
 async def delete(world: World, gvr: r.GVR, name: str, policy: str) -> None:
     world.api._delete(gvr, "default", name, {"propagationPolicy": policy})
-    await world.settle(600)
+    await world.settle()
 
 
 def test_background_deletion_reaches_the_grandchildren() -> None:
@@ -490,7 +490,7 @@ def test_background_deletion_reaches_the_grandchildren() -> None:
             r.CONFIGMAPS, owned(r.CONFIGMAPS, "shared", d, world.api.put(r.CONFIGMAPS, make_owner("live")))
         )
         async with world.running(GarbageCollector):
-            await world.settle(2000)
+            await world.settle()
             assert not gone(world.api, r.PODS, "p")
             await delete(world, r.DEPLOYMENTS, "d", "Background")
             assert gone(world.api, r.REPLICASETS, "rs") and gone(world.api, r.PODS, "p")
@@ -513,7 +513,7 @@ def test_what_is_being_deleted_is_not_asked_again_by_a_graph_that_is_late() -> N
         before = world.api.put(r.PODS, pod)
         async with world.running(GarbageCollector) as (collector,):
             assert isinstance(collector, GarbageCollector)
-            await world.settle(2000)
+            await world.settle()
             assert o.is_terminating(fresh(world.api, r.PODS, "p", "default"))
             asked = world.api.writes.count(("DELETE", "/api/v1/namespaces/default/pods/p"))
             assert asked == 1
@@ -533,7 +533,7 @@ def test_foreground_deletion_waits_for_blocking_dependents() -> None:
         pod["spec"] = {"nodeName": "n1"}  # its deletion is graceful: it stays until the kubelet is done
         world.api.put(r.PODS, pod)
         async with world.running(GarbageCollector):
-            await world.settle(2000)
+            await world.settle()
             await delete(world, r.DEPLOYMENTS, "d", "Foreground")
             await world.pass_time(3)
             assert o.is_terminating(fresh(world.api, r.PODS, "p", "default"))
@@ -551,7 +551,7 @@ def test_orphaning_frees_the_dependents() -> None:
         d = world.api.put(r.DEPLOYMENTS, make.deployment("d"))
         world.api.put(r.REPLICASETS, owned(r.REPLICASETS, "rs", d))
         async with world.running(GarbageCollector):
-            await world.settle(2000)
+            await world.settle()
             await delete(world, r.DEPLOYMENTS, "d", "Orphan")
             await world.pass_time(3)
             assert gone(world.api, r.DEPLOYMENTS, "d")
@@ -569,7 +569,7 @@ def test_an_owner_that_never_existed_does_not_keep_and_a_namesake_does_not_count
         foreign = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "t", "uid": "t-1"}}
         world.api.put(r.CONFIGMAPS, owned(r.CONFIGMAPS, "of-unknown-kind", foreign))
         async with world.running(GarbageCollector):
-            await world.settle(2000)
+            await world.settle()
             await world.pass_time(5)
             assert gone(world.api, r.CONFIGMAPS, "child")
             assert not gone(world.api, r.CONFIGMAPS, "owner")

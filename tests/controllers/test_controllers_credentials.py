@@ -14,7 +14,8 @@ import pytest
 from apimachinery import errors
 from apimachinery import objects as o
 from componentbase import virtualtime
-from componentbase.clock import FakeClock, RealClock
+from componentbase.clock import RealClock
+from componentbase.virtualtime import VirtualClock
 from controllers.credentials import LIFETIME, AccountToken, AsAccount, open_clients
 from kubeclient.http1.message import NotSent, Request, Response
 from kubeclient.http1.pool import LIMIT
@@ -25,7 +26,7 @@ from pki import kubeconfig
 class Server:
     """Issues tokens that are valid for an hour of wall time."""
 
-    def __init__(self, clock: FakeClock) -> None:
+    def __init__(self, clock: VirtualClock) -> None:
         self.clock, self.given, self.refuses = clock, 0, False
 
     async def list(self, *_: Any) -> o.Object:
@@ -43,7 +44,7 @@ class Server:
 @pytest.mark.parametrize("seconds", [2 * 3600, -2 * 3600])
 def test_a_token_is_renewed_after_a_sleep_and_if_the_clock_was_put_back(seconds: int) -> None:
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         server: Any = Server(clock)
         token = AccountToken(server, "a", clock)
         assert set(await asyncio.gather(token.get(), token.get())) == {"token-1"}
@@ -58,21 +59,21 @@ def test_a_token_is_renewed_after_a_sleep_and_if_the_clock_was_put_back(seconds:
             clock.advance(10)
             assert await token.get() == "token-2"
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_no_request_is_sent_without_a_token() -> None:
-    server: Any = Server(FakeClock())
+    server: Any = Server(VirtualClock())
     server.refuses = True
     with pytest.raises(NotSent, match="a has no token"):
-        asyncio.run(AccountToken(server, "a", server.clock).get())
+        virtualtime.run(AccountToken(server, "a", server.clock).get())
 
 
 def test_missing_accounts_are_created_at_the_same_time(tmp_path: Path) -> None:
     """Each request waits until a second one is under way, so one after another would never end."""
 
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         server, both = Server(clock), asyncio.Barrier(2)
 
         async def create(*_: Any, **__: Any) -> o.Object:
@@ -87,7 +88,7 @@ def test_missing_accounts_are_created_at_the_same_time(tmp_path: Path) -> None:
             await clock.settle()
             assert server.given == 2, "two accounts, and no token"
 
-    asyncio.run(asyncio.wait_for(scenario(), 60))
+    virtualtime.run(scenario())
 
 
 def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path) -> None:
@@ -103,7 +104,7 @@ def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path
         return SimpleNamespace(send=send, aclose=AsyncMock())
 
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         root: Any = Server(clock)
         config = tmp_path / "kubeconfig"
         config.write_text(json.dumps(kubeconfig.build("a", "http://127.0.0.1:1", b"", b"", b"", user="a")))
@@ -111,7 +112,7 @@ def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path
             for account in "ab":
                 await clients[account].raw("GET", "/version")
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
     assert tokens == [b"Bearer token-1", b"Bearer token-2"]
     assert limits == [2 * LIMIT]
 

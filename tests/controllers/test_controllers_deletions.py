@@ -5,7 +5,6 @@ Several rules match; the object changed while its key was queued; one thing has 
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import functools
 import math
@@ -17,6 +16,7 @@ import pytest
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import virtualtime
 from controllers import podgc, pods
 from controllers.cronjob import CronJobController
 from controllers.daemonset import DaemonSetController
@@ -124,7 +124,7 @@ def test_a_pod_that_is_garbage_for_two_reasons_is_deleted_once() -> None:
             await world.settle()
         assert deletions(world) == ["a"]
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 # -- the cache is behind the API -----------------------------------------------------------------------------
@@ -224,8 +224,8 @@ DECISIONS: dict[str, tuple[Callable[[Context], Any], str, list[Stored]]] = {
 
 @pytest.mark.parametrize("decision", DECISIONS)
 def test_a_new_object_of_the_same_name_is_spared(decision: str) -> None:
-    assert not asyncio.run(survives(*DECISIONS[decision], lambda unchanged: unchanged))
-    assert asyncio.run(survives(*DECISIONS[decision], created_again))
+    assert not virtualtime.run(survives(*DECISIONS[decision], lambda unchanged: unchanged))
+    assert virtualtime.run(survives(*DECISIONS[decision], created_again))
 
 
 @pytest.mark.parametrize(
@@ -238,7 +238,7 @@ def test_a_new_object_of_the_same_name_is_spared(decision: str) -> None:
     ],
 )
 def test_an_object_that_was_rescued_meanwhile_is_spared(decision: str, patch: Object) -> None:
-    assert asyncio.run(survives(*DECISIONS[decision], lambda obj: changed(obj, **patch)))
+    assert virtualtime.run(survives(*DECISIONS[decision], lambda obj: changed(obj, **patch)))
 
 
 @pytest.mark.parametrize(
@@ -276,7 +276,7 @@ def test_a_change_after_six_of_ten_tolerated_seconds(
                 await world.pass_time(2, step=2)
         return None
 
-    assert asyncio.run(time_of_eviction()) == evicted_at
+    assert virtualtime.run(time_of_eviction()) == evicted_at
 
 
 # -- one thing under two names -------------------------------------------------------------------------------
@@ -300,7 +300,7 @@ ABSENT = {**REFERENCE, "name": "gone", "uid": "gone"}
 def test_one_right_reference_keeps_a_dependent(references: list[Object], kept: bool) -> None:
     dependent = changed(LEFTOVER, metadata={"ownerReferences": references})
     stored = [(r.CONFIGMAPS, dependent), (r.REPLICASETS, OWNER)]
-    assert asyncio.run(survives(GarbageCollector, o.uid(dependent), stored, lambda same: same)) is kept
+    assert virtualtime.run(survives(GarbageCollector, o.uid(dependent), stored, lambda same: same)) is kept
 
 
 def test_a_zone_is_the_same_under_its_old_and_its_new_label() -> None:

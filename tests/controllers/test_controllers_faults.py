@@ -7,7 +7,6 @@ tests every fault at every write.
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections import Counter
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from typing import get_type_hints
 
 import pytest
 
+from componentbase import virtualtime
 from controllers.registry import CONTROLLERS
 from controllers.runtime import Runnable
 from tests.controllers.faults import cluster, devices, nodes, storage, workloads
@@ -76,4 +76,4 @@ def test_whatever_goes_wrong_the_end_is_the_same(name: str, tmp_path: Path) -> N
             if fault.events != "plain":
                 assert made(played.writes) == made(calm.writes), f"{fault}: something was made twice"
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), real_timeout=3600)

@@ -113,7 +113,7 @@ def test_pods_that_become_ready_one_by_one_cost_a_large_set_few_writes() -> None
                 assert pod is not None
                 status = running_status(world.now(), number=number)
                 world.api.put(PODS, {**pod, "status": status})
-                await world.settle(30)
+                await world.settle()
             assert len(world.api.writes) == before
             await world.pass_time(1)
             assert len(world.api.writes) == before + 1

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import functools
 from collections import Counter
 
 import pytest
 
 from apimachinery import errors
-from componentbase import metrics
+from componentbase import metrics, virtualtime
 from componentbase.log import V2
 from controllers.cronjob import CronJobController
 from controllers.deployment import DeploymentController
@@ -60,7 +59,7 @@ def test_the_life_of_a_deployment_is_logged_and_its_rest_is_not(logged: pytest.L
             world.api.drop(r.DEPLOYMENTS, "web", "default")
             assert (await messages_of_next_minutes(world)).count("Deleting item") == 2
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_a_failed_sync_names_its_key_and_its_cause(logged: pytest.LogCaptureFixture) -> None:
@@ -75,7 +74,7 @@ def test_a_failed_sync_names_its_key_and_its_cause(logged: pytest.LogCaptureFixt
         async with world.running(REPLICA_SETS):
             await world.settle()
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
     failure = vars(logged.records[logged.messages.index("Error syncing, retrying")])
     assert (failure["key"], failure["err"]) == ("default/rs", "exceeded quota")
 
@@ -93,7 +92,7 @@ def test_a_lost_node_is_logged_and_counted_once(logged: pytest.LogCaptureFixture
                 await world.pass_time(10, step=5)
 
     before = scrape()
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
     for message in (
         "Node hasn't been updated",
         "Node is unresponsive. Added the NoExecute taint",
@@ -121,7 +120,7 @@ def test_a_job_and_its_pods_are_counted_once(mode: str, phase: str, reason: str)
             await world.pass_time(5)
 
     before = scrape()
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
     grown = scrape() - before
     assert grown["job_controller_jobs_finished_total", mode, phase.lower(), reason] == 1
     assert grown["job_controller_job_pods_finished_total", mode, phase.lower()] == 2
@@ -138,5 +137,5 @@ def test_each_job_of_a_cron_job_has_a_skew() -> None:
             await world.pass_time(150, step=10)
 
     before = scrape()
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
     assert (scrape() - before)[("cronjob_controller_job_creation_skew_duration_seconds_count",)] == 2

@@ -6,6 +6,7 @@ import asyncio
 from typing import Any
 
 from apiserver.storage.interface import PREFIX
+from componentbase import virtualtime
 from kubeclient.manager.loops import Context, run_controllers
 from kubeclient.resources import CONFIGMAPS, GVR, SECRETS
 from tests.controllers.faults.stage import stage
@@ -35,4 +36,4 @@ def test_a_resource_that_cannot_be_listed_holds_only_its_own_controllers() -> No
             assert await started.get() == "secrets"
             running.cancel()
 
-    asyncio.run(main())
+    virtualtime.run(main())

@@ -16,7 +16,7 @@ import pytest
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from controllers import endpointslices, podgc, topologyhints
 from controllers.disruption import DisruptionController
 from controllers.endpointslices import EndpointSliceController
@@ -48,7 +48,7 @@ class Bench:
     """One controller with the cached objects of each resource. Its client records the calls."""
 
     def __init__(self, build: Any, **cached: list[Object]) -> None:
-        self.informers, self.events, self.clock = defaultdict(Informer), Events(), FakeClock()
+        self.informers, self.events, self.clock = defaultdict(Informer), Events(), virtualtime.VirtualClock()
         self.client = AsyncMock(
             **{f"{verb}.return_value": POD for verb in ("get", "create", "update", "patch")}
         )
@@ -63,7 +63,7 @@ class Bench:
         )
 
     def sync(self, key: str = "default/web") -> float | None:
-        return asyncio.run(self.controller.sync(key))
+        return virtualtime.run(self.controller.sync(key), self.clock)
 
     def verbs(self) -> str:
         return " ".join(name for name, _, _ in self.client.method_calls)

@@ -1,4 +1,4 @@
-"""Controllers with the API in memory, a fake clock, and a simulated kubelet and scheduler."""
+"""Controllers with the API in memory, virtual time, and a simulated kubelet and scheduler."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 from apimachinery.objects import Object
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from controllers.options import Options
 from controllers.runtime import Context, Runnable
 from kubeclient.fence import Fence
@@ -39,8 +39,11 @@ class World:
 
     def __init__(self, api: MemoryApi | None = None) -> None:
         self.api = api or MemoryApi()
-        self.clock = FakeClock()
         self.events = Events()
+
+    @property
+    def clock(self) -> virtualtime.VirtualClock:
+        return virtualtime.running_clock()
 
     @contextlib.asynccontextmanager
     async def running(
@@ -72,16 +75,16 @@ class World:
                     for task in tasks:
                         task.cancel()
 
-    async def settle(self, rounds: int = 300) -> None:
+    async def settle(self) -> None:
         """Wait until nothing more happens without time passing."""
-        await self.clock.settle(rounds)
+        await self.clock.settle()
 
     async def pass_time(self, seconds: float, step: float = 0.5) -> None:
         """Move the clock in small steps, and let the controllers react after each."""
         while seconds > 0:
             self.clock.advance(min(step, seconds))
             seconds -= step
-            await self.settle(60)
+            await self.settle()
 
     async def until(
         self, true: Callable[[], Any], *, seconds: float = 60.0, each: Callable[[], Any] = int
@@ -92,11 +95,11 @@ class World:
         """
         for _ in range(int(seconds / 0.5)):
             each()
-            await self.settle(60)
+            await self.settle()
             if true():
                 return
             self.clock.advance(0.5)
-            await self.settle(20)
+            await self.settle()
         assert true(), f"not reached; writes so far: {self.api.writes[-20:]}"
 
     # -- the rest of the cluster -----------------------------------------------------------------------------

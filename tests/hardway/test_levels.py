@@ -189,6 +189,22 @@ def test_a_day_of_a_cronjob(cluster: Cluster, namespace: Namespace) -> None:
         eventually(lambda run=run: done() == run, 60)
 
 
+def test_a_jump_ends_a_pods_deadline_and_is_no_outage(cluster: Cluster, namespace: Namespace) -> None:
+    spec = {**PODS, "restartPolicy": "Never", "activeDeadlineSeconds": 600}
+    pod = namespace.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec})
+    namespace.wait_for(pod, "Ready")
+    job = {"parallelism": 8, "template": {"spec": {**PODS, "restartPolicy": "Never"}}}
+    busy = namespace.create({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "b"}, "spec": job})
+    for seconds in (HOUR, 60, 45, 5, 600) * 4:
+        cluster.put_forward(seconds)
+    namespace.wait_for(pod, {"status": {"reason": "DeadlineExceeded"}})
+    namespace.wait_for(busy, {"status": {"ready": 8}})
+    assert "FailedCreate" not in {event["reason"] for event in namespace.list("v1", "Event")}
+    assert cluster.api.get("/api/v1/events?fieldSelector=reason=NodeNotReady")["items"] == []
+    with pytest.raises(ValueError, match="only moves forward"):
+        cluster.put_forward(-1)
+
+
 def test_objects_follow_the_clock(cluster: Cluster, namespace: Namespace) -> None:
     """A CronJob that is made after hours have passed does not catch up on them."""
 

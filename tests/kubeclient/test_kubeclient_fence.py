@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from kubeclient.fence import Fence, FencedTransport
 from kubeclient.resources import CONFIGMAPS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import Target
 from tests.controllers.memoryapi import MemoryApi
-from tests.kubeclient.loops import on_loop
 
 
 def test_writes_pass_while_the_lease_is_fresh() -> None:
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         fence = Fence("kube-system/manager", "me", 15.0, clock)
         fenced = FencedTransport(MemoryApi(), fence)
         async with RestClient(Target("http://api"), transport=fenced, clock=clock) as client:
@@ -36,4 +35,4 @@ def test_writes_pass_while_the_lease_is_fresh() -> None:
             fence.renewed(clock.monotonic())
             await write("c")
 
-    on_loop(scenario)
+    virtualtime.run(scenario())

@@ -8,10 +8,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from componentbase import tlsutil
+from componentbase import tlsutil, virtualtime
 from kubeclient.http1.message import ConnectionFailed, NotSent, Request, Response
 from kubeclient.http1.pool import HandshakeTimeout, Pool
-from tests.idle import in_idle_time
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeclient.wire import OK, Peer, Wire, get, post, wired
 
@@ -250,7 +249,7 @@ def test_a_response_nobody_requested_closes_the_connection() -> None:
             assert (await pool.send(post("/b"))).content == b"ok"
             assert wire.request_lines[-1][0] == 2
 
-    in_idle_time(test)
+    virtualtime.run(test())
 
 
 async def silent(wire: Wire, peer: Peer) -> None:
@@ -267,7 +266,7 @@ def test_a_server_that_sends_nothing(stream: bool) -> None:
                 await pool.send(get(timeout=0.05, stream=stream))
             await eventually(lambda: wire.left == 1)
 
-    in_idle_time(test)
+    virtualtime.run(test())
 
 
 def test_a_stream_that_falls_silent() -> None:
@@ -278,7 +277,7 @@ def test_a_stream_that_falls_silent() -> None:
             with pytest.raises(ConnectionFailed, match=r"nothing received for 0\.05s"):
                 await response.read()
 
-    in_idle_time(test)
+    virtualtime.run(test())
 
 
 def test_a_cancelled_request_takes_its_connection_with_it() -> None:

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.tasks import Background
 from kubeclient.informer import Informer
 from kubeclient.resources import PODS
@@ -20,10 +20,10 @@ def test_timers(monkeypatch: pytest.MonkeyPatch, detector: str, timers: int) -> 
     monkeypatch.setattr("kubeclient.reflector.Reflector.run", lambda _: asyncio.Event().wait())
 
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with Background("test") as tasks:
             tasks.spawn("informer", Informer(cast("Any", None), PODS, clock=clock).run())
             await clock.settle()
-            assert clock.sleeping == timers
+            assert len(vars(asyncio.get_running_loop())["_scheduled"]) == timers
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import key
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import NODES, PODS
 from kubeclient.rest import RestClient
@@ -254,7 +254,7 @@ def test_a_server_that_closes_watches_at_once_is_not_hammered() -> None:
     """While the clock stands still, only one watch is opened. The next one waits for the back-off."""
 
     async def test() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with running() as (api, client):
             api.responses.append((200, {}, {"metadata": {"resourceVersion": "1"}, "items": []}))
             api.responses.extend((200, {}, b"") for _ in range(50))
@@ -268,27 +268,23 @@ def test_a_server_that_closes_watches_at_once_is_not_hammered() -> None:
                 await eventually(lambda: len(api.requests) == 3)
                 task.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
-def test_a_slow_first_list_is_logged_and_waited_for(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    monkeypatch.setattr("kubeclient.informer._WARN_EVERY", 0)
-
+def test_a_slow_first_list_is_logged_and_waited_for(caplog: pytest.LogCaptureFixture) -> None:
     async def test() -> None:
         async with running() as (_, client), asyncio.TaskGroup() as group:
             factory = InformerFactory(client)
             factory.informer(PODS)
             waiting = group.create_task(factory.until_synced("scheduler"))
-            await FakeClock().settle()
+            await asyncio.sleep(61)
             assert "not started yet: sync of pods" in caplog.text and not waiting.done()
             informers = group.create_task(factory.run())
             await waiting
             assert factory.synced
             informers.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 @pytest.mark.parametrize(

@@ -11,11 +11,11 @@ import pytest
 
 from apimachinery import errors
 from apimachinery import objects as o
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
+from componentbase.virtualtime import VirtualClock
 from kubeclient.leaderelection import LeaderElector, Observation
 from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed
-from tests.kubeclient.loops import on_loop
 
 
 class LeaseStore:
@@ -71,7 +71,7 @@ class LeaseStore:
 
 
 class Candidates:
-    def __init__(self, clock: FakeClock) -> None:
+    def __init__(self, clock: VirtualClock) -> None:
         self.clock = clock
         self.leading: set[str] = set()
         self.store = LeaseStore()
@@ -101,7 +101,7 @@ class Candidates:
 
 def test_one_leads_and_hands_over_at_once_when_it_stops() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
         async with asyncio.TaskGroup() as group:
             first = group.create_task(all_.elector("a").run(all_.work("a")))
             await all_.clock.settle()
@@ -118,13 +118,13 @@ def test_one_leads_and_hands_over_at_once_when_it_stops() -> None:
             assert all_.store.lease["spec"]["leaseTransitions"] == 1
             second.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 @pytest.mark.parametrize(("written_by", "left"), [("a", ""), ("b", "b")])
 def test_a_leader_that_stops_during_a_renewal_releases_its_own_lease(written_by: str, left: str) -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
         async with asyncio.TaskGroup() as group:
             leader = group.create_task(all_.elector("a").run(all_.work("a")))
             await all_.clock.settle()
@@ -135,12 +135,12 @@ def test_a_leader_that_stops_during_a_renewal_releases_its_own_lease(written_by:
             leader.cancel()
         assert all_.store.holder == left
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_who_waits_reads_a_cache_and_is_not_held_up_by_one_that_stands_still() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
         store, clock = all_.store, all_.clock
 
         def renew() -> None:
@@ -167,12 +167,12 @@ def test_who_waits_reads_a_cache_and_is_not_held_up_by_one_that_stands_still() -
             assert all_.leading == {"b"}
             waiting.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_a_leader_that_is_cut_off_stops_before_another_starts() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
         cut = LeaseStore()
 
         class Shared(LeaseStore):
@@ -205,12 +205,12 @@ def test_a_leader_that_is_cut_off_stops_before_another_starts() -> None:
             assert all_.leading == {"b"}
             second.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_a_dead_leaders_lease_is_taken_after_its_duration() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
         await all_.elector("dead")._try_acquire_or_renew()
         # Its own idea of the time is far in the future, and must not matter.
         assert all_.store.lease is not None
@@ -223,23 +223,23 @@ def test_a_dead_leaders_lease_is_taken_after_its_duration() -> None:
             assert all_.leading == {"b"}
             task.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_losing_a_race_is_no_error() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
         outcomes = await asyncio.gather(
             *(all_.elector(name)._try_acquire_or_renew() for name in ("a", "b", "c"))
         )
         assert sorted(outcomes) == [False, False, True]
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_what_the_leader_raises_is_raised_and_the_lease_given_back() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
 
         async def fail() -> None:
             raise ValueError("bug")
@@ -248,12 +248,12 @@ def test_what_the_leader_raises_is_raised_and_the_lease_given_back() -> None:
             await all_.elector("a").run(fail)
         assert all_.store.holder == ""
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_run_returns_when_the_work_returns() -> None:
     async def test() -> None:
-        all_ = Candidates(FakeClock())
+        all_ = Candidates(virtualtime.running_clock())
 
         async def brief() -> None:
             with contextlib.suppress(ValueError):
@@ -262,7 +262,7 @@ def test_run_returns_when_the_work_returns() -> None:
         await all_.elector("a").run(brief)
         assert all_.store.holder == ""
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_observation_counts_changes_by_its_own_clock() -> None:
@@ -286,7 +286,7 @@ def test_unusable_timings_are_refused() -> None:
 def test_a_leader_renews_on_the_beat_and_gives_up_at_its_deadline() -> None:
     async def test() -> None:
         for unreachable, seconds, writes, leading in ((False, 1.5, 2, {"a"}), (True, 10, 1, set())):
-            all_ = Candidates(FakeClock())
+            all_ = Candidates(virtualtime.running_clock())
             all_.clock.advance(0.5)
             async with asyncio.TaskGroup() as group:
                 task = group.create_task(all_.elector("a").run(all_.work("a")))
@@ -296,7 +296,7 @@ def test_a_leader_renews_on_the_beat_and_gives_up_at_its_deadline() -> None:
                 assert (all_.store.writes, all_.leading) == (writes, leading)
                 task.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 @pytest.mark.parametrize("holder", ["a", "b", "", None], ids=["untouched", "taken", "released", "deleted"])
@@ -307,7 +307,7 @@ def test_a_leader_goes_on_after_a_freeze_only_if_nobody_else_had_the_lease(holde
             return await super().update(gvr, obj)
 
     async def test() -> None:
-        world, store = Candidates(FakeClock()), Store()
+        world, store = Candidates(virtualtime.running_clock()), Store()
         async with asyncio.TaskGroup() as group:
             leader = group.create_task(world.elector("a", store).run(world.work("a")))
             await world.clock.settle()
@@ -319,7 +319,7 @@ def test_a_leader_goes_on_after_a_freeze_only_if_nobody_else_had_the_lease(holde
             assert bool(world.leading) is (store.writes > writes) is (holder == "a")
             leader.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 @pytest.mark.parametrize(("outage", "leading"), [(5, {"a"}), (45, {"b"})])
@@ -327,7 +327,7 @@ def test_a_starved_machine_keeps_its_leader_but_a_later_outage_does_not(
     outage: int, leading: set[str]
 ) -> None:
     async def test() -> None:
-        world = Candidates(FakeClock())
+        world = Candidates(virtualtime.running_clock())
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(world.elector(n).run(world.work(n))) for n in "ab"]
             await world.clock.settle()
@@ -342,12 +342,12 @@ def test_a_starved_machine_keeps_its_leader_but_a_later_outage_does_not(
             for task in tasks:
                 task.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_a_candidate_does_not_count_the_time_in_which_it_stood_still() -> None:
     async def test() -> None:
-        world = Candidates(FakeClock())
+        world = Candidates(virtualtime.running_clock())
         await world.elector("a")._try_acquire_or_renew()
         async with asyncio.TaskGroup() as group:
             task = group.create_task(world.elector("b").run(world.work("b")))
@@ -359,11 +359,11 @@ def test_a_candidate_does_not_count_the_time_in_which_it_stood_still() -> None:
             assert world.leading == {"b"}
             task.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_the_fence_counts_from_when_a_renewal_was_sent_and_stops_the_work_meanwhile() -> None:
-    world = Candidates(FakeClock())
+    world = Candidates(VirtualClock())
 
     class Slow(LeaseStore):
         delay = 0
@@ -388,7 +388,7 @@ def test_the_fence_counts_from_when_a_renewal_was_sent_and_stops_the_work_meanwh
             assert world.leading and elector.fence.opened_at == 24
             leader.cancel()
 
-    on_loop(test)
+    virtualtime.run(test(), world.clock)
 
 
 @pytest.mark.parametrize("was_written", [False, True])
@@ -405,7 +405,7 @@ def test_a_renewal_without_a_response_is_tried_again_in_time(was_written: bool) 
             return await super().update(gvr, obj)
 
     async def test() -> None:
-        world, store = Candidates(FakeClock()), Hanging()
+        world, store = Candidates(virtualtime.running_clock()), Hanging()
         async with asyncio.TaskGroup() as group:
             leader = group.create_task(world.elector("a", store).run(world.work("a")))
             writes = []
@@ -417,4 +417,4 @@ def test_a_renewal_without_a_response_is_tried_again_in_time(was_written: bool) 
             assert world.leading == {"a"}
             leader.cancel()
 
-    on_loop(test)
+    virtualtime.run(test())

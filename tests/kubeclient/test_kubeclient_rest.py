@@ -14,7 +14,7 @@ import pytest
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import key, split_key
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from kubeclient import rest, transport
 from kubeclient.resources import (
     DEPLOYMENTS,
@@ -114,25 +114,19 @@ def test_creating_without_a_namespace_is_refused_here() -> None:
 )
 def test_what_is_sent_again(method: str, response: tuple[int, dict[str, str]], requests: int) -> None:
     async def test() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with running() as (api, _):
             api.put(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
             api.responses.extend([(*response, b"busy")] * 2)
             target = Target(f"http://127.0.0.1:{api.port}")
-            async with (
-                RestClient(target, clock=clock, rng=lambda: 0.0) as client,
-                asyncio.TaskGroup() as group,
-            ):
+            async with RestClient(target, rng=lambda: 0.0) as client:
                 if method == "GET":
                     call = client.get(PODS, "x", "a")
                 else:
                     call = client.create(PODS, {"metadata": {"name": "y", "namespace": "a"}})
-                task = group.create_task(_outcome(call))
-                for count in range(1, 4):
-                    await eventually(lambda: task.done() or clock.sleeping > 0)
-                    assert task.done() or len(api.requests) == count
-                    clock.advance(1.0)
-                outcome = await task
+                began = clock.monotonic()
+                outcome = await _outcome(call)
+                assert clock.monotonic() - began == pytest.approx(requests - 1), "a second before each retry"
             assert len(api.requests) == requests
             if requests == 1:
                 assert isinstance(outcome, StatusError)
@@ -140,7 +134,7 @@ def test_what_is_sent_again(method: str, response: tuple[int, dict[str, str]], r
             else:
                 assert isinstance(outcome, dict)
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 async def _outcome(call: Any) -> Any:
@@ -151,18 +145,14 @@ async def _outcome(call: Any) -> Any:
 
 
 def test_nobody_listens() -> None:
-    class Hurried(FakeClock):
-        async def sleep(self, seconds: float) -> None:
-            self.advance(seconds)
-
     async def test() -> None:
-        url, clock = f"http://127.0.0.1:{free_port()}", Hurried()
+        url, clock = f"http://127.0.0.1:{free_port()}", virtualtime.running_clock()
         async with RestClient(Target(url), timeout=3600, clock=clock, rng=lambda: 0.0) as client:
             with pytest.raises(ConnectionFailed, match=f"GET {url}/api/v1/nodes"):
                 await client.list(NODES)
         assert 0 < clock.monotonic() < 5, "the sum of its back-offs"
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_a_write_whose_response_was_lost_is_not_sent_again() -> None:
@@ -256,7 +246,7 @@ def test_a_watch_from_a_compacted_version_is_gone() -> None:
 
 def test_requests_keep_to_the_rate() -> None:
     async def test() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         async with running() as (api, _):
             target = Target(f"http://127.0.0.1:{api.port}")
             async with (
@@ -265,13 +255,12 @@ def test_requests_keep_to_the_rate() -> None:
             ):
                 for _ in range(4):
                     group.create_task(client.list(NODES))
-                await eventually(lambda: clock.sleeping == 2 and len(api.requests) == 2)
-                clock.advance(0.5)
-                await eventually(lambda: len(api.requests) == 3)
-                clock.advance(0.5)
+                for sent in (2, 3):
+                    await asyncio.sleep(0.49)
+                    assert len(api.requests) == sent
             assert len(api.requests) == 4
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_raw_returns_any_response() -> None:

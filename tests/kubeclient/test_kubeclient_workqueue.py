@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
+from componentbase.virtualtime import VirtualClock
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.workqueue import FailureLimiter, QueueShutDown, WorkQueue
-from tests.kubeclient.loops import on_loop
 from tests.scraping import scraped_sum
 
 Scenario = tuple[str, list[tuple[str, str]]]
@@ -29,7 +29,7 @@ def scenarios() -> list[Scenario]:
     return found
 
 
-async def act(queue: WorkQueue[str], clock: FakeClock, action: str) -> str:
+async def act(queue: WorkQueue[str], clock: VirtualClock, action: str) -> str:
     verb, *arguments = action.split()
     match verb:
         case "get":
@@ -53,18 +53,19 @@ async def act(queue: WorkQueue[str], clock: FakeClock, action: str) -> str:
             queue.shut_down()
         case _:
             clock.advance(float(verb.removeprefix("+")) + 1e-9)
+            await clock.settle()
     return f"ready {len(queue)}"
 
 
 @pytest.mark.parametrize(("title", "steps"), scenarios(), ids=[title for title, _ in scenarios()])
 def test_transcript(title: str, steps: list[tuple[str, str]]) -> None:
     async def test() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         queue: WorkQueue[str] = WorkQueue(clock)
         for number, (action, expected) in enumerate(steps, 1):
             assert await act(queue, clock, action) == expected, f"{title}: step {number}: {action}"
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 @pytest.mark.parametrize(("jump", "due"), [(8 * 3600, True), (-8 * 3600, True), (1, False)])
@@ -72,23 +73,26 @@ def test_a_machine_that_slept_looks_at_what_was_due_meanwhile(jump: float, due: 
     """A CronJob's next run is hours away when the lid is closed. Timers do not count the hours of sleep."""
 
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         queue: WorkQueue[str] = WorkQueue(clock)
         queue.add_after("run at seven", 7 * 3600)
         clock.advance(600)
+        await clock.settle()
         assert len(queue) == 0
         clock.jump(jump)
         clock.advance(30)
+        await clock.settle()
         assert len(queue) == due
         clock.advance(7 * 3600)
+        await clock.settle()
         assert len(queue) == 1
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_a_waiting_worker_is_woken_and_a_cancelled_one_loses_no_key() -> None:
     async def test() -> None:
-        queue: WorkQueue[str] = WorkQueue(FakeClock())
+        queue: WorkQueue[str] = WorkQueue(virtualtime.running_clock())
         async with asyncio.TaskGroup() as group:
             first = group.create_task(queue.get())
             second = group.create_task(queue.get())
@@ -99,12 +103,12 @@ def test_a_waiting_worker_is_woken_and_a_cancelled_one_loses_no_key() -> None:
             with contextlib.suppress(asyncio.CancelledError):
                 await first
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_many_workers_never_share_a_key() -> None:
     async def test() -> None:
-        queue: WorkQueue[int] = WorkQueue(FakeClock())
+        queue: WorkQueue[int] = WorkQueue(virtualtime.running_clock())
         busy: set[int] = set()
         worked: list[int] = []
 
@@ -135,7 +139,7 @@ def test_many_workers_never_share_a_key() -> None:
         assert set(worked) == set(range(20))
         assert len(worked) >= 300
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_failure_delays_are_those_of_client_go() -> None:
@@ -171,17 +175,18 @@ def test_the_metrics_show_work_that_is_stuck() -> None:
         return [scraped_sum(f"workqueue_{name}", name="stuck") for name in names]
 
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         queue: WorkQueue[str] = WorkQueue(clock, name="stuck")
         for key in "abcc":
             queue.add(key)
         for _ in "ab":
             await queue.get()
             clock.advance(2)
+            await clock.settle()
         gauges = ("depth", "unfinished_work_seconds", "longest_running_processor_seconds")
         assert scraped(*gauges, "adds_total", "queue_duration_seconds_sum") == [1, 6, 4, 3, 2]
         queue.done("a")
         queue.done("b")
         assert scraped(*gauges, "work_duration_seconds_sum") == [1, 0, 0, 6]
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())

@@ -14,8 +14,9 @@ from unittest import mock
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.csi.pb.registration_pb2 import PluginInfo
+from componentbase.virtualtime import VirtualClock
 from kubelet import agent
 from kubelet.cri.client import cdi_in
 from kubelet.dra import cdi, checkpoint, drivers, manager
@@ -212,11 +213,11 @@ def test_an_unknown_service_is_refused_by_name() -> None:
 
 def test_slices_are_deleted_only_for_drivers_that_stay_away(monkeypatch: pytest.MonkeyPatch) -> None:
     client = mock.AsyncMock()
-    known = drivers.Drivers("n", client, FakeClock())
+    known = drivers.Drivers("n", client, VirtualClock())
 
     def deleted() -> list[str]:
         client.reset_mock()
-        asyncio.run(known.delete_orphaned_slices())
+        virtualtime.run(known.delete_orphaned_slices())
         return [call.kwargs["field_selector"] for call in client.delete_collection.call_args_list]
 
     assert deleted() == ["spec.nodeName=n"]

@@ -11,8 +11,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.tasks import Background
+from componentbase.virtualtime import VirtualClock
 from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import RestClient
 from kubelet.node.agent import NodeAgent
@@ -38,11 +39,11 @@ def test_a_request_without_a_response_is_followed_by_another(
     monkeypatch.setattr(RestClient, verb, hang)
     world = World(tmp_path)
     world.config = replace(world.config, node_status_update=0.2, node_lease_seconds=1)
-    asyncio.run(world.play(scenario))
+    virtualtime.run(world.play(scenario))
 
 
 def test_in_a_long_outage_the_lease_is_tried_at_least_once_a_period() -> None:
-    clock = FakeClock()
+    clock = VirtualClock()
     attempts: list[float] = []
 
     async def refuse() -> None:
@@ -57,5 +58,5 @@ def test_in_a_long_outage_the_lease_is_tried_at_least_once_a_period() -> None:
                 await clock.settle()
                 clock.advance(1)
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)
     assert max(later - earlier for earlier, later in pairwise(attempts)) <= 10

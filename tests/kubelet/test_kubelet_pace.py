@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 from pathlib import Path
 from typing import Any
@@ -10,8 +9,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.tasks import Background
+from componentbase.virtualtime import VirtualClock
 from kubelet.agent import Kubelet
 from kubelet.base.directories import holds_nothing
 from kubelet.config.file import KubeletConfig
@@ -40,7 +40,7 @@ FAILED, GOOD = Outcome(False, "HTTP probe failed with statuscode: 503"), Outcome
     ],
 )
 def test_the_attempts_in_the_first_period(kind: str, threshold: int, outcomes: list[Outcome]) -> None:
-    clock, ask, unhealthy = FakeClock(), AsyncMock(side_effect=outcomes), Mock()
+    clock, ask, unhealthy = VirtualClock(), AsyncMock(side_effect=outcomes), Mock()
 
     async def scenario() -> None:
         async with Background("test") as tasks:
@@ -55,12 +55,12 @@ def test_the_attempts_in_the_first_period(kind: str, threshold: int, outcomes: l
             await clock.settle()
             assert ask.call_count == len(outcomes) + 1, "the period begins at the first attempt"
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)
 
 
 @pytest.mark.parametrize("period", [1, 10])
 def test_a_closed_port_is_tried_often_for_ten_seconds_and_counts_once_a_period(period: int) -> None:
-    clock, unhealthy = FakeClock(), Mock()
+    clock, unhealthy = VirtualClock(), Mock()
     requested: list[float] = []
 
     async def ask(*_: object) -> Outcome:
@@ -76,7 +76,7 @@ def test_a_closed_port_is_tried_often_for_ten_seconds_and_counts_once_a_period(p
                 await clock.settle()
                 clock.advance(1 / 16)
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)
     early = [when for when in requested if when < 10]
     assert 20 < len(early) < 40
     assert all(after - before <= 0.2 + before / 8 for before, after in itertools.pairwise(early))
@@ -85,7 +85,7 @@ def test_a_closed_port_is_tried_often_for_ten_seconds_and_counts_once_a_period(p
 
 
 def test_a_container_that_was_ready_is_probed_once_a_period() -> None:
-    clock, ask = FakeClock(), AsyncMock(side_effect=[GOOD, *[REFUSED] * 50])
+    clock, ask = VirtualClock(), AsyncMock(side_effect=[GOOD, *[REFUSED] * 50])
 
     async def scenario() -> None:
         async with Background("test") as tasks:
@@ -97,7 +97,7 @@ def test_a_container_that_was_ready_is_probed_once_a_period() -> None:
                 clock.advance(0.25)
             assert ask.call_count == 5
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)
 
 
 def test_directories_that_hold_nothing(tmp_path: Path) -> None:
@@ -106,7 +106,7 @@ def test_directories_that_hold_nothing(tmp_path: Path) -> None:
     assert not holds_nothing(tmp_path) and not holds_nothing(tmp_path / "file")
 
 
-async def idle_kubelet(root: Path, clock: FakeClock) -> Any:
+async def idle_kubelet(root: Path, clock: VirtualClock) -> Any:
     """A kubelet without pods, none of whose loops runs."""
     client = AsyncMock()
     client.get.return_value = client.patch.return_value = {}
@@ -119,7 +119,7 @@ async def idle_kubelet(root: Path, clock: FakeClock) -> Any:
 
 def test_a_new_node_is_ready_soon_after_its_network(tmp_path: Path) -> None:
     async def scenario() -> None:
-        made = await idle_kubelet(tmp_path, clock := FakeClock())
+        made = await idle_kubelet(tmp_path, clock := virtualtime.running_clock())
         made.runtime.network_ready = False
         async with Background("test") as tasks:
             tasks.spawn("status", made.node._report_for_ever())
@@ -132,7 +132,7 @@ def test_a_new_node_is_ready_soon_after_its_network(tmp_path: Path) -> None:
             await clock.settle()
             assert made.node.ready
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_leftovers_are_searched_when_there_may_be_some(
@@ -141,7 +141,7 @@ def test_leftovers_are_searched_when_there_may_be_some(
     monkeypatch.setattr(cgroups, "sweep", sweep := Mock(side_effect=[True, *[False] * 9]))
 
     async def scenario() -> None:
-        made = await idle_kubelet(tmp_path, clock := FakeClock())
+        made = await idle_kubelet(tmp_path, clock := virtualtime.running_clock())
 
         async def searches() -> int:
             before = sweep.call_count
@@ -155,17 +155,17 @@ def test_leftovers_are_searched_when_there_may_be_some(
         clock.advance(SEARCH)
         assert await searches() == 1
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_no_statistics_are_read_without_pressure_or_limits(tmp_path: Path) -> None:
     async def scenario() -> None:
-        made = await idle_kubelet(tmp_path, FakeClock())
+        made = await idle_kubelet(tmp_path, virtualtime.running_clock())
         made.runtime.container_stats = AsyncMock()
         await made.eviction_manager.once()
         made.runtime.container_stats.assert_not_called()
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_no_statistics_are_read_without_pressure_or_limits(tmp_path: Path) -> No
     ids=["hangs", "slow to kill", "one hiccup", "frozen", "starved"],
 )
 def test_a_probe_does_not_fail_because_the_node_stood_still(steps: list[float], counts: bool) -> None:
-    clock = FakeClock()
+    clock = VirtualClock()
 
     async def times_out(*_: object) -> Outcome:
         await clock.sleep(sum(steps))
@@ -197,4 +197,4 @@ def test_a_probe_does_not_fail_because_the_node_stood_still(steps: list[float], 
             await clock.settle()
             assert [counter.result for counter in probes._counters.values()] == [False if counts else None]
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from kubelet.cri.fake import FakeRuntime
 from kubelet.cri.interface import RuntimeFailure, Unavailable, Unimplemented
 from kubelet.cri.pb import api_pb2 as pb
@@ -22,7 +22,7 @@ class Node:
     """A runtime with events, and a cache that counts its lists."""
 
     def __init__(self) -> None:
-        self.clock = FakeClock()
+        self.clock = virtualtime.running_clock()
         self.relisted_at: float | None = None
         self.settled = True
         self.failure: RuntimeFailure | None = None
@@ -60,7 +60,7 @@ def play(scenario: Callable[[Node], Awaitable[None]]) -> None:
             await scenario(node)
             listening.cancel()
 
-    asyncio.run(run())
+    virtualtime.run(run())
 
 
 def test_a_quiet_runtime_is_listed_every_ten_seconds_and_an_event_ends_that() -> None:
@@ -84,7 +84,7 @@ def test_a_pod_that_must_be_read_again_ends_the_quiet() -> None:
 @pytest.mark.parametrize("cause", ["it cannot be read", "the reason for a kill may follow"])
 def test_the_cache_is_not_settled_while_a_pod_must_be_read_again(cause: str, tmp_path: Path) -> None:
     async def scenario() -> None:
-        clock, runtime, labels = FakeClock(), AsyncMock(), {POD_UID: "uid"}
+        clock, runtime, labels = virtualtime.running_clock(), AsyncMock(), {POD_UID: "uid"}
         runtime.list_sandboxes.return_value = []
         runtime.list_containers.return_value = [pb.Container(id="c", labels=labels)]
         killed = pb.ContainerStatus(id="c", state=pb.CONTAINER_EXITED, exit_code=KILLED, labels=labels)
@@ -98,7 +98,7 @@ def test_the_cache_is_not_settled_while_a_pod_must_be_read_again(cause: str, tmp
         await cache.relist()
         assert cache.settled
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_the_quiet_ends_with_the_connection_and_begins_again_after_it_is_back() -> None:
@@ -125,4 +125,4 @@ def test_a_runtime_without_events_is_listed_every_second(kind: str) -> None:
         await node.relister.follow_events()
         assert await node.lists(20) == list(range(1, 21))
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())

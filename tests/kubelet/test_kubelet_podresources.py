@@ -10,15 +10,16 @@ from unittest import mock
 import grpc
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.tasks import Background
+from componentbase.virtualtime import VirtualClock
 from kubelet.devices.manager import DeviceManager
 from kubelet.dra.manager import ClaimManager
 from kubelet.pb import podresources_pb2 as pb
 from kubelet.server import podresources
 from kubelet.server.podresources import BURST, SOCKET, PodResources, resources_of
 
-NO_DEVICES = DeviceManager(Path("/nowhere"), FakeClock(), Background("unused"), lambda _: False)
+NO_DEVICES = DeviceManager(Path("/nowhere"), VirtualClock(), Background("unused"), lambda _: False)
 NO_CLAIMS = ClaimManager(Path("/nowhere"), mock.Mock(), mock.Mock())
 SIDECAR = {"name": "proxy", "restartPolicy": "Always"}
 
@@ -49,7 +50,7 @@ async def ask(channel: grpc.aio.Channel, method: str, request: Any = None) -> by
 
 def test_clients_call_over_the_socket(tmp_path: Path) -> None:
     running, ended = pod("running", ["a"]), pod("ended", ["b"])
-    api = PodResources(lambda: [running], lambda: [running, ended], NO_DEVICES, NO_CLAIMS, FakeClock())
+    api = PodResources(lambda: [running], lambda: [running, ended], NO_DEVICES, NO_CLAIMS, VirtualClock())
     (tmp_path / SOCKET).parent.mkdir()
     (tmp_path / SOCKET).touch()  # left by a kubelet that was killed
 
@@ -76,4 +77,4 @@ def test_clients_call_over_the_socket(tmp_path: Path) -> None:
                 await talk(channel)
             serving.cancel()
 
-    asyncio.run(test())
+    virtualtime.run(test())

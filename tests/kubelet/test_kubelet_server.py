@@ -17,7 +17,7 @@ import uvloop
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from componentbase import tlsutil
-from componentbase.clock import FakeClock
+from componentbase.virtualtime import VirtualClock
 from kubeclient import transport
 from kubeclient.rest import ConnectionFailed
 from kubelet.config.file import KubeletConfig
@@ -66,8 +66,8 @@ class Reviewer:
         return ApiResponse(201, {"status": {"allowed": key in self.allowed}})
 
 
-def guard(reviewer: Reviewer, clock: FakeClock | None = None, **config: Any) -> Guard:
-    return Guard(reviewer, KubeletConfig(**config), "worker-0", clock or FakeClock())  # type: ignore[arg-type]
+def guard(reviewer: Reviewer, clock: VirtualClock | None = None, **config: Any) -> Guard:
+    return Guard(reviewer, KubeletConfig(**config), "worker-0", clock or VirtualClock())  # type: ignore[arg-type]
 
 
 def check(made: Guard, path: str = "/exec/ns/p/c", token: str = "", method: str = "POST") -> User:
@@ -115,7 +115,7 @@ def test_paths_need_their_subresource(path: str, subresource: str) -> None:
 
 
 def test_decisions_are_remembered_for_their_time_and_refusals_shorter() -> None:
-    clock, reviewer = FakeClock(), Reviewer({"t": {"username": "ann"}}, {("ann", "proxy")})
+    clock, reviewer = VirtualClock(), Reviewer({"t": {"username": "ann"}}, {("ann", "proxy")})
     made = guard(reviewer, clock)
     for _ in range(3):
         check(made, token="t")

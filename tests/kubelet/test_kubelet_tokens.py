@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from datetime import UTC, datetime
 from typing import Any, cast
 
 import pytest
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
+from componentbase.virtualtime import VirtualClock
 from kubeclient.rest import RestClient
 from kubelet.objects.payload import TokenRequest
 from kubelet.objects.source import Objects
@@ -19,7 +19,7 @@ POD = {"metadata": {"name": "p", "namespace": "default", "uid": "u"}, "spec": {}
 class Server:
     """Issues tokens that are valid for an hour of wall time."""
 
-    def __init__(self, clock: FakeClock) -> None:
+    def __init__(self, clock: VirtualClock) -> None:
         self.clock, self.given = clock, 0
 
     async def create(self, *_: Any, **__: Any) -> dict[str, Any]:
@@ -31,7 +31,7 @@ class Server:
 @pytest.mark.parametrize(("jump", "given"), [(60, 1), (8 * 3600, 2), (-5, 1), (-2 * 3600, 2)])
 def test_a_token_that_the_api_would_refuse_is_replaced(jump: float, given: int) -> None:
     async def scenario() -> None:
-        clock = FakeClock()
+        clock = virtualtime.running_clock()
         objects = Objects(cast(RestClient, Server(clock)), clock)
         request = TokenRequest("", 3600)
         assert await objects.token(POD, request) == "token-1"
@@ -39,4 +39,4 @@ def test_a_token_that_the_api_would_refuse_is_replaced(jump: float, given: int) 
         for _ in range(2):
             assert await objects.token(POD, request) == f"token-{given}"
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())

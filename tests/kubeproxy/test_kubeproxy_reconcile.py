@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 from types import SimpleNamespace
 from typing import Any, cast
 
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.tasks import Background
+from componentbase.virtualtime import VirtualClock
 from kubeproxy.reconcile import Reconciler
 
 
 def test_only_a_sync_that_changed_rules_delays_the_next() -> None:
-    clock, rules, times = FakeClock(), iter("aabc"), list[float]()
+    clock, rules, times = VirtualClock(), iter("aabc"), list[float]()
 
     async def sync() -> None:
         times.append(clock.monotonic())
@@ -28,5 +28,5 @@ def test_only_a_sync_that_changed_rules_delays_the_next() -> None:
                 await clock.settle()
                 clock.advance(0.25)
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario(), clock)
     assert times == [0.0, 1.0, 1.25, 2.25]

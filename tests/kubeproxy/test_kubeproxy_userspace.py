@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from componentbase import virtualtime
 from kubeproxy.addresses import AddressError, Assigned
 from kubeproxy.compiler import Settings
 from kubeproxy.model import Endpoint
@@ -20,7 +21,6 @@ from kubeproxy.userspace.compiler import (
     Plan,
     Route,
 )
-from tests.idle import in_idle_time
 from tests.kubeclient.loops import eventually, on_loop
 from tests.ports import free_port
 
@@ -155,7 +155,7 @@ def test_an_endpoint_that_refuses_is_passed_over_and_one_that_stays_silent_too(
                     await net.lead(end, silent, Endpoint("127.77.0.4", 9))
                     assert [await net.request() for _ in range(6)] == ["good"] * 6
 
-    in_idle_time(test)
+    virtualtime.run(test())
 
 
 def test_nobody_left_to_try_is_a_reset_not_an_orderly_end() -> None:

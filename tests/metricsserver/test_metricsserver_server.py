@@ -12,7 +12,7 @@ import pytest
 
 from apimachinery.errors import forbidden
 from apimachinery.objects import Object
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from componentbase.health import Health
 from kubeclient.delegated import Delegated, FrontProxy, User
 from metricsserver.app import front_proxy
@@ -192,7 +192,7 @@ def test_a_kubelet_is_found_by_its_best_address() -> None:
 
 def test_a_round_reports_the_kubelets_that_responded() -> None:
     async def scenario() -> None:
-        clock, store, round_ = FakeClock(), Storage(15), [0]
+        clock, store, round_ = virtualtime.running_clock(), Storage(15), [0]
         nodes = [addressed(name, InternalIP=name) for name in ("good", "dead", "odd")]
 
         async def fetch(address: str, path: str) -> str:
@@ -210,17 +210,17 @@ def test_a_round_reports_the_kubelets_that_responded() -> None:
         scraper = Scraper(lambda: nodes, locate, fetch, store, clock, jitter=lambda: 0.0)
         async with asyncio.TaskGroup() as group:
             work = group.create_task(scraper.run())
-            await clock.settle(50)
+            await clock.settle()
             assert not store.ready
             round_[0] = 1
             clock.advance(5)
-            await clock.settle(50)
+            await clock.settle()
             usage = store.node("good")
             assert usage is not None and usage.cpu_nanocores == round(1e9 / 15)
             assert store.node("dead") is None and store.node("odd") is None
             work.cancel()
 
-    asyncio.run(scenario())
+    virtualtime.run(scenario())
 
 
 def test_who_may_name_users_is_read_from_what_the_api_server_publishes() -> None:

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from componentbase import forks, linux
-from hardway.testing.controlplane import fakeclock
-from hardway.testing.controlplane.files import API
+from hardway.testing.controlplane import clock
+from hardway.testing.controlplane.files import API, RunDirectory
 
 SHARED = (
     "componentbase.http.server",
@@ -27,9 +27,8 @@ SHARED = (
 """Modules that all daemons import, or most of them."""
 
 
-def import_shared(clock: Path) -> None:
-    """Import in this process what its daemons share. They will follow the clock in this file."""
-    fakeclock.follow(clock)
+def import_shared() -> None:
+    """Import in this process what its daemons share."""
     gc.disable()  # imports make no garbage, but the collector would look for it again and again
     for module in SHARED:
         importlib.import_module(module)
@@ -43,6 +42,8 @@ class Daemon:
     def __init__(self, package: str, arguments: Sequence[str], folder: Path) -> None:
         self.log = folder / f"{package}.log"
         self.status: int | None = None
+        if package not in API:
+            RunDirectory(folder).confirmed(package).write(0.0)  # from now on, `put_forward` waits for it
         gate, self._gate = os.pipe()
         supervisor = os.getpid()
         log = os.open(self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -83,7 +84,7 @@ def _run(package: str, arguments: Sequence[str], folder: Path, log: int, gate: i
     os.chdir(folder)
     linux.set_process_name(package)
     sys.argv = [package, *arguments]
-    fakeclock.steer_timers(package not in API)
+    clock.follow(RunDirectory(folder), package)
     gc.disable()
     module = importlib.import_module(f"{package}.app")
     gc.enable()

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from hardway.testing.controlplane import daemon
-from hardway.testing.controlplane.files import AHEAD, API, ETCD_HOST, NODES, RunDirectory
+from hardway.testing.controlplane.files import API, ETCD_HOST, NODES, RunDirectory
 from hardway.testing.controlplane.ports import reserve
 from hardway.testing.waiting import death
 
@@ -80,9 +80,7 @@ class ControlPlane:
 
     def start(self) -> None:
         """Start the daemons. Returns when the API server is ready. Raises NotStarted."""
-        clock = RunDirectory(self.folder).clock
-        clock.write_bytes(AHEAD.pack(0.0))
-        daemon.import_shared(clock)
+        daemon.import_shared()
         RunDirectory(self.folder).policy.write_text(json.dumps(AUDIT))
         self.port = self.port or self._reserve()
         etcd, peer = self._reserve(), self._reserve()

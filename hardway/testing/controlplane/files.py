@@ -8,6 +8,8 @@ import mmap
 import os
 import signal
 import struct
+import time
+from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import IO
@@ -32,10 +34,29 @@ EXISTING = "existing"
 ETCD_HOST = "etcd"
 """The host name of the only etcd member."""
 
-AHEAD = struct.Struct("d")
-"""The content of the clock's file: the seconds by which the daemons' clock is ahead of the machine's."""
+KUBELET = "kubelet"
+"""The daemon that runs all simulated nodes."""
+
+JUMP_SECONDS = 60.0
+"""The longest wait for a daemon to follow the clock. It may still be starting."""
 MOVED = signal.SIGUSR2
 """The signal that tells a daemon to read the clock's file again."""
+
+
+class SharedNumber:
+    """A number in a file, which processes read without a system call. It begins as 0."""
+
+    def __init__(self, path: Path) -> None:
+        size = struct.calcsize("d")
+        with path.open("a+b") as file:
+            file.truncate(size)
+            self._memory = memoryview(mmap.mmap(file.fileno(), size)).cast("d")
+
+    def read(self) -> float:
+        return self._memory[0]
+
+    def write(self, number: float) -> None:
+        self._memory[0] = number
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,10 +98,6 @@ class RunDirectory:
         return self.folder / "running.json"
 
     @property
-    def clock(self) -> Path:
-        return self.folder / "clock"
-
-    @property
     def audit(self) -> Path:
         """The API server's audit log: all requests."""
         return self.folder / "audit.log"
@@ -100,13 +117,44 @@ class RunDirectory:
         except FileNotFoundError:
             return ""
 
-    def put_forward(self, seconds: float) -> None:
-        """Move the daemons' clock forward and notify them."""
-        with self.clock.open("r+b") as file, mmap.mmap(file.fileno(), AHEAD.size) as shared:
-            AHEAD.pack_into(shared, 0, AHEAD.unpack_from(shared)[0] + seconds)
+    def ahead(self) -> SharedNumber:
+        """The seconds by which the daemons' clock shall be ahead of the machine's."""
+        return SharedNumber(self.folder / "clock-ahead")
+
+    def released(self) -> SharedNumber:
+        """The value of `ahead` that the nodes have reached, so that the other daemons may follow."""
+        return SharedNumber(self.folder / "clock-released")
+
+    def confirmed(self, package: str) -> SharedNumber:
+        """The value of `ahead` that a daemon has reached."""
+        return SharedNumber(self.folder / f"{package}.clock")
+
+    def put_forward(self, seconds: float, wait_for_leases: Callable[[], object]) -> None:
+        """Move the daemons' clocks in the order that clock.py explains, and wait until all have followed."""
         running = self.running()
-        for process in running.steered if running is not None else ():
-            os.kill(process, MOVED)
+        packages = {file.stem for file in self.folder.glob("*.clock")}
+        with (self.folder / "clock-lock").open("w") as turn:
+            fcntl.flock(turn, fcntl.LOCK_EX)  # tests of several processes share the clock
+            wanted = self.ahead().read() + seconds
+            self.ahead().write(wanted)
+            try:
+                for process in running.steered if running is not None else ():
+                    os.kill(process, MOVED)
+                if KUBELET in packages:
+                    self._wait_confirmed(KUBELET, wanted)
+                    wait_for_leases()
+            finally:
+                self.released().write(wanted)
+            for package in packages:
+                self._wait_confirmed(package, wanted)
+
+    def _wait_confirmed(self, package: str, wanted: float) -> None:
+        confirmed = self.confirmed(package)
+        deadline = time.monotonic() + JUMP_SECONDS
+        while confirmed.read() < wanted:
+            if self.deaths() or time.monotonic() > deadline:
+                raise TimeoutError(f"{package} has not followed the clock. {self.deaths()}".strip())
+            time.sleep(0.002)
 
     def announce(self, running: Running) -> None:
         atomicfile.write(self._running, json.dumps(asdict(running)).encode(), durable=False)

@@ -14,14 +14,13 @@ import grpc
 import grpc.aio
 import pytest
 
-from componentbase import tlsutil
+from componentbase import tlsutil, virtualtime
 from componentbase.grpcwire.client import Channel, _ClientProtocol
 from componentbase.grpcwire.connection import Limits
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Call, Method, Server, StreamCall, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from pki import ca, certs
-from tests.idle import in_idle_time
 from tests.ports import free_port
 
 SIZES = (0, 1, 100, 16_379, 16_380, 70_000, 1_000_000)
@@ -509,7 +508,7 @@ def test_a_connection_without_calls_is_kept_and_one_without_a_greeting_is_not(
             assert idle.connected
             idle.close()
 
-    in_idle_time(main)
+    virtualtime.run(main())
 
 
 def test_a_connection_lost_before_anybody_waited_for_its_preface_reports_it() -> None:

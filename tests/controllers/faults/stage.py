@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
@@ -15,7 +14,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from apiserver import options as server_options
 from apiserver.app import Server
-from componentbase.clock import FakeClock
+from componentbase import virtualtime
 from controllers.daemonset.plan import target_node
 from controllers.options import Options
 from controllers.runtime import Context, Runnable
@@ -30,7 +29,6 @@ from tests.controllers.faults.wire import Fault, Faulty, Wire
 from tests.controllers.world import Events, running_status
 
 TARGET = Target("http://api")
-QUIET_TURNS = 40  # of the loop, after which nothing is going on any more
 Build = Callable[[Context], Runnable]
 
 
@@ -82,8 +80,8 @@ class Stage:
 
     def __init__(self, wire: Wire, admin: Admin, store: MemoryStore) -> None:
         self.wire, self.admin, self.store = wire, admin, store
-        # Ahead of the server's clock, and early in a minute: a CronJob has one run in a story.
-        self.clock = FakeClock(now=float(int(time.time()) // 60 * 60 + 61))
+        self.clock = virtualtime.running_clock()
+        self.clock.jump(1)  # early in a minute: a CronJob has one run in a story
         self.events = Events()
         self.manager: Faulty | None = None
         self.responses: dict[str, Any] = {}
@@ -111,10 +109,7 @@ class Stage:
 
     async def settle(self) -> None:
         """Wait until nothing more happens without time passing."""
-        quiet = 0
-        while quiet < QUIET_TURNS:
-            await asyncio.sleep(0)
-            quiet = 0 if self.wire.busy else quiet + 1
+        await self.clock.settle()
 
     # -- the rest of the cluster -----------------------------------------------------------------------------
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import errors
-from componentbase.clock import FakeClock
+from componentbase.virtualtime import VirtualClock
 from kubeclient.http1.message import ConnectionFailed, Request, Response
 
 READS = frozenset({"GET", "HEAD"})
@@ -86,11 +86,10 @@ class Exchange:
 
 
 class Wire:
-    """Passes requests to the application. `busy` is the number of running requests without watches."""
+    """Passes requests to the application."""
 
     def __init__(self, app: App, tasks: asyncio.TaskGroup) -> None:
         self._app, self._tasks = app, tasks
-        self.busy = 0
 
     async def send(self, request: Request) -> Response:
         exchange = Exchange(request)
@@ -100,11 +99,9 @@ class Wire:
             if exchange.status == 200:
                 return Response(200, exchange.headers, stream=exchange.body)
             return Response(exchange.status, exchange.headers, bytes(exchange.content))
-        self.busy += 1
         try:
             await self._app(exchange.scope(), exchange.receive, exchange.send)
         finally:
-            self.busy -= 1
             exchange.hang_up.set()
         return Response(exchange.status, exchange.headers, bytes(exchange.content))
 
@@ -140,7 +137,7 @@ class Faulty:
     """The transport of one manager, with faults. `responses` replace the apiserver for these paths."""
 
     wire: Wire
-    clock: FakeClock
+    clock: VirtualClock
     fault: Fault = Fault()
     responses: dict[str, Callable[[Request], Response]] = field(default_factory=dict)
     writes: list[str] = field(default_factory=list)
@@ -192,7 +189,7 @@ class Faulty:
 class Disturbed:
     """A watch whose events arrive late (with a random delay) or twice."""
 
-    def __init__(self, inner: Any, how: str, clock: FakeClock) -> None:
+    def __init__(self, inner: Any, how: str, clock: VirtualClock) -> None:
         self._inner, self._how, self._clock = inner, how, clock
         self._rng = random.Random(7)
 

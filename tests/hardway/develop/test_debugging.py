@@ -11,36 +11,28 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import virtualtime
 from deploy.hosts.restarts import Phase
 from deploy.hosts.supervisor import Supervisor
 from deploy.plan.units import Unit
-from hardway.develop.pausedclock import LONGEST_STEP, Loop, PausedClock
+from hardway.develop.debuggee import LONGEST_STEP, BreakpointClock
 
 
-def test_a_pause_counts_as_one_step() -> None:
+def test_a_pause_counts_as_one_step_so_a_deadline_survives_it_and_still_expires() -> None:
     real = 500.0
-    clock = PausedClock(lambda: real)
-    clock.tick()
-    real += 3600
-    clock.tick()
-    real += LONGEST_STEP / 2
-    assert clock.now() == pytest.approx(500 + 1.5 * LONGEST_STEP)
-
-
-@pytest.mark.slow
-def test_a_deadline_survives_a_pause_and_still_expires() -> None:
-    steps = []
+    times = []
 
     async def request() -> None:
+        nonlocal real
         async with asyncio.timeout(10 * LONGEST_STEP):
-            time.sleep(12 * LONGEST_STEP)  # noqa: ASYNC251 - as a breakpoint does
-            await asyncio.sleep(0.002)
-            steps.append("went on")
-            await asyncio.Event().wait()
+            for _ in range(20):
+                real += 3600  # as at a breakpoint
+                await asyncio.sleep(0)
+                times.append(time.monotonic())
 
-    with asyncio.Runner(loop_factory=lambda: Loop(PausedClock())) as runner, pytest.raises(TimeoutError):
-        runner.run(request())
-    assert steps == ["went on"]
+    with pytest.raises(TimeoutError):
+        virtualtime.run(request(), BreakpointClock(lambda: real))
+    assert times == pytest.approx([500 + step * LONGEST_STEP for step in range(1, 11)])
 
 
 @pytest.mark.parametrize("before", [Phase.RUNNING, Phase.STOPPED])

@@ -1,0 +1,88 @@
+"""The daemons' side of `put_forward`: a virtual clock that runs with the machine's, but ahead of it.
+
+A jump looks like a long silence of everybody else. Requests would time out, and healthy nodes would turn
+NotReady. So it has an order, which `RunDirectory.put_forward` leads through numbers in shared files:
+
+1. The test raises `ahead`. Each daemon's clock stands still, and its open requests get their responses.
+2. The nodes jump. They renew their Leases, and confirm.
+3. The test raises `released`. The other daemons jump, and confirm. They have seen the new Leases by then.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+
+from componentbase import virtualtime
+from componentbase.clock import RealClock
+from componentbase.virtualtime import Ready, Select, VirtualClock, real_monotonic, real_time
+from hardway.testing.controlplane.files import API, JUMP_SECONDS, KUBELET, MOVED, RunDirectory
+from kubeclient import requestmetrics
+
+POLL_SECONDS = 0.005
+BUSY_SECONDS = 5.0
+"""A daemon waits so long for the end of its requests. Other tests may keep it busy for ever."""
+
+
+class ForwardClock(VirtualClock):
+    """It changes only between two turns of the loop, so code without an `await` sees no jump."""
+
+    def __init__(self, directory: RunDirectory, package: str) -> None:
+        super().__init__()
+        self._wanted = directory.ahead()
+        self._released = self._wanted if package == KUBELET else directory.released()
+        self._confirmed = directory.confirmed(package)
+        self._ahead = self._wanted.read()
+        self._stopped_at: float | None = None  # the machine's monotonic time
+        self._busy_until = math.inf
+        self._has_handler = False
+
+    def monotonic(self) -> float:
+        return (real_monotonic() if self._stopped_at is None else self._stopped_at) + self._ahead
+
+    def now(self) -> float:
+        return real_time() + self._ahead
+
+    def wait(self, select: Select, timeout: float | None, longest_real_wait: float) -> Ready:
+        if not self._has_handler:
+            asyncio.get_running_loop().add_signal_handler(MOVED, lambda: None)  # it only ends `select`
+            self._has_handler = True
+        if self._is_moving():
+            timeout = POLL_SECONDS if timeout is None else min(timeout, POLL_SECONDS)
+        began = real_monotonic()
+        ready = select(timeout)
+        if self._is_moving():
+            is_idle = timeout != 0 and not ready and not requestmetrics.open_requests
+            self._take_next_step(began, is_idle)
+        return ready
+
+    def _is_moving(self) -> bool:
+        return self._confirmed.read() < self._wanted.read()
+
+    def _take_next_step(self, now: float, is_idle: bool) -> None:
+        """Stop, jump or confirm."""
+        wanted = self._wanted.read()
+        may_go_on = is_idle or now > self._busy_until
+        if self._ahead == wanted:
+            if may_go_on:
+                self._confirmed.write(wanted)
+        elif self._stopped_at is None:
+            self._stopped_at = now
+            self._busy_until = now + BUSY_SECONDS
+        elif self._released.read() < wanted and now < self._stopped_at + JUMP_SECONDS:  # the test may be dead
+            self._busy_until = now + BUSY_SECONDS
+        elif may_go_on:
+            self._ahead = wanted
+            self._stopped_at = None
+            self._busy_until = now + BUSY_SECONDS
+
+
+def follow(directory: RunDirectory, package: str) -> None:
+    """Let this process follow `put_forward`. Call it before the daemon is imported."""
+    if package not in API:
+        virtualtime.install(ForwardClock(directory, package))
+        return
+    # Only the times in objects move. The API's deadlines are those of requests, tokens and certificates,
+    # and the program under test measures these with the machine's clock.
+    ahead = directory.ahead()
+    RealClock.now = lambda _: real_time() + ahead.read()  # type: ignore[method-assign,assignment]
