@@ -56,7 +56,7 @@ from scheduler.devices.inventory import Inventory
 from scheduler.explain import Archive
 from scheduler.framework import Profile
 from scheduler.loop import SchedulingLoop
-from scheduler.podinfo import PodInfo
+from scheduler.podinfo import PodInfo, pod_key
 from scheduler.queue import SchedulingQueue
 from scheduler.resourcemetrics import WithResourceMetrics
 from scheduler.serving import Debug
@@ -149,6 +149,7 @@ async def _run(values: Values, config: Configuration) -> None:
         archive = Archive()
         loop = SchedulingLoop(writer, cluster, profiles, recorder, random.Random(), archive)
         pods: Informer[Pod] = factory.informer(PODS)
+        pods.add_handler(on_add=lambda pod: archive.forget(pod_key(pod)))
         health = WithResourceMetrics(Health(), pods.store.list)
         why = Debug(health, lambda key: archive.why(key, cluster.columns, cluster.nominated))
 

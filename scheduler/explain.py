@@ -64,6 +64,10 @@ class Archive:
         if len(self._records) > self._limit:
             self._records.popitem(last=False)
 
+    def forget(self, key: str) -> None:
+        """A new pod has this name now, and the decision about its predecessor does not explain it."""
+        self._records.pop(key, None)
+
     def placed(self, info: PodInfo, node: str) -> None:
         record = self._records.get(info.key)
         if record is not None:
