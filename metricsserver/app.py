@@ -9,7 +9,7 @@ import socket
 import ssl
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
 import orjson
@@ -36,6 +36,7 @@ from metricsserver.storage import Storage
 from pki.kubeconfig import load as load_kubeconfig
 
 AUTHENTICATION = "extension-apiserver-authentication"
+AUTHENTICATION_PERIOD = 60.0  # seconds between two reads of it
 
 log = logging.getLogger(__name__)
 
@@ -50,6 +51,25 @@ async def authentication(client: RestClient) -> Mapping[str, str]:
         except (StatusError, ConnectionFailed) as error:
             log.warning("waiting for %s: %s", AUTHENTICATION, error)
             await asyncio.sleep(backoff.next())
+
+
+async def follow_authentication(
+    client: RestClient,
+    data: Mapping[str, str],
+    serve: Callable[[Mapping[str, str]], Coroutine[Any, Any, None]],
+) -> None:
+    """Run `serve` with the settings `data`, and anew after each change. So a replaced CA loses its trust."""
+
+    async def until_changed() -> None:
+        nonlocal data
+        in_use = data
+        while data == in_use:
+            await asyncio.sleep(AUTHENTICATION_PERIOD)
+            data = await authentication(client)
+
+    while True:
+        await tasks.until_one_returns(serve(data), until_changed())
+        log.info("%s has changed: opening the secure port again", AUTHENTICATION)
 
 
 def front_proxy(data: Mapping[str, str]) -> FrontProxy | None:
@@ -107,7 +127,7 @@ class Replica:
         """Runs until cancelled. Raises LeaseLost when the lease is lost."""
         data = await authentication(self._client)
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._serve(data), name="secure-port")
+            group.create_task(follow_authentication(self._client, data, self._serve), name="secure-port")
             if self._values.leader_elect:
                 # Only one process can have the port, so a leader that was killed and restarted may continue.
                 identity = f"{socket.gethostname()}_{self._values.bind_address}:{self._values.secure_port}"
