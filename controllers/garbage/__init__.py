@@ -1,7 +1,4 @@
-"""Garbage collector: deletes objects whose owners are all gone.
-
-An owner may be deleted after its dependents (foreground), or leave them behind (orphan).
-"""
+"""The garbage collector deletes an object when all its owners are gone. Start with `controller.py`."""
 
 from controllers.garbage.controller import GarbageCollector
 

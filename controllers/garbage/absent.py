@@ -6,14 +6,24 @@ Upstream: `uid_cache.go`.
 from __future__ import annotations
 
 from collections import OrderedDict
+from typing import NamedTuple
 
 from kubeclient.resources import GVR
 
 LIMIT = 500
 
-# Resource, namespace, name and UID. The UID alone would not do: a reference with the right UID and a wrong
-# name finds no owner, and must not make that owner absent for its other dependents.
-Coordinates = tuple[GVR, str, str, str]
+
+class Coordinates(NamedTuple):
+    """Where to ask for an object, and the UID that it must have.
+
+    The UID alone would be no good key. A reference with the right UID and a wrong name finds no owner, and
+    must not make that owner absent for its other dependents.
+    """
+
+    resource: GVR
+    namespace: str
+    name: str
+    uid: str
 
 
 class AbsentOwners:

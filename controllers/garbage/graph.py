@@ -1,56 +1,67 @@
-"""The graph of owner references, and the objects to check after a change. Pure.
+"""The graph of owner references. Each change returns the objects that a worker must look at. Pure.
 
-A node is one object, identified by its UID. An owner that is referred to but was never seen is a *virtual*
-node: its dependents are checked against the API.
+An object names its owners, but the API cannot answer "what does this object own?". The graph adds that
+direction. A node is one object, known by its UID: a new object of the same name inherits no dependents.
 
-Invariants: `a in graph.dependents(b)` exactly when a's owner references contain b's UID; a virtual node has
-at least one dependent.
+An owner that is referred to, but that no watch shows, has a *virtual* node. It may be deleted, or its watch
+may just be late. So its dependents are checked against the API.
+
+    event                    nodes                              to check
+    the pod is added         ReplicaSet (virtual) <-- pod       the pod
+    ReplicaSet is added      ReplicaSet           <-- pod
+    ReplicaSet is deleted    ReplicaSet (virtual) <-- pod       the pod
+    the pod is deleted       none
+
+Invariants:
+
+- A node is among the `dependents` of another exactly when it has a reference to that one's UID.
+- A virtual node has at least one dependent, and no owners.
+
+Upstream: `graph.go`, and `processGraphChanges` in `graph_builder.go`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from typing import cast
 
-from apimachinery import objects as o
+from apimachinery import objects
+from apimachinery.api import OwnerReference
 from apimachinery.objects import Object
 from kubeclient.resources import GVR
 
+# The finalizers by which the API server hands a propagation policy to the collector.
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The API path of an object, and its UID.
+    """Which object a node stands for."""
 
-    `resource` is None for a virtual node, whose resource is not known.
-    """
-
-    resource: GVR | None
+    resource: GVR | None  # None if no watch has shown the object, or its kind is no longer served
     api_version: str
     kind: str
     namespace: str
     name: str
     uid: str
 
-    def __str__(self) -> str:
-        where = f"{self.namespace}/{self.name}" if self.namespace else self.name
-        return f"{self.api_version}/{self.kind} {where} ({self.uid})"
-
 
 @dataclass(slots=True)
 class Node:
+    """The part of an object's metadata that matters here, and its dependents."""
+
     identity: Identity
-    owners: tuple[Object, ...] = ()
-    dependents: dict[str, Node] = field(default_factory=dict)
+    owners: tuple[OwnerReference, ...] = ()
+    dependents: dict[str, Node] = field(default_factory=dict)  # by UID
     virtual: bool = False
     terminating: bool = False
     finalizers: frozenset[str] = frozenset()
 
     @property
     def deleting_dependents(self) -> bool:
-        """True if a foreground deletion is in progress."""
+        """True during a foreground deletion. Before the deletion, the finalizer alone does nothing."""
         return self.terminating and FOREGROUND in self.finalizers
 
     @property
@@ -59,23 +70,24 @@ class Node:
 
     @property
     def blocking(self) -> list[Node]:
-        """Dependents that must be deleted before a foreground deletion of this node can finish."""
-        return [d for d in self.dependents.values() if d.blocks(self.identity.uid)]
+        """The dependents that a foreground deletion waits for. The others are deleted without a wait."""
+        return [dependent for dependent in self.dependents.values() if dependent.blocks(self.identity.uid)]
 
     def blocks(self, owner_uid: str) -> bool:
-        return any(r["uid"] == owner_uid and r.get("blockOwnerDeletion") for r in self.owners)
+        references = (reference for reference in self.owners if reference["uid"] == owner_uid)
+        return any(reference.get("blockOwnerDeletion") for reference in references)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Work:
-    """UIDs to check: objects that may have to be deleted, and owners whose dependents are to be orphaned."""
+    """The UIDs for the two queues. One too many only costs a look, but a missing one leaves garbage."""
 
-    delete: frozenset[str] = frozenset()
-    orphan: frozenset[str] = frozenset()
+    delete: set[str] = field(default_factory=set)  # possible garbage, and owners whose wait may be over
+    orphan: set[str] = field(default_factory=set)  # owners whose dependents are to stay
 
 
 class Graph:
-    """All objects and their references. Every change returns the objects to check."""
+    """All objects of the cluster, as far as the watches have shown them."""
 
     def __init__(self) -> None:
         self._nodes: dict[str, Node] = {}
@@ -86,168 +98,152 @@ class Graph:
     def node(self, uid: str) -> Node | None:
         return self._nodes.get(uid)
 
+    def resource_if_deleted(self, uid: str) -> GVR | None:
+        """The resource that an owner had, if it is known to be deleted."""
+        node = self._nodes.get(uid)
+        if node is None or not node.virtual:
+            return None
+        return node.identity.resource
+
+    # -- one object ------------------------------------------------------------------------------------------
+
     def put(self, resource: GVR, obj: Object) -> Work:
         """Add or update an object."""
+        uid = objects.uid(obj)
         identity = Identity(
-            resource, resource.api_version, resource.kind, o.namespace(obj), o.name(obj), o.uid(obj)
+            resource, resource.api_version, resource.kind, objects.namespace(obj), objects.name(obj), uid
         )
-        node = self._nodes.get(identity.uid)
-        if node is None:
-            node = self._nodes[identity.uid] = Node(identity)
-        else:
-            node.identity, node.virtual = identity, False
-        was_deleting, was_orphaning = node.deleting_dependents, node.orphaning
-        before = node.owners
-        node.owners = tuple(o.owner_references(obj))
-        node.terminating, node.finalizers = o.is_terminating(obj), frozenset(o.finalizers(obj))
-        check = self._relink(node, before)
-        if before != node.owners:
-            check |= self._misplaced(node)
-        if node.deleting_dependents and not was_deleting:
-            check |= {identity.uid, *node.dependents}
-        orphan = {identity.uid} if node.orphaning and not was_orphaning else set()
-        return Work(frozenset(check), frozenset(orphan))
+        if uid not in self._nodes:
+            self._nodes[uid] = Node(identity)
+        node = self._nodes[uid]  # if it was virtual, it has its dependents already
+        was_deleting_dependents = node.deleting_dependents
+        was_orphaning = node.orphaning
+
+        node.identity = identity
+        node.virtual = False
+        node.terminating = objects.is_terminating(obj)
+        node.finalizers = frozenset(objects.finalizers(obj))
+        work = Work(delete=self._set_owners(node, references_of(obj)))
+
+        if node.deleting_dependents and not was_deleting_dependents:
+            work.delete.update(node.dependents)
+            work.delete.add(uid)  # it may have nothing to wait for
+        if node.orphaning and not was_orphaning:
+            work.orphan.add(uid)
+        return work
 
     def remove(self, uid: str) -> Work:
-        """Remove a deleted object.
-
-        Its dependents have lost an owner, and its owners may be waiting for it.
-        """
+        """Remove a deleted object. Its dependents have lost an owner, and its owners may wait for it."""
         node = self._nodes.pop(uid, None)
         if node is None:
             return Work()
-        check = set(node.dependents)
+        work = Work(delete=set(node.dependents))
+        node.dependents.pop(uid, None)  # nothing forbids an object to own itself
         for reference in node.owners:
-            owner = self._nodes.get(reference["uid"])
-            if owner is not None:
-                owner.dependents.pop(uid, None)
-                self._drop_if_unused(owner)
-                if owner.deleting_dependents:
-                    check.add(owner.identity.uid)
+            self._unlink(node, reference["uid"])
+            if self._is_waiting(reference["uid"]):
+                work.delete.add(reference["uid"])
         if node.dependents:
-            # Dependents still refer to it. A virtual node keeps the invariants until they are checked.
-            virtual = self._nodes[uid] = Node(node.identity, virtual=True)
-            virtual.dependents = node.dependents
-        return Work(frozenset(check))
+            self._nodes[uid] = Node(node.identity, dependents=node.dependents, virtual=True)
+        return work
+
+    # -- its references --------------------------------------------------------------------------------------
+
+    def _set_owners(self, node: Node, references: tuple[OwnerReference, ...]) -> set[str]:
+        """Replace the references of a node. Returns the UIDs to check."""
+        to_check: set[str] = set()
+        have_changed = references != node.owners
+        old = _by_uid(node.owners)
+        new = _by_uid(references)
+        node.owners = references
+
+        for owner_uid in old.keys() - new.keys():
+            self._unlink(node, owner_uid)
+        for reference in references:
+            owner = self._link(node, reference)
+            # The right UID is not enough. With a wrong name or namespace, the API will find no owner.
+            is_wrong = have_changed and not _refers_to(reference, node, owner.identity)
+            if owner.virtual or is_wrong:
+                to_check.add(node.identity.uid)
+
+        for owner_uid in old.keys() | new.keys():
+            if old.get(owner_uid) != new.get(owner_uid) and self._is_waiting(owner_uid):
+                to_check.add(owner_uid)  # this node may no longer block it
+                to_check.add(node.identity.uid)  # or it has come late, and must go too
+        return to_check
+
+    def _link(self, dependent: Node, reference: OwnerReference) -> Node:
+        """Add the dependent to its owner's node, and return that."""
+        uid = reference["uid"]
+        if uid not in self._nodes:
+            namespace = dependent.identity.namespace
+            identity = Identity(
+                None, reference["apiVersion"], reference["kind"], namespace, reference["name"], uid
+            )
+            self._nodes[uid] = Node(identity, virtual=True)
+        owner = self._nodes[uid]
+        owner.dependents[dependent.identity.uid] = dependent
+        return owner
+
+    def _unlink(self, dependent: Node, owner_uid: str) -> None:
+        owner = self._nodes.get(owner_uid)
+        if owner is None:
+            return
+        owner.dependents.pop(dependent.identity.uid, None)
+        if owner.virtual and not owner.dependents:
+            del self._nodes[owner_uid]  # no event would ever remove it
+
+    def _is_waiting(self, owner_uid: str) -> bool:
+        owner = self._nodes.get(owner_uid)
+        return owner is not None and owner.deleting_dependents
+
+    # -- a whole kind ----------------------------------------------------------------------------------------
 
     def remove_kind(self, resource: GVR, *, deleted: bool) -> Work:
         """Remove all objects of a kind that is no longer served. Unless `deleted`, they may still exist."""
-        check: set[str] = set()
+        work = Work()
         for node in self._nodes_of(resource):
             if node.virtual:
                 continue
             if not deleted:
-                node.identity = replace(node.identity, resource=None)
-            check |= self.remove(node.identity.uid).delete
-        return Work(frozenset(check))
+                node.identity = replace(node.identity, resource=None)  # as if it had never been seen
+            work.delete |= self.remove(node.identity.uid).delete
+        return work
 
     def finish_list(self, resource: GVR) -> Work:
         """All objects of a resource have just been put. Those that are missing were deleted unseen."""
-        check: set[str] = set()
+        work = Work()
         for node in self._nodes_of(resource):
             if node.virtual:
-                check.update(node.dependents)
+                work.delete.update(node.dependents)
             elif node.identity.resource != resource:  # only the monitor of an earlier version has seen it
-                check |= self.remove(node.identity.uid).delete
-        return Work(frozenset(check))
+                work.delete |= self.remove(node.identity.uid).delete
+        return work
 
     def _nodes_of(self, resource: GVR) -> list[Node]:
         """The nodes of the resource's kind, in any version."""
         same_kind = (node for node in self._nodes.values() if node.identity.kind == resource.kind)
-        return [node for node in same_kind if node.identity.api_version.rpartition("/")[0] == resource.group]
-
-    def _relink(self, node: Node, before: Sequence[Object]) -> set[str]:
-        """Update the links between a node and its owners.
-
-        Returns the UIDs to check: nodes with an unknown owner, and owners that may no longer be blocked.
-        """
-        check: set[str] = set()
-        uid = node.identity.uid
-        old, new = ({reference["uid"]: reference for reference in side} for side in (before, node.owners))
-        for gone in old.keys() - new.keys():
-            owner = self._nodes.get(gone)
-            if owner is not None:
-                owner.dependents.pop(uid, None)
-                self._drop_if_unused(owner)
-        for owner_uid, reference in new.items():
-            owner = self._nodes.get(owner_uid)
-            if owner is None:
-                owner = self._nodes[owner_uid] = Node(_virtual(reference, node), virtual=True)
-            owner.dependents[uid] = node
-            if owner.virtual:
-                check.add(uid)  # checking the dependent reads its owner from the API
-        changed = {u for u in old.keys() | new.keys() if old.get(u) != new.get(u)}
-        for owner_uid in changed:
-            owner = self._nodes.get(owner_uid)
-            if owner is not None and owner.deleting_dependents:
-                check |= {owner_uid, uid}
-        return check
-
-    def _misplaced(self, node: Node) -> set[str]:
-        """The node's UID if a reference disagrees with its owner's kind, name or namespace; else empty."""
-        for reference in node.owners:
-            owner = self._nodes.get(reference["uid"])
-            if owner is not None and not owner.virtual and not refers_to(reference, node, owner.identity):
-                return {node.identity.uid}
-        return set()
-
-    def _drop_if_unused(self, node: Node) -> None:
-        if node.virtual and not node.dependents:
-            self._nodes.pop(node.identity.uid, None)
+        return [node for node in same_kind if _group_of(node.identity.api_version) == resource.group]
 
 
-def refers_to(reference: Object, dependent: Node, owner: Identity) -> bool:
-    """True if the reference fits this owner. The API groups must be equal, the versions need not."""
-    groups = [version.rpartition("/")[0] for version in (reference["apiVersion"], owner.api_version)]
-    same = groups[0] == groups[1] and reference["kind"] == owner.kind and reference["name"] == owner.name
-    return same and owner.namespace in ("", dependent.identity.namespace)
+def references_of(obj: Object) -> tuple[OwnerReference, ...]:
+    return cast("tuple[OwnerReference, ...]", tuple(objects.owner_references(obj)))
 
 
-def _virtual(reference: Object, dependent: Node) -> Identity:
-    return Identity(
-        None,
-        reference["apiVersion"],
-        reference["kind"],
-        dependent.identity.namespace,
-        reference["name"],
-        reference["uid"],
+def _by_uid(references: Sequence[OwnerReference]) -> dict[str, OwnerReference]:
+    return {reference["uid"]: reference for reference in references}
+
+
+def _refers_to(reference: OwnerReference, dependent: Node, owner: Identity) -> bool:
+    """True if the reference fits this owner. Any version will do, since each shows the same objects."""
+    return (
+        _group_of(reference["apiVersion"]) == _group_of(owner.api_version)
+        and reference["kind"] == owner.kind
+        and reference["name"] == owner.name
+        and owner.namespace in ("", dependent.identity.namespace)
     )
 
 
-# -- deciding on one object-----------------------------------------------------------------------------------
-
-
-@dataclass(frozen=True, slots=True)
-class Decision:
-    """The decision about an object that has owners.
-
-    `delete` is the propagation policy for its deletion, or "" to keep it. `drop` are UIDs of absent owners
-    whose references are to be removed. With `unblock`, blockOwnerDeletion is cleared first.
-    """
-
-    delete: str = ""
-    drop: frozenset[str] = frozenset()
-    unblock: bool = False
-
-
-def decide(node: Node, solid: Iterable[str], dangling: Iterable[str], waiting: Iterable[str]) -> Decision:
-    """Decide by the state of the owners.
-
-    They are present (`solid`), absent (`dangling`), or in foreground deletion (`waiting`). One present owner
-    is enough to keep an object. Without one, it is deleted. If an owner in foreground deletion waits for it
-    and it has dependents of its own, it is deleted in the foreground too. Otherwise its own finalizers select
-    the propagation policy.
-    """
-    alive, absent, holding = set(solid), set(dangling), set(waiting)
-    if alive:
-        return Decision(drop=frozenset(absent | holding))
-    if holding and node.dependents:
-        circular = any(dependent.deleting_dependents for dependent in node.dependents.values())
-        return Decision(delete="Foreground", unblock=circular)
-    if not holding and not absent:
-        return Decision()
-    if ORPHAN in node.finalizers:
-        return Decision(delete="Orphan")
-    if FOREGROUND in node.finalizers:
-        return Decision(delete="Foreground")
-    return Decision(delete="Background")
+def _group_of(api_version: str) -> str:
+    group, _, _ = api_version.rpartition("/")
+    return group

@@ -24,7 +24,7 @@ from apimachinery import objects
 from apimachinery.objects import Object
 from componentbase.log import V2
 from controllers.discovery import Surface, discover
-from controllers.garbage.absent import AbsentOwners
+from controllers.garbage.absent import AbsentOwners, Coordinates
 from controllers.garbage.graph import Graph, Work
 from controllers.runtime import TryAgain
 from kubeclient.informer import Handler, Informer, InformerFactory
@@ -137,7 +137,7 @@ class Monitors:
             self._on_crd_change(objects.name(obj))
 
     def _on_delete(self, gvr: GVR, obj: Object) -> None:
-        self.absent.add((gvr, objects.namespace(obj), objects.name(obj), objects.uid(obj)))
+        self.absent.add(Coordinates(gvr, objects.namespace(obj), objects.name(obj), objects.uid(obj)))
         self._enqueue(self._graph.remove(objects.uid(obj)))
         if gvr == CUSTOMRESOURCEDEFINITIONS and objects.name(obj) in self._running:
             # The server has deleted the CRD's objects first, but their watch may not have shown that yet.

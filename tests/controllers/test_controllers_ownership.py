@@ -14,7 +14,8 @@ from apimachinery.objects import Object
 from controllers import podgc
 from controllers.claims import Claimer
 from controllers.garbage import GarbageCollector
-from controllers.garbage.graph import Graph, Identity, Node, decide
+from controllers.garbage.decision import Delete, Keep, OwnerState, decide
+from controllers.garbage.graph import Graph, Identity, Node
 from kubeclient.resources import CONFIGMAPS, PODS, REPLICASETS
 from tests.controllers import make
 from tests.controllers.conftest import run
@@ -36,6 +37,13 @@ def test_graph_checks_dependents_of_unknown_and_of_deleted_owners() -> None:
     assert list(graph.node("a").dependents) == ["b"]  # type: ignore[union-attr]
     assert graph.remove("a").delete == {"b"}
     graph.remove("b")
+    assert len(graph) == 0
+
+
+def test_an_object_that_owns_itself_leaves_the_graph() -> None:
+    graph = Graph()
+    graph.put(CONFIGMAPS, child("a", "a"))
+    graph.remove("a")
     assert len(graph) == 0
 
 
@@ -81,13 +89,13 @@ def test_decisions(
 ) -> None:
     node = Node(Identity(PODS, "v1", "Pod", "d", "p", "p"), finalizers=frozenset(finalizers))
     decision = decide(node, solid, dangling, waiting)
-    assert (decision.delete, decision.drop) == (delete, frozenset(drop))
+    assert decision == (Delete(delete) if delete else Keep(frozenset(drop)))
 
 
 def test_a_dependent_with_dependents_goes_in_the_foreground_when_its_owner_waits() -> None:
     leaf = Node(Identity(PODS, "v1", "Pod", "d", "p", "p"))
     node = Node(Identity(REPLICASETS, "apps/v1", "ReplicaSet", "d", "r", "r"), dependents={"p": leaf})
-    assert decide(node, [], [], ["d"]).delete == "Foreground"
+    assert decide(node, [], [], ["d"]) == Delete("Foreground")
 
 
 def test_a_wrong_reference_does_not_make_its_owner_absent_for_others() -> None:
@@ -97,11 +105,14 @@ def test_a_wrong_reference_does_not_make_its_owner_absent_for_others() -> None:
         async with world.running(GarbageCollector) as (collector,):
             assert isinstance(collector, GarbageCollector)
             await collector.monitors.resync()
-            collector.graph = Graph()  # it has not seen the owner yet
+            collector.graph.remove(uid)  # it has not seen the owner yet
             node = Node(Identity(PODS, "v1", "Pod", "d", "p", "p"))
             right = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a", "uid": uid}
-            assert await collector._owner_state(node, {**right, "name": "wrong"}) == "dangling"
-            assert await collector._owner_state(node, right) == "solid"
+            assert (
+                await collector.owners.classify(node.identity, {**right, "name": "wrong"})
+                is OwnerState.DANGLING
+            )
+            assert await collector.owners.classify(node.identity, right) is OwnerState.SOLID
 
     run(scenario())
 
@@ -211,5 +222,5 @@ def test_each_reference_blocks_only_its_own_owner() -> None:
     ):
         graph.put(PODS, each)
     assert [each.identity.uid for each in graph.node("a").blocking] == ["b"]
-    assert decide(graph.node("a"), [], [], ["waits"]).unblock
-    assert decide(graph.node("a"), [], ["gone"], []).delete == "Background"
+    assert decide(graph.node("a"), [], [], ["waits"]).unblock_owners
+    assert decide(graph.node("a"), [], ["gone"], []) == Delete("Background")
