@@ -15,7 +15,7 @@ from apiserver.auth.externalsigner import ExternalSigner
 from apiserver.auth.legacytokens import LastUses, LegacyTokens
 from apiserver.auth.node import NodeAuthorizer
 from apiserver.auth.oidc import JwtIssuer
-from apiserver.auth.rbac import RBAC
+from apiserver.auth.rbacauthorizer import RBAC
 from apiserver.registry.reading import relative_key
 from apiserver.registry.registry import Registry
 from apiserver.registry.webhookconnections import WebhookConnections

@@ -19,7 +19,7 @@ from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
 from apiserver.admission.configuration import Section
 from apiserver.auth.authorize import Union
-from apiserver.auth.rbac import RBAC
+from apiserver.auth.rbacauthorizer import RBAC
 from apiserver.options import TOLERATION_SECONDS
 from apiserver.registry.call import Call
 from apiserver.registry.reading import relative_key

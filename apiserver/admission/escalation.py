@@ -12,8 +12,10 @@ from apimachinery import errors
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid
 from apiserver.auth.authorize import Attributes
-from apiserver.auth.rbac import GROUP, ROLE_KINDS
-from apiserver.auth.rules import Rule, rules_of, uncovered
+from apiserver.auth.rbacauthorizer import GROUP
+from apiserver.auth.rbaccovers import uncovered
+from apiserver.auth.rbacindex import ROLE_KINDS
+from apiserver.auth.rules import Rule, rules_of
 from apiserver.registry.call import Call
 from apiserver.request.user import MASTERS
 

@@ -14,6 +14,7 @@ from apimachinery.scheme import Scheme
 from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.nodegraph import Graph
 from apiserver.auth.policy import node_rules
+from apiserver.auth.rbac import rule_allows
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import ResourceCache
 
@@ -79,7 +80,7 @@ class NodeAuthorizer:
             return _no(f'unknown node for user "{wanted.user.name}"')
         if decide := self._by_resource.get((wanted.group, wanted.resource)):
             return decide(node, wanted)
-        return ALLOWED if any(rule.allows(wanted) for rule in self._rules) else _no()
+        return ALLOWED if any(rule_allows(rule, wanted) for rule in self._rules) else _no()
 
     def _related(self, node: str, wanted: Attributes) -> Result:
         if not wanted.name:

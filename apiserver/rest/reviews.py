@@ -12,7 +12,7 @@ from apimachinery.field import quote
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apiserver.auth.authorize import Attributes, Decision, Union
-from apiserver.auth.rbac import RBAC
+from apiserver.auth.rbacauthorizer import RBAC
 from apiserver.auth.tokens import Verifier
 from apiserver.request import negotiate
 from apiserver.request.message import AnyResponse, Request, ok

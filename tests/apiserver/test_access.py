@@ -12,9 +12,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import NameOID
 
-from apiserver.auth import policy, policyhelpers
+from apiserver.auth import policy, policyhelpers, rbac
 from apiserver.auth.authorize import Attributes
-from apiserver.auth.rules import Rule, from_dict, uncovered
+from apiserver.auth.rbac import rule_allows
+from apiserver.auth.rbaccovers import uncovered
+from apiserver.auth.rules import Rule, from_dict
 from apiserver.request.info import parse
 from apiserver.request.user import User
 from apiserver.rest import reviewrules
@@ -46,7 +48,7 @@ NODE, OTHER = "system:node:n1;system:nodes", "system:node:n2;system:nodes"
     ],
 )
 def test_rules(rule: Rule, wanted: Attributes, allowed: bool) -> None:
-    assert rule.allows(wanted) is allowed
+    assert rule_allows(rule, wanted) is allowed
 
 
 @pytest.mark.parametrize(
@@ -94,13 +96,13 @@ def test_what_a_user_lacks_of_a_role(wanted: list[Rule], held: list[Rule], missi
 
 def test_a_long_role_is_compared_resource_by_resource(monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[str] = []
-    reaches = Rule.reaches
+    resource_matches = rbac.resource_matches
 
-    def noting(rule: Rule, group: str, resource: str, name: str | None) -> bool:
+    def noting(rule: Rule, resource: str, subresource: str) -> bool:
         calls.append(resource)
-        return reaches(rule, group, resource, name)
+        return resource_matches(rule, resource, subresource)
 
-    monkeypatch.setattr(Rule, "reaches", noting)
+    monkeypatch.setattr(rbac, "resource_matches", noting)
     long = Rule(tuple(f"v{n}" for n in range(100)), ("",), tuple(f"r{n}" for n in range(100)))
     assert len(uncovered([long], [policyhelpers.rule("get", "", "pods")] * 10)) == 100
     assert len(calls) == 1000
@@ -140,7 +142,7 @@ def test_a_bootstrapper_may_have_the_certificate_it_was_bound_to(whose: str) -> 
         wanted = Attributes(
             BOB, "create", "certificates.k8s.io", "certificatesigningrequests", subresource=calls
         )
-        assert held.allows(wanted) is (calls == whose)
+        assert rule_allows(held, wanted) is (calls == whose)
 
 
 def test_an_unbound_user_is_refused_in_kubernetes_words() -> None:

@@ -11,7 +11,8 @@ import pytest
 
 from apimachinery.scheme import Scheme
 from apiserver.auth.authorize import Attributes, Decision
-from apiserver.auth.rbac import RBAC, RESOURCES
+from apiserver.auth.rbacauthorizer import RBAC, RESOURCES
+from apiserver.auth.rbacindex import Subject
 from apiserver.request.user import User
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import Entry, ResourceCache
@@ -78,7 +79,7 @@ def test_a_change_reads_only_what_has_changed(monkeypatch: pytest.MonkeyPatch) -
     for number in range(100):
         caches.put("rolebindings", f"b{number}", {"roleRef": {}, "subjects": USERS})
     rbac = caches.rbac()
-    assert len(rbac.index.grants["User:a"]) == 100
+    assert len(rbac.index.grants_to(Subject("User", "a"), "default")) == 100
     read: list[str] = []
     decoded = Entry.decoded
 
@@ -88,7 +89,7 @@ def test_a_change_reads_only_what_has_changed(monkeypatch: pytest.MonkeyPatch) -
 
     monkeypatch.setattr(Entry, "decoded", noting)
     caches.put("rolebindings", "b7", {"roleRef": {}, "subjects": USERS[1:]})
-    assert len(rbac.index.grants["User:a"]) == 99
+    assert len(rbac.index.grants_to(Subject("User", "a"), "default")) == 99
     assert set(read) == {"b7"}
 
 

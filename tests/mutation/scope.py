@@ -8,7 +8,7 @@ from pathlib import Path
 MODULES = {
     "etcdlite": "raft/* mvcc/* wal/codec wal/log wal/records wal/snapshots",
     "apiserver": """
-        storage/* admission/**/* auth/authorize auth/node auth/nodegraph auth/rbac auth/references auth/rules
+        storage/* admission/**/* auth/authorize auth/node auth/nodegraph auth/rbac* auth/references auth/rules
     """,
     "scheduler": "plugins/* budgets preemption",
     "controllers": """
