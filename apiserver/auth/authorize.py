@@ -21,6 +21,12 @@ class Decision(Enum):
     NO_OPINION = "no opinion"
 
 
+class Failure(str):
+    """The reason of an authorizer that could not decide. Unless another one does, the client gets a 500."""
+
+    __slots__ = ()
+
+
 @dataclass(slots=True)
 class Attributes:
     """The request to authorize: the user, and the ResourceAttributes or NonResourceAttributes.
@@ -97,6 +103,8 @@ class Union:
                 return decision, reason
             if reason:
                 reasons.append(reason)
+        if failures := [reason for reason in reasons if isinstance(reason, Failure)]:
+            return Decision.NO_OPINION, Failure("\n".join(failures))
         return Decision.NO_OPINION, "\n".join(reasons)
 
     def allows(self, wanted: Attributes) -> bool:
@@ -104,7 +112,9 @@ class Union:
 
 
 def refusal(wanted: Attributes, reason: str = "") -> StatusError:
-    """A 403 with the message of Kubernetes."""
+    """A 403 with the message of Kubernetes, or a 500 for a Failure."""
+    if isinstance(reason, Failure):
+        return errors.internal_error(reason)
     who = f'User "{wanted.user.name}" cannot {wanted.verb}'
     if not wanted.is_resource:
         text = f'{who} path "{wanted.path}"'

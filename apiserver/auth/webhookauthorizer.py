@@ -12,7 +12,7 @@ import orjson
 
 from apimachinery.objects import Object
 from apiserver.auth import expressions
-from apiserver.auth.authorize import Attributes, Decision
+from apiserver.auth.authorize import Attributes, Decision, Failure
 from apiserver.auth.pending import Pending
 from apiserver.options import AUTHORIZED_TTL, UNAUTHORIZED_TTL
 from apiserver.registry import webhookresponses
@@ -98,7 +98,7 @@ class WebhookAuthorizer:
         self._held[key] = Held(time.monotonic() + seconds, decision, reason)
 
     def _failure(self, why: str) -> tuple[Decision, str]:
-        return (Decision.DENY if self._settings.denies else Decision.NO_OPINION), why
+        return (Decision.DENY if self._settings.denies else Decision.NO_OPINION), Failure(why)
 
 
 def _decision(status: Object) -> Decision:

@@ -11,7 +11,7 @@ from apimachinery import objects as o
 from apimachinery.field import quote
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
-from apiserver.auth.authorize import Attributes, Decision, Union
+from apiserver.auth.authorize import Attributes, Decision, Failure, Union
 from apiserver.auth.rbacauthorizer import RBAC
 from apiserver.auth.tokens import Verifier
 from apiserver.request import negotiate
@@ -147,7 +147,7 @@ class Reviews:
         if decision is Decision.DENY:
             status["denied"] = True
         if reason:
-            status["reason"] = reason
+            status["evaluationError" if isinstance(reason, Failure) else "reason"] = reason
         if not _field_selector(resource or {})[1]:
             status["evaluationError"] = "spec.resourceAttributes.fieldSelector ignored due to parse error"
         return ok({**review, "status": status}, 201)

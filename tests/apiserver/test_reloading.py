@@ -106,7 +106,7 @@ def test_an_authorization_webhook_is_added(tmp_path: Path, caplog: pytest.LogCap
     file.write_bytes(document("AuthorizationConfiguration", authorizers=[allow]))
 
     async def body(api: Harness) -> None:
-        for authorizers, code in (([dead], 200), ([dead, allow], 403), (["nonsense"], 403), ([allow], 200)):
+        for authorizers, code in (([dead], 200), ([dead, allow], 500), (["nonsense"], 500), ([allow], 200)):
             await change(api, file, document("AuthorizationConfiguration", authorizers=authorizers))
             assert (await api.call("GET", CONFIG_MAPS, user="ann")).status_code == code
 
