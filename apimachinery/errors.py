@@ -64,7 +64,6 @@ def status(
         "status": "Failure",
         "message": message,
         **({"reason": reason} if reason else {}),
-        "code": code,
     }
     headers: dict[str, str] = {}
     if retry_after:
@@ -72,6 +71,7 @@ def status(
         headers["Retry-After"] = str(retry_after)
     if details:
         body["details"] = details
+    body["code"] = code  # last, as in kube-apiserver: some clients compare the text of an error
     return StatusError(body, headers)
 
 

@@ -198,4 +198,4 @@ class PodTopologyLabels(Plugin):
         topology = {key: value for key, value in o.labels(node or {}).items() if key in TOPOLOGY_LABELS}
         if topology:
             metadata = call.obj.setdefault("metadata", {})
-            metadata["labels"] = {**topology, **(metadata.get("labels") or {})}
+            metadata["labels"] = {**(metadata.get("labels") or {}), **topology}

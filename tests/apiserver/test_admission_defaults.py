@@ -90,7 +90,7 @@ def test_a_pod_gets_the_zone_and_region_of_its_node() -> None:
         assert (await api.ok("GET", f"{pods}/later"))["metadata"]["labels"] == {zone: "a", region: "north"}
         sent = {"metadata": {"name": "pinned", "labels": {zone: "b"}}}
         made = await api.ok("POST", pods, {**sent, "spec": {"containers": containers, "nodeName": "n"}})
-        assert made["metadata"]["labels"] == {zone: "b", region: "north"}
+        assert made["metadata"]["labels"] == {zone: "a", region: "north"}
 
     run(body)
 

@@ -367,3 +367,11 @@ def test_the_old_watch_paths_are_watches() -> None:
         await api.fails(404, "NotFound", "GET", "/api/v1/watch/nothings")
 
     run(test)
+
+
+def test_a_status_has_its_code_last() -> None:
+    async def test(api: Harness) -> None:
+        status = await api.fails(404, "NotFound", "GET", "/api/v1/namespaces/absent")
+        assert list(status)[-3:] == ["reason", "details", "code"]
+
+    run(test)
