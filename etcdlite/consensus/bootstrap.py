@@ -141,7 +141,7 @@ def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> No
 
     Membership changes make flags and log differ. Then two things must hold: some member in the log
     has an id that follows from this cluster's token, and this member has the name or a peer URL of
-    the flags. Raises ConfigurationError.
+    the flags. A cluster of one is only warned: it cannot vote in another's place. Raises ConfigurationError.
     """
     if config.restored:
         if len(engine.membership_in_log.members) == 1 and len(config.initial_cluster) > 1:
@@ -154,6 +154,12 @@ def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> No
         return
     members = engine.membership_in_log.members
     own = members.get(identity.member_id)
+    if own is not None and len(members) == 1 and len(config.initial_cluster) == 1:
+        log.warning(
+            "the data directory was made with other flags; its only member keeps its ID and peer URLs",
+            extra={"member-id": f"{own.id:x}", "peer-urls": ",".join(own.peer_urls)},
+        )
+        return
     mine = own is not None and (
         own.name == config.name or bool(set(own.peer_urls) & set(config.initial_cluster[config.name]))
     )

@@ -368,7 +368,8 @@ def test_a_data_directory_of_another_member_is_refused(tmp_path: Path) -> None:
             await cluster.leader()
             await cluster.stop()
             cluster.options |= {"initial_cluster_token": "another"}
-            cluster.start()
+            cluster.cluster = {**cluster.cluster, "m1": ["http://127.0.0.1:1"]}
+            cluster.start("m0")
             reason = await cluster.ended("m0")
             assert isinstance(reason, ConfigurationError) and "belongs to member" in str(reason)
 

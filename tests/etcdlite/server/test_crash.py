@@ -189,9 +189,27 @@ def test_data_of_another_member_is_refused(tmp_path: Path) -> None:
         member.stop()
         member.command = [part.replace("etcd-cluster", "other") for part in member.command]
         member.command.append("--initial-cluster-token=another")
+        member.command.append(f"--initial-cluster=m0={member.peer_url},m1=http://127.0.0.1:1")
         member.start()
         with pytest.raises(AssertionError, match="the data directory belongs to member"):
             member.wait_ready()
+
+
+def test_the_only_member_starts_under_another_name_and_address(tmp_path: Path) -> None:
+    async def replace_value(url: str) -> bytes:
+        async with EtcdClient([url], timeout=60) as client:
+            return (await client.put(b"a", b"kept", prev_kv=True)).prev_kv.value
+
+    with running("etcdlite", tmp_path) as member:
+        asyncio.run(replace_value(member.client_url))
+        member.stop()
+        moved = member.peer_url.replace("127.0.0.1", "127.0.0.2")
+        member.command = [part.replace(member.peer_url, moved) for part in member.command]
+        member.command += ["--name=renamed", f"--initial-cluster=renamed={moved}"]
+        member.start()
+        member.wait_ready()
+        assert asyncio.run(replace_value(member.client_url)) == b"kept"
+        assert "made with other flags" in member.log.read_text()
 
 
 def test_a_restart_does_not_read_the_first_members(tmp_path: Path) -> None:
