@@ -23,6 +23,7 @@ from typing import NamedTuple
 from componentbase import linux, tlsutil
 from deploy import ROOT
 from etcdlite import defaults
+from etcdlite.tools.commands import warn_of_copied_database
 from etcdlite.tools.restore import Restore, restore
 from pki import layout
 
@@ -44,6 +45,8 @@ def serve(snapshot: Path, encryption: Path | None, *, skip_hash_check: bool) -> 
     with contextlib.suppress(KeyboardInterrupt), contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hardway-snapshot-")))
         revision = _restore_copy(snapshot, folder / "etcd", skip_hash_check)
+        if skip_hash_check:
+            warn_of_copied_database(snapshot)
         etcd_url = f"https://{LOOPBACK}:{stack.enter_context(_reserved_port())}"
         port = stack.enter_context(_reserved_port())
         pki = _make_pki(folder, port)
@@ -171,9 +174,20 @@ def _wait_until_ready(daemons: Sequence[Daemon], port: int, pki: layout.Inventor
             response = connection.getresponse()
             if response.status == 200:
                 _report_unreadable(response.read().decode())
+                _report_other_prefix(connection)
                 return
         time.sleep(LOOK_AGAIN)
     raise TimeoutError(f"the API server is not ready after {START_SECONDS:g} s")
+
+
+def _report_other_prefix(connection: http.client.HTTPSConnection) -> None:
+    """Every cluster has the namespace `default`. Without it, the objects are elsewhere or there are none."""
+    connection.request("GET", "/api/v1/namespaces/default")
+    if connection.getresponse().status == 404:
+        print(
+            "Warning: the snapshot has no cluster below /registry, so kubectl will show nothing."
+            " Another --etcd-prefix, such as OpenShift's /kubernetes.io, is not supported."
+        )
 
 
 def _report_unreadable(checks: str) -> None:

@@ -64,8 +64,10 @@ def half_restored(data_dir: Path) -> ConfigurationError:
 
 def _used_by_etcd(data_dir: Path) -> ConfigurationError:
     return ConfigurationError(
-        f"{data_dir} belongs to the real etcd, which has run there: restore a snapshot of it, or else"
-        f" `hardway etcd snapshot restore {data_dir / ETCD_DATABASE} --skip-hash-check --data-dir NEW`"
+        f"{data_dir} belongs to the real etcd, which has run there: start that etcd, run"
+        " `etcdctl snapshot save`, and restore the snapshot. If it no longer starts, use"
+        f" `hardway etcd snapshot restore {data_dir / ETCD_DATABASE} --skip-hash-check --data-dir NEW`;"
+        " that can lose the last acknowledged writes, which only etcd's log has"
     )
 
 

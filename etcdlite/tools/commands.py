@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import argparse
 import json
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import check_own_urls, parse_cluster
 from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull
+from etcdlite.snapshot.file import has_digest
 from etcdlite.tools.restore import Layout, Restore, restore
 from etcdlite.tools.status import status
 from etcdlite.wal.records import WalCorrupt
@@ -38,6 +40,18 @@ def restore_snapshot(snapshot: Path, given: argparse.Namespace, layout: Layout) 
     made = restore(wanted)
     print(f"restored {wanted.data_dir}: member {made.member_id:x} of cluster {made.cluster_id:x}")
     print(f"revision {made.revision}, compacted {made.compacted}")
+    if given.skip_hash_check:
+        warn_of_copied_database(snapshot)
+
+
+def warn_of_copied_database(snapshot: Path) -> None:
+    """etcd writes its database some time after its log, so after a crash that file is behind."""
+    if snapshot.is_file() and not has_digest(snapshot.stat().st_size):
+        print(
+            f"Warning: {snapshot} has no digest. If it is a member's database, it may lack the last"
+            " acknowledged writes, which only that member's log has.",
+            file=sys.stderr,
+        )
 
 
 def print_status(snapshot: Path, write_out: str) -> None:

@@ -26,6 +26,8 @@ from componentbase import tlsutil
 from etcdlite.tools import offline
 from tests import pages
 from tests.e2e.cluster import eventually, run
+from tests.etcdlite.server import members
+from tests.etcdlite.server.test_walk import Walker
 from tests.needs import ROOT, require
 from tests.ports import free_port
 from tests.real import servers
@@ -156,6 +158,15 @@ def test_without_the_keys_it_names_what_is_missing(saved: Saved) -> None:
         assert "1 of secrets" in output
         assert "no configured key" in client.get(f"{DEFAULT}/secrets").text
         assert client.get(f"{DEFAULT}/pods/a").is_success
+
+
+def test_it_warns_of_a_snapshot_with_another_prefix(tmp_path: Path) -> None:
+    with members.running("etcdlite", tmp_path) as member:
+        etcdctl = Walker(member.client_url, tmp_path)
+        etcdctl("put", "/kubernetes.io/namespaces/default", "{}")
+        etcdctl("snapshot", "save", str(tmp_path / "snapshot.db"))
+    with serving(["etcd", "snapshot", "serve", "snapshot.db"], tmp_path) as (_, output):
+        assert "no cluster below /registry" in output
 
 
 def test_the_two_servers_take_turns(saved: Saved) -> None:

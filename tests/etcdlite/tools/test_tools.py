@@ -11,6 +11,7 @@ from deploy import etcdtools
 from etcdlite.client import EtcdClient
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc.errors import DatabaseDamaged
+from etcdlite.tools.commands import warn_of_copied_database
 from etcdlite.tools.dump import dump_database, dump_wal
 from etcdlite.tools.restore import Restore, restore
 from tests.etcdlite.server.members import MemberProcess, member, running
@@ -158,3 +159,13 @@ def test_a_running_member_can_be_looked_at(tmp_path: Path) -> None:
 
     with running("etcdlite", tmp_path) as source:
         asyncio.run(watch_it(source))
+
+
+def test_only_a_file_without_a_digest_may_lack_writes(
+    saved: tuple[Path, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    warn_of_copied_database(saved[1])
+    assert capsys.readouterr().err == ""
+    (tmp_path / "db").write_bytes(saved[1].read_bytes()[:-32])
+    warn_of_copied_database(tmp_path / "db")
+    assert "may lack the last acknowledged writes" in capsys.readouterr().err
