@@ -57,7 +57,9 @@ class Counter:
     def render(self) -> str:
         if not self.series:  # as in another daemon that has only imported this module
             return ""
-        name = self._name.removesuffix("_total") + "_total"
+        name = self._name
+        if not name.endswith(("_total", "_count")):  # some of Kubernetes' counters predate the convention
+            name += "_total"
         lines = [f"# HELP {name} {self._help}\n# TYPE {name} counter\n"]
         for values, count in self.series.items():
             lines.append(f"{name}{_in_braces(self._labels, values)} {count.value}\n")

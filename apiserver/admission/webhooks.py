@@ -15,10 +15,10 @@ from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
+from apiserver.admission import metrics
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts, met
 from apiserver.admission.matching import as_matched, selected, take
-from apiserver.admission.metrics import PASSED, REJECTED, WEBHOOKS
 from apiserver.admission.webhookrules import GROUP, operation_of, review
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
@@ -42,6 +42,7 @@ class Decision:
 
     refusal: StatusError | None = None
     patch: bytes = b""
+    failure_code: int = 0  # of a call that failed, so that the failure policy decided
 
 
 class Webhooks(Plugin):
@@ -89,13 +90,24 @@ class Webhooks(Plugin):
         return found if holds else None
 
     async def _call(self, hook: Object, call: Call, original: Call) -> Decision:
-        """Call one webhook, and record its time."""
+        """Call one webhook, and record its metrics."""
         started = time.perf_counter()
         outcome = await self._ask(hook, call, original)
-        rejected = PASSED if outcome.refusal is None else REJECTED
-        labels = (hook["name"], self.label, operation_of(call), rejected)
-        WEBHOOKS.series[labels].observe(time.perf_counter() - started)
+        self._record(hook["name"], operation_of(call), outcome, time.perf_counter() - started)
         return outcome
+
+    def _record(self, name: str, operation: str, outcome: Decision, seconds: float) -> None:
+        code = outcome.failure_code or (outcome.refusal.code if outcome.refusal else 200)
+        code_label = str(min(code, metrics.HIGHEST_CODE))
+        rejected = metrics.PASSED if outcome.refusal is None else metrics.REJECTED
+        labels = (name, self.label, operation)
+        metrics.WEBHOOKS.series[*labels, rejected].observe(seconds)
+        metrics.WEBHOOK_REQUESTS.series[*labels, rejected, code_label].value += 1
+        if outcome.refusal is not None:
+            error_type = "calling_webhook_error" if outcome.failure_code else "no_error"
+            metrics.WEBHOOK_REJECTIONS.series[*labels, error_type, code_label].value += 1
+        elif outcome.failure_code:
+            metrics.WEBHOOK_FAIL_OPENS.series[name, self.label].value += 1
 
     async def _ask(self, hook: Object, call: Call, original: Call) -> Decision:
         """The decision of a webhook. If the call fails, the result depends on its failure policy."""
@@ -110,17 +122,19 @@ class Webhooks(Plugin):
             return decision(hook, response, uid, call, version)
         except CallFailed as error:
             failure = str(error)
+            code = error.code
         if hook.get("failurePolicy") == "Ignore":
             _log.warning(f"Failed calling webhook, failing open {hook['name']}: {failure}")
-            return Decision()
+            return Decision(failure_code=code)
         _log.warning(f"Failed calling webhook, failing closed {hook['name']}: {failure}")
-        return Decision(errors.internal_error(f'failed calling webhook "{hook["name"]}": {failure}'))
+        refusal = errors.internal_error(f'failed calling webhook "{hook["name"]}": {failure}')
+        return Decision(refusal, failure_code=code)
 
     async def _post(self, hook: Object, body: bytes, seconds: int) -> Object:
         try:
             return await self._client.post(hook["clientConfig"], body, seconds)
         except CallFailed as error:
-            raise CallFailed(f"failed to call webhook: {error}") from error
+            raise CallFailed(f"failed to call webhook: {error}", error.code) from error
 
 
 class MutatingAdmissionWebhook(Webhooks):

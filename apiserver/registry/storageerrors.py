@@ -11,6 +11,7 @@ from apiserver.storage.interface import (
     Compacted,
     FutureRevision,
     KeyExists,
+    Refused,
     RevisionMismatch,
     StorageError,
     Unavailable,
@@ -40,6 +41,8 @@ def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> 
         return errors.timeout(f"the write was sent but its outcome is unknown: {error}")
     if isinstance(error, Unavailable):
         return errors.service_unavailable(f"etcd is unavailable: {error}")
+    if isinstance(error, Refused):  # runbooks quote etcd's words, and a retry would not help
+        return errors.status(500, "", str(error))
     if isinstance(error, Undecodable):
         return unreadable(kind, [str(error)])
     return errors.internal_error(f"storage: {error}")

@@ -25,6 +25,10 @@ CONTEXTS = 256
 class CallFailed(Exception):
     """The error for a webhook without a usable response. The text is the reason."""
 
+    def __init__(self, reason: str, code: int = 503) -> None:
+        super().__init__(reason)
+        self.code = code  # as in Unusable
+
 
 class WebhookClient:
     """A client for webhooks, which are given as `clientConfig` of admissionregistration or apiextensions.
@@ -58,7 +62,7 @@ class WebhookClient:
         except TimeoutError as error:
             raise CallFailed(f"{failed}: context deadline exceeded") from error
         except Unusable as error:
-            raise CallFailed(f"{failed}: {error}") from error
+            raise CallFailed(f"{failed}: {error}", error.code) from error
 
     def _endpoint(self, service: Object) -> str:
         found = self._backends.addresses(service["namespace"], service["name"], service.get("port", 443))

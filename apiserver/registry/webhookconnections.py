@@ -58,7 +58,7 @@ class WebhookConnections:
                 async with contextlib.aclosing(response.stream):
                     if not 200 <= response.status <= 206:
                         failure = Overloaded if response.status in (429, 500, 504) else Unusable
-                        raise failure(f"the server responded with {response.status}")
+                        raise failure(f"the server responded with {response.status}", response.status)
                     return await webhookresponses.document(response.headers, response.stream, limit)
         except (ConnectionFailed, ValueError) as error:
             raise Unusable(dialerrors.describe(target.server, error)) from error

@@ -21,6 +21,11 @@ UNCOMPRESSED = {"accept-encoding": "identity"}
 class Unusable(Exception):
     """The error for a response that is not a JSON object. The text is the reason."""
 
+    def __init__(self, reason: str, code: int = 503) -> None:
+        """`code` is the HTTP status, if that was the fault. Metrics count all other faults as 503."""
+        super().__init__(reason)
+        self.code = code
+
 
 class Overloaded(Unusable):
     """The error for a status after which client-go tries again: 429, 500 and 504."""

@@ -29,7 +29,7 @@ IN_FLIGHT = metrics.gauge(
 
 
 class ServerHealth(Health):
-    """No check here counts for `/livez`: a restart of this server would repair none of them."""
+    """As upstream, `/livez` fails without etcd. So a kubelet restarts this server, though that cannot help."""
 
     def __init__(self, store: Store, cacher: Cacher, watches: Watches) -> None:
         super().__init__()
@@ -37,7 +37,7 @@ class ServerHealth(Health):
         self._cacher = cacher
         self._watches = watches
         BUILD.labels(**_BUILD_LABELS).set(1)
-        self.add("etcd", self._check_etcd_responds, live=False)
+        self.add("etcd", self._check_etcd_responds)
         self.add("informer-sync", self._check_cache_is_filled, live=False)
         self.warn("storage-readable", self._check_all_is_readable)
         self.warn("storage-writable", self._check_etcd_has_space)

@@ -31,6 +31,7 @@ from apiserver.storage.interface import (
     FutureRevision,
     KeyExists,
     Page,
+    Refused,
     RevisionMismatch,
     StorageError,
     Stored,
@@ -346,4 +347,6 @@ def _to_storage_error(error: etcd.EtcdError) -> StorageError:
         return FutureRevision(str(error))
     if isinstance(error, etcd.OutcomeUnknown):
         return WriteOutcomeUnknown(str(error))
+    if isinstance(error, etcd.RequestFailed):
+        return Refused(error.text)
     return Unavailable(str(error))

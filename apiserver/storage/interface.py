@@ -47,6 +47,10 @@ class Unavailable(StorageError):
     """The error if no member responded in time. Nothing was changed."""
 
 
+class Refused(StorageError):
+    """The error for a request that etcd has refused, as when it is over its quota. The text is etcd's."""
+
+
 class WriteOutcomeUnknown(StorageError):
     """The error for a write whose outcome could not be determined within the deadline."""
 
@@ -109,7 +113,7 @@ class Batch:
 class Store(Protocol):
     """A storage backend with linearizable reads, compare-and-swap writes and an ordered history.
 
-    All methods raise Unavailable. Reads at a revision raise Compacted and
+    All methods raise Unavailable and Refused. Reads at a revision raise Compacted and
     FutureRevision. Writes raise WriteOutcomeUnknown.
     """
 

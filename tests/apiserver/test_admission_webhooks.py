@@ -22,6 +22,7 @@ from apiserver.registry.call import Call
 from apiserver.request.user import User
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
+from tests.apiserver import scraping
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness
 
 Respond = Callable[[Object], Object]
@@ -349,5 +350,28 @@ def test_a_webhook_may_name_a_new_object_but_not_move_it(tmp_path: Path) -> None
             made = await api.ok("POST", CONFIG_MAPS, config_map("name"))
             assert await api.ok("GET", f"{CONFIG_MAPS}/other") == made
             await api.fails(400, "BadRequest", "POST", CONFIG_MAPS, config_map("namespace"))
+
+    asyncio.run(body())
+
+
+@pytest.mark.parametrize(
+    ("response", "policy", "code", "metric", "labels"),
+    [
+        ({"uid": "other"}, "Ignore", "503", "fail_open_count", {}),
+        ({"uid": "other"}, "Fail", "503", "rejection_count", {"error_type": "calling_webhook_error"}),
+        ({"allowed": False}, "Ignore", "400", "rejection_count", {"error_type": "no_error"}),
+    ],
+)
+def test_metrics_tell_a_denial_from_a_failed_call(
+    response: Object, policy: str, code: str, metric: str, labels: dict[str, str], tmp_path: Path
+) -> None:
+    async def body() -> None:
+        async with harness() as api, webhook(tmp_path, lambda _: response) as (url, bundle, _):
+            await register(api, "ValidatingWebhookConfiguration", url, bundle, failurePolicy=policy)
+            before = scraping.parse((await api.call("GET", "/metrics")).text)
+            await api.call("POST", CONFIG_MAPS, config_map("a"))
+            added = scraping.parse((await api.call("GET", "/metrics")).text) - before
+        assert scraping.total(added, "apiserver_admission_webhook_request_total", code=code) == 1
+        assert scraping.total(added, f"apiserver_admission_webhook_{metric}", **labels) == 1
 
     asyncio.run(body())

@@ -19,6 +19,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from apiserver import encryptionconfig
 from apiserver.kinds import SCHEME
+from apiserver.registry.storageerrors import as_status
 from apiserver.storage import cacher, continuation, etcd, transform
 from apiserver.storage import interface as storage
 from apiserver.storage.converter import CacheConverter, Item
@@ -83,6 +84,15 @@ def test_keys_with_a_long_life_share_a_lease_for_a_minute(ttl: int, later: int, 
     for _ in range(2):
         asyncio.run(store.create(KEY, b"", ttl=ttl))
     assert [each.args[0] for each in client.lease_grant.call_args_list] == granted
+
+
+def test_a_refusal_of_etcd_is_a_500_with_its_words() -> None:
+    text = "etcdserver: mvcc: database space exceeded"
+    store = store_on(Mock(swap=AsyncMock(side_effect=wire.RequestFailed(Mock(), text))))
+    with pytest.raises(storage.Refused) as refused:
+        asyncio.run(store.create(KEY, b""))
+    error = as_status(refused.value)
+    assert (error.code, error.message, error.headers) == (500, text, {})
 
 
 def test_a_shared_lease_that_etcd_has_lost_is_replaced_once() -> None:

@@ -19,6 +19,7 @@ from etcdlite.client import EtcdClient
 from etcdlite.pb import rpc_pb2
 from etcdlite.server import errors as store_errors
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
+from tests.apiserver.memory import MemoryStore
 from tests.apiserver.test_fanout import connected
 from tests.apiserver.test_storage import member
 
@@ -107,6 +108,18 @@ class Failing:
 
     async def status(self, *, timeout: float) -> rpc_pb2.StatusResponse:
         return rpc_pb2.StatusResponse(errors=[self._error])
+
+
+def test_the_server_is_not_live_without_etcd() -> None:
+    async def test() -> None:
+        store = MemoryStore()
+        async with harness(store=store) as api:
+            store.available = False
+            response = await api.call("GET", "/livez")
+            assert response.status_code == 500 and "[-]etcd failed" in response.text
+            assert (await api.call("GET", "/livez?exclude=etcd")).status_code == 200
+
+    asyncio.run(test())
 
 
 def test_an_etcd_without_space_is_named_and_the_server_stays_ready() -> None:

@@ -123,6 +123,8 @@ def scrapes(tmp_path_factory: pytest.TempPathFactory) -> Scrapes:
         ("apiserver_admission_step_admission_duration_seconds_count", {"rejected": "true"}),
         ("apiserver_admission_controller_admission_duration_seconds_count", {"rejected": "true"}),
         ("apiserver_admission_webhook_admission_duration_seconds_count", {}),
+        ("apiserver_admission_webhook_request_total", {}),
+        ("apiserver_admission_webhook_rejection_count", {}),
         ("apiserver_storage_objects", {"resource": "priorityclasses.scheduling.k8s.io"}),
         ("aggregator_unavailable_apiservice", {"name": "v1.dead.io"}),
         ("aggregator_unavailable_apiservice", {"name": "v1.apps"}),
