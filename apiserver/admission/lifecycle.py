@@ -40,10 +40,11 @@ class NamespaceLifecycle(Plugin):
             or call.obj is None
         ):
             return
-        cached = None if call.namespace in self._terminating else self._namespaces.get(call.namespace)
+        just_deleted = self._terminating.get(call.namespace, 0.0) > time.monotonic()
+        cached = None if just_deleted else self._namespaces.get(call.namespace)
         if cached is not None and _is_active(cached.rest):
             return
-        look_up = self.context.live if call.namespace in self._terminating else self.context.current
+        look_up = self.context.live if just_deleted else self.context.current
         namespace = await look_up("", "namespaces", "", call.namespace)
         if namespace is None:
             raise errors.not_found("", "namespaces", call.namespace)

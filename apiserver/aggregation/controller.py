@@ -61,8 +61,9 @@ RETRY_PASS_SECONDS = 1.0
 class Extension:
     """An extension API server and its last known state."""
 
-    signature: bytes  # of the APIService's spec
+    signature: bytes  # of the APIService's UID and spec
     remote: Remote
+    unreadable: str = ""  # why its CA bundle cannot be used
     documents: Documents | None = None  # None until its first response
     probed: tuple[Address, ...] | str = ""  # endpoints at the last check, or why there were none
     due: float = 0.0  # monotonic time of the next check, and of the next write of the condition
@@ -99,7 +100,6 @@ class Aggregator:
         self._identity = identity
         self._extensions: dict[GroupVersion, Extension] = {}
         self._ranks: dict[GroupVersion, local.Rank] = {}
-        self._unreadable: dict[str, str] = {}
         self._registered = False
         self._wake = asyncio.Event()
         self._look: asyncio.TimerHandle | None = None
@@ -239,7 +239,7 @@ class Aggregator:
 
     async def _adopt(self, item: GroupVersion, service: Object) -> None:
         """Create or replace the extension server if the APIService's spec is new or has changed."""
-        signature = orjson.dumps(service["spec"])
+        signature = orjson.dumps([service["metadata"].get("uid"), service["spec"]])
         known = self._extensions.get(item)
         if known is None or known.signature != signature:
             try:
@@ -247,12 +247,12 @@ class Aggregator:
             except (ValueError, ssl.SSLError) as error:
                 # The CA bundle is not valid, so the server cannot be verified.
                 remote = Remote({**service["spec"], "caBundle": ""}, self._backends, ProxyIdentity())
-                self._unreadable[service["metadata"]["name"]] = f"unable to load root certificates: {error}"
+                unreadable = f"unable to load root certificates: {error}"
             else:
-                self._unreadable.pop(service["metadata"]["name"], None)
+                unreadable = ""
             if known is not None:
                 await known.remote.close()
-            self._extensions[item] = Extension(signature, remote)
+            self._extensions[item] = Extension(signature, remote, unreadable)
         condition = available_condition(service)
         self._extensions[item].remote.available = condition is not None and condition["status"] == "True"
 
@@ -270,7 +270,7 @@ class Aggregator:
             if missing is not None:
                 extension.condition = _condition("False", missing.reason, str(missing))
             else:
-                extension.condition = await self._probe(extension, service["metadata"]["name"])
+                extension.condition = await self._probe(extension)
             good = extension.condition["status"] == "True"
             due = now + (RECHECK_SECONDS if good else RETRY_SECONDS)
             extension.due = now  # if the condition cannot be written, check again
@@ -279,12 +279,12 @@ class Aggregator:
         await self._report(service, extension.condition)
         extension.due = due
 
-    async def _probe(self, extension: Extension, name: str) -> Object:
+    async def _probe(self, extension: Extension) -> Object:
         group, version = extension.remote.group_version
         path = f"/apis/{group}/{version}"
         try:
-            if name in self._unreadable:
-                raise Failed(self._unreadable[name])
+            if extension.unreadable:
+                raise Failed(extension.unreadable)
             async with asyncio.timeout(CHECK_SECONDS):
                 listed = await extension.remote.fetch(path)
         except (Failed, NoBackend, TimeoutError) as error:

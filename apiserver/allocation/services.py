@@ -89,10 +89,11 @@ class Bitmap:
 
     async def repair(self, in_use: set[int]) -> None:
         """Mark used numbers, and free those that LEAK_SIGHTINGS repairs in a row found unused."""
+        earlier = self._leaks  # `mend` runs again if it loses a swap, and that is no further sighting
 
         def mend(used: int) -> int:
             leaked = {number for number in range(self.size) if used >> number & 1} - in_use
-            self._leaks = {number: self._leaks.get(number, 0) + 1 for number in leaked}
+            self._leaks = {number: earlier.get(number, 0) + 1 for number in leaked}
             for number, seen in self._leaks.items():
                 if seen >= LEAK_SIGHTINGS:
                     used &= ~(1 << number)

@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import logging
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import orjson
 
@@ -32,7 +32,8 @@ from apiserver.extensions.serving import (
 )
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
-from apiserver.registry.registry import Registry
+from apiserver.registry.patching import clone
+from apiserver.registry.registry import Compute, Registry
 from apiserver.registry.webhookclient import WebhookClient
 from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.request.options import DeleteOptions
@@ -56,6 +57,7 @@ MAX_CONVERTED = 64 << 20  # the maximum size of a converted list in bytes
 class Installed:
     """The kinds that one CRD serves. They depend only on the content of `signature`."""
 
+    uid: str
     signature: bytes
     shape: bytes  # the part of the CRD that affects how stored objects are read
     kinds: tuple[CustomKind, ...]
@@ -64,6 +66,7 @@ class Installed:
 class Claim(NamedTuple):
     """The names that a CRD has in its group. It `waits` if some of its own are taken."""
 
+    uid: str
     group: str
     names: Object
     waits: bool
@@ -72,7 +75,8 @@ class Claim(NamedTuple):
 def _claim(entry: Entry) -> Claim:
     crd = entry.decoded()
     waits = (o.condition(crd, conditions.NAMES_ACCEPTED) or {}).get("status") == "False"
-    return Claim(crd["spec"]["group"], o.status(crd).get("acceptedNames") or {}, waits)
+    names = o.status(crd).get("acceptedNames") or {}
+    return Claim(crd["metadata"]["uid"], crd["spec"]["group"], names, waits)
 
 
 class CustomResources:
@@ -207,10 +211,15 @@ class CustomResources:
 
         await self._write(crd, "status", change)
 
-    async def _write(self, crd: Object, subresource: str, change: Any) -> None:
+    async def _write(self, crd: Object, subresource: str, change: Compute) -> None:
+        async def change_unless_replaced(stored: Object) -> Object:
+            if not _is_same_definition(stored, crd):
+                return stored
+            return await change(stored)
+
         call = Call("update", self._kind, "", crd["metadata"]["name"], USER, subresource)
         try:
-            written, _ = await self._registry.update(call, change)
+            written, _ = await self._registry.update(call, change_unless_replaced)
             # The next CRD must see the names that this one has just been given.
             await self._registry.reader.reach(written["metadata"]["resourceVersion"])
         except StatusError as error:
@@ -242,7 +251,7 @@ class CustomResources:
             self._cacher.install(kind, cache)
         for kind in kinds:
             self._scheme.add(kind)
-        self._installed[name] = Installed(signature, shape, kinds)
+        self._installed[name] = Installed(crd["metadata"]["uid"], signature, shape, kinds)
         logger.info("serving %s (%s)", name, ", ".join(kind.version for kind in kinds))
 
     async def _load(self, kinds: tuple[CustomKind, ...]) -> list[ResourceCache]:
@@ -266,15 +275,22 @@ class CustomResources:
         )
 
     def _uninstall_if_deleted(self, name: str) -> None:
-        if name not in self._installed or name in self._claims.values:
+        if name not in self._installed or self._exists(name, self._installed[name].uid):
             return
         self._withdraw(self._installed.pop(name), set())
         logger.info("no longer serving %s", name)
+
+    def _exists(self, name: str, uid: str) -> bool:
+        """False also if a new CRD has the name. One pass may see a deletion and a creation together."""
+        self._note_changes()
+        claim = self._claims.values.get(name)
+        return claim is not None and claim.uid == uid
 
     def _withdraw(self, installed: Installed, kept: set[str]) -> None:
         """Remove kinds from the scheme. The versions in `kept` keep their caches and watches."""
         for kind in installed.kinds:
             self._scheme.remove(kind)
+            self._registry.ownership.forget(kind)
             if kind.version not in kept:
                 self._cacher.remove(kind)
 
@@ -285,7 +301,7 @@ class CustomResources:
         if conditions.FINALIZER not in (crd["metadata"].get("finalizers") or ()):
             return False
         installed = self._installed.get(crd["metadata"]["name"])
-        if installed is not None and await self._delete_instances(installed.kinds):
+        if installed is not None and await self._delete_instances(crd, installed.kinds):
             message = "CustomResource deletion is in progress"
             await self._report(crd, "True", "InstanceDeletionInProgress", message)
             return True
@@ -299,22 +315,42 @@ class CustomResources:
         await self._write(crd, "", release)
         return False
 
-    async def _delete_instances(self, kinds: tuple[CustomKind, ...]) -> bool:
+    async def _delete_instances(self, crd: Object, kinds: tuple[CustomKind, ...]) -> bool:
         """Delete all instances. True if any is left in etcd."""
-        if not kinds:
-            return False
+        if kinds:
+            return await self._delete_cached_instances(crd, kinds)
+        # No version is served. The instances must go all the same, or a new CRD of this name would have them.
+        readable = clone(crd)
+        for version in readable["spec"]["versions"]:
+            version["served"] = bool(version.get("storage"))
+        (kind,) = kinds_of(readable, self._converter(crd))
+        self._cacher.install(kind, await self._cacher.load(kind))
+        try:
+            await self._registry.reader.settled(kind)
+            return await self._delete_cached_instances(crd, (kind,))
+        finally:
+            self._cacher.remove(kind)
+
+    async def _delete_cached_instances(self, crd: Object, kinds: tuple[CustomKind, ...]) -> bool:
         # Use the storage version, because it needs no conversion.
         kind = next((kind for kind in kinds if kind.api_version == kind.stored_version), kinds[0])
         await self._registry.reader.reach("")
+        if not self._is_being_deleted(crd):
+            return False
         for entry in list(self._cacher.of(kind).scan()):
             call = Call("delete", kind, entry.namespace, entry.name, USER)
             try:
-                await self._registry.delete(call, DeleteOptions())
+                await self._registry.delete(call, DeleteOptions(uid=o.meta(entry.decoded()).get("uid", "")))
             except StatusError as error:
-                if not errors.is_not_found(error):
+                if not (errors.is_not_found(error) or errors.is_conflict(error)):
                     raise
         page = await self._registry.store.list(f"{PREFIX}{kind.storage_prefix}/", limit=1)
         return bool(page.items)
+
+    def _is_being_deleted(self, crd: Object) -> bool:
+        """False if another server has completed the deletion meanwhile, or a restore of etcd has undone it."""
+        entry = self._cacher.of(self._kind).get(crd["metadata"]["name"])
+        return entry is not None and _is_same_definition(entry.decoded(), crd)
 
     async def _report(self, crd: Object, status: str, reason: str, message: str) -> None:
         wanted = conditions.terminating_condition(status, reason, message)
@@ -329,6 +365,12 @@ class CustomResources:
             return stored
 
         await self._write(crd, "status", change)
+
+
+def _is_same_definition(current: Object, seen: Object) -> bool:
+    """True if `current` has the UID of `seen`, and is being deleted if and only if that was."""
+    same_uid: bool = current["metadata"]["uid"] == seen["metadata"]["uid"]
+    return same_uid and conditions.is_terminating(current) == conditions.is_terminating(seen)
 
 
 def _names_by_group(scheme: Scheme) -> dict[str, set[str]]:

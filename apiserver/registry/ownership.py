@@ -35,6 +35,12 @@ class Ownership:
     def type_of(self, kind: Kind) -> types.Type:
         return self._type((kind.group, kind.version, kind.kind), getattr(kind, "schema", None))
 
+    def forget(self, kind: Kind) -> None:
+        """Drop the types of all versions of a custom kind, when its CRD changes or leaves."""
+        for group, version, name in list(self._custom):
+            if (group, name) == (kind.group, kind.kind):
+                del self._custom[group, version, name]
+
     def _type(self, key: tuple[str, str, str], schema: Schema | None) -> types.Type:
         if schema is None:
             return types.of_kind(*key)
