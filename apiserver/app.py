@@ -216,6 +216,7 @@ class Server:
             steps,
             self._guarded(resources),
             health=self.health,
+            flow=self.flow,
             pages=Pages("kube-apiserver", values.texts()),
             found=found,
             openapi=openapi,

@@ -43,6 +43,10 @@ class Distribution:
         self.counts[bisect_left(self._bounds, value)] += 1
         self.total += value
 
+    def observe_repeatedly(self, value: float, times: int) -> None:
+        self.counts[bisect_left(self._bounds, value)] += times
+        self.total += value * times
+
 
 class Counter:
     """`series[labels]` is made at its first use."""

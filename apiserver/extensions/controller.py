@@ -348,7 +348,7 @@ class CustomResources:
         return bool(page.items)
 
     def _is_being_deleted(self, crd: Object) -> bool:
-        """False if another server has completed the deletion meanwhile, or a restore of etcd has undone it."""
+        """False if another server has completed the deletion, or a restore of etcd has undone it."""
         entry = self._cacher.of(self._kind).get(crd["metadata"]["name"])
         return entry is not None and _is_same_definition(entry.decoded(), crd)
 

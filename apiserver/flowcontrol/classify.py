@@ -29,9 +29,13 @@ class Schema:
     def matches(self, user: User, info: RequestInfo) -> bool:
         return any(_rule(rule, user, info) for rule in self.rules)
 
+    def distinguish(self, user: User, info: RequestInfo) -> str:
+        """What tells the request's flow from the others of this schema."""
+        return {"ByUser": user.name, "ByNamespace": info.namespace}.get(self.distinguisher, "")
+
     def flow(self, user: User, info: RequestInfo) -> int:
         """The hash of the request's flow."""
-        by = {"ByUser": user.name, "ByNamespace": info.namespace}.get(self.distinguisher, "")
+        by = self.distinguish(user, info)
         digest = hashlib.blake2b(f"{self.name}\0{by}".encode(), digest_size=8).digest()
         return int.from_bytes(digest, "big")
 

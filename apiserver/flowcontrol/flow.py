@@ -1,7 +1,7 @@
 """Flow control: classifies each request, then runs it, queues it or refuses it with 429.
 
-The defaults apply until the configuration has been read, and for missing mandatory objects. Long-running
-requests are classified for their headers, but not counted.
+The defaults apply until the configuration has been read, and for missing mandatory objects.
+`TakeSeat` in rest/chain.py decides for how long a request holds its seat.
 """
 
 from __future__ import annotations
@@ -10,39 +10,23 @@ import asyncio
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from apimachinery import errors
 from apimachinery.objects import Object
-from apiserver.flowcontrol import classify, defaults, levels
+from apiserver.flowcontrol import classify, defaults, levels, metrics
 from apiserver.flowcontrol.classify import Schema
-from apiserver.flowcontrol.counts import COUNTS, LABELS, Count
 from apiserver.flowcontrol.levels import Level
 from apiserver.flowcontrol.queues import Seats, Ticket
 from apiserver.options import READS_IN_FLIGHT, WRITES_IN_FLIGHT
 from apiserver.request.excused import excuse
 from apiserver.request.info import RequestInfo
 from apiserver.request.user import User
-from componentbase import metrics
 
 QUEUE_SECONDS = 15.0  # a quarter of the request timeout, as in Kubernetes
 REMEMBERED = 8192  # cached classifications
+TRY_LATER = "too many requests, please try again later"
 LONG_RUNNING = frozenset({"exec", "attach", "portforward", "log", "proxy"})
-
-REJECTED = metrics.counter(
-    "apiserver_flowcontrol_rejected_requests", "Number of requests rejected.", (*LABELS, "reason")
-)
-WAITING = metrics.gauge(
-    "apiserver_flowcontrol_current_inqueue_requests", "Number of requests waiting in queues.", LABELS
-)
-NOMINAL = metrics.gauge(
-    "apiserver_flowcontrol_nominal_limit_seats", "Nominal number of execution seats.", ("priority_level",)
-)
-WAITED = metrics.histogram(
-    "apiserver_flowcontrol_request_wait_duration_seconds",
-    "How long requests waited in their queues.",
-    (*LABELS, "execute"),
-)
 
 
 def is_long_running(info: RequestInfo) -> bool:
@@ -56,7 +40,22 @@ class Place:
     schema: Schema
     level: Level
     headers: list[tuple[bytes, bytes]]
-    count: Count
+    labels: tuple[str, str]  # in metrics
+    count: metrics.Count
+    utilization: metrics.Utilization | None  # an exempt level has none
+
+    def record_utilization(self) -> None:
+        if self.utilization is not None:
+            self.utilization.record()
+
+
+class Arrival(NamedTuple):
+    """A request that waits or executes, as the dumps show it."""
+
+    place: Place
+    user: User
+    info: RequestInfo
+    time: float
 
 
 class FlowControl:
@@ -71,6 +70,7 @@ class FlowControl:
         self._total = reads + writes
         self._clock = clock
         self._waiters: dict[Ticket, asyncio.Future[None]] = {}
+        self.arrivals: dict[Ticket, Arrival] = {}
         self.levels: dict[str, Level] = {}
         self.configure(defaults.SCHEMAS, defaults.LEVELS)
 
@@ -84,9 +84,8 @@ class FlowControl:
         self._schemas = classify.schemas(_with_mandatory(flow_schemas, defaults.SCHEMAS), uids)
         self._made: dict[str, Place] = {}  # by schema
         self._places: dict[tuple[Any, ...], Place] = {}  # by what decides about the schema
-        for level in self.levels.values():
-            if level.seats is not None:
-                NOMINAL.labels(level.name).set(level.seats.limit)
+        metrics.COLLECTOR.show_levels(self.levels, self._total)
+        self._utilizations = metrics.COLLECTOR.utilizations
 
     def place(self, user: User, info: RequestInfo) -> Place:
         what = info.resource if info.is_resource else info.path
@@ -114,32 +113,52 @@ class FlowControl:
             (b"x-kubernetes-pf-flowschema-uid", schema.uid.encode()),
             (b"x-kubernetes-pf-prioritylevel-uid", schema.level_uid.encode()),
         ]
-        return Place(schema, level, headers, COUNTS[schema.name, level.name])
+        labels = (schema.name, level.name)
+        return Place(
+            schema, level, headers, labels, metrics.COUNTS[labels], self._utilizations.get(level.name)
+        )
 
-    async def start(self, place: Place, user: User, info: RequestInfo) -> Ticket | None:
-        """Wait for a seat. Returns None if the level has no limit. Raises 429.
-        Pass the result to `finish`.
-        """
+    async def start(self, place: Place, user: User, info: RequestInfo) -> Ticket:
+        """Wait for a seat, unless the level is exempt. Raises 429. Pass the result to `finish`."""
+        now = self._clock()
+        ticket = self._arrive(place, user, info, now)
+        self.arrivals[ticket] = Arrival(place, user, info, now)
+        if not ticket.started:
+            await self._wait(place, ticket, now)
+        if place.level.seats is not None:
+            metrics.WAITED.series[*place.labels, "true"].observe(ticket.started - now)
+        place.count.dispatched += 1
+        place.level.totals.dispatched += 1
+        return ticket
+
+    def _arrive(self, place: Place, user: User, info: RequestInfo, now: float) -> Ticket:
+        """A ticket with a seat, or with a place in a queue. Raises 429."""
         seats = place.level.seats
         if seats is None:
-            return None
-        now = self._clock()
+            return Ticket(started=now)
+        place.record_utilization()
         crowded = seats.executing >= seats.limit or seats.waiting
         borrowed = bool(crowded) and levels.may_borrow(place.level, self.levels.values())
         ticket = seats.arrive(place.schema.flow(user, info) if crowded else 0, now, borrowed=borrowed)
         if ticket is None:
-            raise _rejected(place, "queue-full" if place.level.queues else "concurrency-limit")
-        if not ticket.started:
-            await self._wait(place, ticket, now)
-        place.count.dispatched += 1
+            _count_rejection(place, "queue-full" if place.level.queues else "concurrency-limit")
+            raise errors.too_many_requests(TRY_LATER)
         return ticket
 
-    def finish(self, place: Place, ticket: Ticket | None) -> None:
-        seats = place.level.seats
-        if ticket is None or seats is None:
+    def finish(self, place: Place, ticket: Ticket) -> None:
+        """Free the seat. A second call does nothing."""
+        arrival = self.arrivals.pop(ticket, None)
+        if arrival is None:
             return
+        now = self._clock()
         place.count.finished += 1
-        seats.finish(ticket, self._clock())
+        request_type = "watch" if arrival.info.verb == "watch" else "regular"
+        metrics.EXECUTED.series[*place.labels, request_type].observe(now - ticket.started)
+        seats = place.level.seats
+        if seats is None:
+            return
+        place.record_utilization()
+        seats.finish(ticket, now)
         if seats.waiting:
             self._dispatch(place.level, seats)
 
@@ -157,29 +176,36 @@ class FlowControl:
 
     async def _wait(self, place: Place, ticket: Ticket, since: float) -> None:
         seats = place.level.seats
-        assert seats is not None
+        assert seats is not None and ticket.queue is not None
+        metrics.QUEUE_LENGTHS.series[place.labels].observe(len(ticket.queue.waiting))
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters[ticket] = waiter
         self._dispatch(place.level, seats)
-        waiting = WAITING.labels(place.schema.name, place.level.name)
-        waiting.inc()
+        place.count.waiting += 1
         try:
             async with asyncio.timeout(QUEUE_SECONDS):
                 await waiter
         except BaseException as error:
-            if self._waiters.pop(ticket, None) is not None:
-                seats.cancel(ticket)
-            else:  # it got its seat at the moment it gave up
-                seats.finish(ticket, self._clock())
-                self._dispatch(place.level, seats)
+            self._give_up(place, seats, ticket)
             if isinstance(error, TimeoutError):
-                raise _rejected(place, "time-out") from None
+                raise errors.too_many_requests(TRY_LATER) from None
             raise
         finally:
-            waiting.dec()
+            place.count.waiting -= 1
             excuse(self._clock() - since)
-            executes = "true" if ticket.started else "false"
-            WAITED.labels(place.schema.name, place.level.name, executes).observe(self._clock() - since)
+
+    def _give_up(self, place: Place, seats: Seats, ticket: Ticket) -> None:
+        """The time is up, or the client has left. As upstream, both count alike."""
+        arrival = self.arrivals.pop(ticket)
+        metrics.WAITED.series[*place.labels, "false"].observe(self._clock() - arrival.time)
+        _count_rejection(place, "time-out")
+        place.level.totals.cancelled += 1
+        place.record_utilization()
+        if self._waiters.pop(ticket, None) is not None:
+            seats.cancel(ticket)
+        else:  # it got its seat at the moment it gave up
+            seats.finish(ticket, self._clock())
+            self._dispatch(place.level, seats)
 
 
 def _with_mandatory(given: Iterable[Object], known: Iterable[Object]) -> list[Object]:
@@ -188,6 +214,6 @@ def _with_mandatory(given: Iterable[Object], known: Iterable[Object]) -> list[Ob
     return list(out.values())
 
 
-def _rejected(place: Place, reason: str) -> errors.StatusError:
-    REJECTED.labels(place.schema.name, place.level.name, reason).inc()
-    return errors.too_many_requests("too many requests, please try again later")
+def _count_rejection(place: Place, reason: str) -> None:
+    metrics.REJECTED.labels(*place.labels, reason).inc()
+    place.level.totals.rejected += 1

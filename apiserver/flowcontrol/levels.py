@@ -8,10 +8,19 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from apimachinery.objects import Object
 from apiserver.flowcontrol.queues import Seats
+
+
+@dataclass(slots=True)
+class Totals:
+    """What became of a level's requests. The rejected ones include those that were cancelled in a queue."""
+
+    dispatched: int = 0
+    rejected: int = 0
+    cancelled: int = 0
 
 
 @dataclass(slots=True)
@@ -24,6 +33,7 @@ class Level:
     seats: Seats | None = None
     lendable: int = 0
     borrowable: int | None = None  # most seats it may borrow; None for no limit
+    totals: Totals = field(default_factory=Totals)
 
     @property
     def queues(self) -> int:
@@ -48,8 +58,10 @@ def build(configurations: Iterable[Object], total: int, before: Mapping[str, Lev
     for item in found:
         name, spec, uid = item["metadata"]["name"], item["spec"], item["metadata"].get("uid", "")
         limited = spec.get("limited") or {}
+        known = before.get(name)
+        totals = Totals() if known is None else known.totals
         if spec.get("type") == "Exempt":
-            out[name] = Level(name, uid, ())
+            out[name] = Level(name, uid, (), totals=totals)
             continue
         limit = max(math.ceil(total * shares[name] / every), 1)
         queuing = (limited.get("limitResponse") or {}).get("queuing")
@@ -58,7 +70,6 @@ def build(configurations: Iterable[Object], total: int, before: Mapping[str, Lev
         )
         borrowing = limited.get("borrowingLimitPercent")
         signature = (limit, *shape)
-        known = before.get(name)
         kept = known.seats if known is not None and known.signature == signature else None
         out[name] = Level(
             name,
@@ -67,6 +78,7 @@ def build(configurations: Iterable[Object], total: int, before: Mapping[str, Lev
             kept or Seats(limit, *shape),
             round(limit * (limited.get("lendablePercent") or 0) / 100),
             None if borrowing is None else round(limit * borrowing / 100),
+            totals,
         )
     return out
 

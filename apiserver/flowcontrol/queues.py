@@ -22,7 +22,7 @@ class Ticket:
     started: float = 0.0  # the time when it got its seat; 0 while it waits
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Queue:
     waiting: deque[Ticket] = field(default_factory=deque)
     executing: int = 0
@@ -45,9 +45,10 @@ class Seats:
         self.limit = limit
         self.executing = 0
         self.waiting = 0
+        self.queue_capacity = queues * length_limit
         self._hand_size = hand_size
         self._length_limit = length_limit
-        self._queues = [Queue() for _ in range(queues)]
+        self.queues = [Queue() for _ in range(queues)]
         self._virtual = 0.0
 
     def arrive(self, flow: int, now: float, *, borrowed: bool = False) -> Ticket | None:
@@ -58,10 +59,10 @@ class Seats:
         if not self.waiting and (self.executing < self.limit or borrowed):
             self.executing += 1
             return Ticket(None, now)
-        if not self._queues:
+        if not self.queues:
             return None
-        hand = hand_of(flow, len(self._queues), self._hand_size)
-        queue = min((self._queues[at] for at in hand), key=lambda one: len(one.waiting) + one.executing)
+        hand = hand_of(flow, len(self.queues), self._hand_size)
+        queue = min((self.queues[at] for at in hand), key=lambda one: len(one.waiting) + one.executing)
         if len(queue.waiting) >= self._length_limit:
             return None
         if not queue.waiting and not queue.executing:
@@ -88,7 +89,7 @@ class Seats:
         """Seat the next waiting request. Returns None if no seat is free or lent, or if nothing waits."""
         if not self.waiting or (self.executing >= self.limit and not borrowed):
             return None
-        queue = min((one for one in self._queues if one.waiting), key=lambda one: one.virtual_start)
+        queue = min((one for one in self.queues if one.waiting), key=lambda one: one.virtual_start)
         ticket = queue.waiting.popleft()
         self._virtual = max(self._virtual, queue.virtual_start)
         queue.virtual_start += EXPECTED_SECONDS

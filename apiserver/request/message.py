@@ -27,6 +27,10 @@ STATE = "hardway.request"
 TEXT = "text/plain; charset=utf-8"
 
 
+def _hold_no_seat() -> None:
+    return None
+
+
 def _allow(_: RequestInfo) -> None:
     return None
 
@@ -49,6 +53,7 @@ class Request:
     annotations: dict[str, str] = field(default_factory=dict)  # for the audit log
     authorize: Callable[[RequestInfo], None] = _allow
     place: Any = None  # the Place from flow control, after classification
+    free_seat: Callable[[], None] = _hold_no_seat  # a watch calls this when it has started
     audit_id: str = ""
     content: bytes = b""  # the body, after it was read
     named: str = ""  # the name of the object in the body, after it was decoded

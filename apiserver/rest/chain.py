@@ -19,6 +19,7 @@ Upstream: `DefaultBuildHandlerChain` in `server/config.go`, and `endpoints/filte
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import logging
 import time
@@ -33,7 +34,7 @@ from apimachinery.errors import StatusError
 from apiserver.auth.authenticate import Authenticates
 from apiserver.auth.authorize import Decision, Union, attributes_of, refusal
 from apiserver.auth.pending import decided
-from apiserver.flowcontrol.flow import FlowControl, is_long_running
+from apiserver.flowcontrol.flow import FlowControl, Place, is_long_running
 from apiserver.request.excused import EXCUSED_SECONDS
 from apiserver.request.ids import new_uid
 from apiserver.request.info import RequestInfo, parse
@@ -74,6 +75,8 @@ UPGRADE = "hardway.upgrade"
 """Our extension of ASGI that hands over the raw connection, for exec, port-forward and WebSockets."""
 SHORTEST_TIMEOUT = 1e-6
 """Seconds. No request finishes within a shorter time, and no timer of the event loop is that exact."""
+WATCH_START_SECONDS = 60.0
+"""A client that does not read the initial objects of its watch holds a seat for at most so long."""
 TIMED_OUT = "Timeout: request did not complete within requested timeout - context deadline exceeded"
 
 
@@ -335,6 +338,8 @@ class TakeSeat:
 
     Each priority level has a number of *seats*, one for each request that may run at a time. So a runaway
     controller fills only its own level, and leader elections and heartbeats go on.
+
+    A watch holds a seat until its initial objects are sent, which cost as much as a list.
     """
 
     app: App
@@ -344,7 +349,8 @@ class TakeSeat:
         request: Request = scope[STATE]
         place = self.flow.place(request.user, request.info)  # its flow schema and priority level
         request.place = place
-        if is_long_running(request.info):  # it would hold its seat for an hour, and do nearly nothing
+        is_watch = request.info.verb == "watch"
+        if is_long_running(request.info) and not is_watch:  # it would hold its seat for an hour, mostly idle
             await self.app(scope, receive, send)
             return
         try:
@@ -352,6 +358,26 @@ class TakeSeat:
         except StatusError:
             request.terminated = True
             raise
+        try:
+            if is_watch:
+                request.free_seat = functools.partial(self.flow.finish, place, ticket)
+                await self._serve_watch(scope, receive, send)
+            else:
+                await self._serve_short_request(scope, receive, send)
+        finally:
+            self.flow.finish(place, ticket)
+
+    async def _serve_watch(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
+        deadline = asyncio.get_running_loop().call_later(WATCH_START_SECONDS, request.free_seat)
+        try:
+            await _let_others_arrive(request.place)
+            await self.app(scope, receive, send)
+        finally:
+            deadline.cancel()
+
+    async def _serve_short_request(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[STATE]
         is_read = scope["method"] == "GET"
         in_flight = READS_IN_FLIGHT if is_read else WRITES_IN_FLIGHT  # only for the metrics
         in_flight.running += 1
@@ -360,10 +386,20 @@ class TakeSeat:
         if not (is_read and request.info.is_resource):
             request.extensions.pop(ON_DISCONNECT, None)
         try:
+            await _let_others_arrive(request.place)
             await self.app(scope, receive, send)
         finally:
             in_flight.finish_one(time.monotonic())
-            self.flow.finish(place, ticket)
+
+
+async def _let_others_arrive(place: Place) -> None:
+    """Hold the seat for one turn of the event loop, so that the requests which came with this one see that.
+
+    A read from the cache never waits. It would free its seat before the next request is looked at, so no
+    level would ever be full, and a flood would queue up in the event loop, in front of everybody.
+    """
+    if place.level.seats is not None:
+        await asyncio.sleep(0)
 
 
 @dataclass(slots=True)
@@ -406,5 +442,6 @@ class Aggregate:
         if backend is None:
             await self.app(scope, receive, send)
             return
+        request.free_seat()  # of a watch: only the other server knows when its initial objects are sent
         response = await backend.handle(request)
         await write_response(request, response, send)

@@ -29,7 +29,7 @@ IN_FLIGHT = metrics.gauge(
 
 
 class ServerHealth(Health):
-    """As upstream, `/livez` fails without etcd. So a kubelet restarts this server, though that cannot help."""
+    """As upstream, `/livez` fails without etcd. So a kubelet restarts this server, which cannot help."""
 
     def __init__(self, store: Store, cacher: Cacher, watches: Watches) -> None:
         super().__init__()

@@ -14,6 +14,8 @@ from starlette.routing import BaseRoute, Match
 
 from apimachinery import errors, yamldoc
 from apiserver.auth.pending import settled
+from apiserver.flowcontrol import dumps
+from apiserver.flowcontrol.flow import FlowControl
 from apiserver.request import negotiate, protobuf
 from apiserver.request.message import JSON, STATE, AnyResponse, Receive, Request, Scope, Send, encode
 from apiserver.rest import discovery, swagger
@@ -65,6 +67,7 @@ def build(
     resources: Handler,
     *,
     health: Health,
+    flow: FlowControl,
     pages: zpages.Pages,
     found: discovery.Discovery,
     openapi: OpenApi,
@@ -83,6 +86,7 @@ def build(
     _add_discovery(app, found)
     _add_openapi(app, openapi)
     _add_pages(app, pages)
+    _add_flow_dumps(app, flow)
     _add_index(app, health, found)
     if keys is not None:
         _add_issuer(app, keys)
@@ -182,6 +186,24 @@ def _add_pages(app: FastAPI, pages: zpages.Pages) -> None:
     async def verbosity(http: HttpRequest) -> HttpResponse:
         status, text = debugflags.set_verbosity(http.method, await http.scope[STATE].body())
         return HttpResponse(text, status, NO_SNIFFING, "text/plain")
+
+
+def _add_flow_dumps(app: FastAPI, flow: FlowControl) -> None:
+    def respond(table: str) -> HttpResponse:
+        return HttpResponse(table, 200, NO_SNIFFING, "text/plain")
+
+    @app.get(f"{dumps.PATH}/dump_priority_levels")
+    async def priority_levels() -> HttpResponse:
+        return respond(dumps.dump_priority_levels(flow))
+
+    @app.get(f"{dumps.PATH}/dump_queues")
+    async def queues() -> HttpResponse:
+        return respond(dumps.dump_queues(flow))
+
+    @app.get(f"{dumps.PATH}/dump_requests")
+    async def requests(http: HttpRequest) -> HttpResponse:
+        with_details = bool(http.query_params.get("includeRequestDetails"))
+        return respond(dumps.dump_requests(flow, with_details=with_details))
 
 
 def _add_index(app: FastAPI, health: Health, found: discovery.Discovery) -> None:

@@ -102,6 +102,7 @@ class Verbs:
             cacher=self.registry.cacher,
             watches=self.watches,
             push=None if websocket else request.extensions.get("hardway.push"),
+            free_seat=request.free_seat,
         )
         content_type = protobuf.WATCH_MEDIA_TYPE if media_type.protobuf else JSON
         stream = Stream(await watcher.start(), content_type)

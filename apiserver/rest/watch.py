@@ -21,7 +21,7 @@ import asyncio
 import enum
 import random
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 from apimachinery import errors
 from apimachinery.objects import Object
@@ -67,6 +67,7 @@ class Watcher:
         cacher: Cacher,
         watches: Watches,
         push: Push | None = None,
+        free_seat: Callable[[], None] = lambda: None,
     ) -> None:
         """`push` writes to the connection without waiting, or refuses. A WebSocket has none."""
         self._kind = kind
@@ -77,6 +78,7 @@ class Watcher:
         self._cacher = cacher
         self._watches = watches
         self._push = push
+        self._free_seat = free_seat  # of priority and fairness
         self._accepts = selector_filter(kind, options, self._namespace)
         self._selection = (self._namespace, options.label_selector, options.field_selector)
         self._cache: ResourceCache = cacher.of(kind)
@@ -154,6 +156,7 @@ class Watcher:
             yield bytes(buffer)
         # A generator keeps its variables alive, and thousands of these sleep for up to an hour.
         del initial_objects, buffer
+        self._free_seat()
         with self._watches.register(self._cache, self) as dispatcher:
             async for chunk in self._follow_log(dispatcher):
                 if chunk:

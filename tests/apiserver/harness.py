@@ -126,13 +126,13 @@ class Harness:
 
 @contextlib.asynccontextmanager
 async def harness(
-    *flags: str, store: Store | None = None, signer: ExternalSigner | None = None
+    *flags: str, store: Store | None = None, signer: ExternalSigner | None = None, http: str = HTTP
 ) -> AsyncIterator[Harness]:
     async with contextlib.AsyncExitStack() as stack:
         values = options.parse([*FLAGS, *flags])
         stack.enter_context(features.configured(values.feature_gates, values.emulated_version))
         store = store or await stack.enter_async_context(fresh_store())
-        yield await stack.enter_async_context(_served(store, values, signer))
+        yield await stack.enter_async_context(_served(store, values, signer, http))
 
 
 @contextlib.asynccontextmanager
@@ -147,9 +147,11 @@ async def fresh_store() -> AsyncIterator[Store]:
 
 
 @contextlib.asynccontextmanager
-async def _served(store: Store, values: Any, signer: ExternalSigner | None) -> AsyncIterator[Harness]:
+async def _served(
+    store: Store, values: Any, signer: ExternalSigner | None, http: str
+) -> AsyncIterator[Harness]:
     server = Server(values, store, ByHeader(), signer)
-    async with server.running(), client_of(server.app, HTTP) as client:
+    async with server.running(), client_of(server.app, http) as client:
         async with asyncio.timeout(READY_SECONDS):
             await server.bootstrap.finished.wait()
         yield Harness(server, store, client)

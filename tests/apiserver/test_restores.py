@@ -25,7 +25,7 @@ BINDINGS = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
 def run(test: Callable[[Harness, MemoryStore], Awaitable[None]]) -> None:
     async def main() -> None:
         store = MemoryStore()
-        async with harness(store=store) as api:
+        async with harness(store=store, http="") as api:
             await asyncio.sleep(1)  # for the writes of the server's own controllers
             await test(api, store)
 
