@@ -69,7 +69,7 @@ class PolicyStatuses:
         status = {"observedGeneration": generation, "typeChecking": await self._checked(policy)}
 
         async def change(stored: Object) -> Object:
-            if stored["metadata"]["uid"] != policy["metadata"]["uid"]:
+            if stored["metadata"].get("uid") != policy["metadata"].get("uid"):
                 return stored  # a new policy of this name counts its generations from 1 again
             if stored["metadata"]["generation"] == generation and not _is_observed(stored):
                 stored["status"] = {**(stored.get("status") or {}), **status}
