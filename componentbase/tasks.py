@@ -19,6 +19,7 @@ import uvloop
 from componentbase import timeouts, tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
+from componentbase.orderedset import OrderedSet
 
 log = logging.getLogger(__name__)
 
@@ -230,7 +231,7 @@ class Background:
     def __init__(self, name: str) -> None:
         self._name = name
         self._group = asyncio.TaskGroup()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: OrderedSet[asyncio.Task[None]] = OrderedSet()
 
     async def __aenter__(self) -> Background:
         await self._group.__aenter__()

@@ -22,6 +22,7 @@ from componentbase.http2.client import ClientEndpoint
 from componentbase.http2.connection import Limits, Stream
 from componentbase.http2.frames import ErrorCode
 from componentbase.http2.hpack import Fields
+from componentbase.orderedset import OrderedSet
 from kubeclient.http1.connection import HIGH_WATER
 from kubeclient.http1.message import ConnectionFailed, NotSent, Request, Response
 from kubeclient.http1.pool import Pool
@@ -42,7 +43,7 @@ class SharedWatches:
         self._context: ssl.SSLContext | None = None
         self._dialling = asyncio.Lock()
         self._failure: NotSent | None = None  # of the last attempt that failed
-        self._open: set[_Connection] = set()
+        self._open: OrderedSet[_Connection] = OrderedSet()
         self._shares = True
 
     async def send(self, request: Request) -> Response:
@@ -88,7 +89,7 @@ class SharedWatches:
 class _Connection(asyncio.Protocol):
     """It is in `others` while it is open. A `retired` one takes no new watches, and closes after its last."""
 
-    def __init__(self, others: set[_Connection], on_silence: Callable[[], None]) -> None:
+    def __init__(self, others: OrderedSet[_Connection], on_silence: Callable[[], None]) -> None:
         self._loop = asyncio.get_running_loop()
         self.core: ClientEndpoint[_Watch] = ClientEndpoint(LIMITS, self._loop.time)
         self.now = self._loop.time

@@ -94,7 +94,7 @@ class Kubelet(Parts):
         """Start the loops that add and remove pods, each as soon as it has what it needs."""
         await self._wait_for_runtime()
         async with asyncio.TaskGroup() as group:
-            eviction = forever("eviction", self.eviction_manager.once, EVICTION_PERIOD, clock=self.clock)
+            eviction = forever("eviction", self._relieve_pressure, EVICTION_PERIOD, clock=self.clock)
             group.create_task(eviction, name="eviction")
             # Static pods cannot wait for the API, because the API server may be one of them.
             period = min(MANIFESTS, self.settings.config.file_check)
@@ -128,6 +128,9 @@ class Kubelet(Parts):
                 await self.node.report()
 
         await supervise("device plugins", lambda: self.devices.run(report_if_registered), self.clock)
+
+    async def _relieve_pressure(self) -> None:
+        await self.eviction_manager.once()
 
     async def _read_manifests(self) -> None:
         # Before the informer's first list, every mirror pod would seem to be missing.

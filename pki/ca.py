@@ -8,6 +8,7 @@ the old key, so certificates issued by an authority stay valid when its own cert
 from __future__ import annotations
 
 import datetime
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,8 +33,8 @@ class PKIError(Exception):
 
 
 def utc_now() -> datetime.datetime:
-    """The present time, with its time zone."""
-    return datetime.datetime.now(datetime.UTC)
+    """The present time, with its time zone. Unlike `datetime.now`, it follows a virtual clock."""
+    return datetime.datetime.fromtimestamp(time.time(), datetime.UTC)
 
 
 def key_pem(key: Key) -> bytes:

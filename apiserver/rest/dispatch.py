@@ -28,6 +28,7 @@ from typing import Any, NamedTuple, Protocol
 from apimachinery import selectors
 from apiserver.request.options import ListOptions
 from apiserver.storage.watchcache import Entry, Event, ResourceCache
+from componentbase.orderedset import OrderedSet
 
 NAME = "metadata.name"
 NAMESPACE = "metadata.namespace"
@@ -203,7 +204,7 @@ class Watches:
 
     def __init__(self) -> None:
         self.stopping = False
-        self._watchers: set[Sleeper] = set()
+        self._watchers: OrderedSet[Sleeper] = OrderedSet()
         self._dispatchers: dict[ResourceCache, Dispatcher] = {}
 
     def __len__(self) -> int:

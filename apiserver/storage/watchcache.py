@@ -37,6 +37,7 @@ import orjson
 from sortedcontainers import SortedDict
 
 from apimachinery.objects import Object
+from componentbase.orderedset import OrderedSet
 
 T = TypeVar("T")
 
@@ -135,7 +136,7 @@ class ResourceCache:
         self._keys_by_node: dict[str, set[str]] = {}
         self._log: list[Event] = []
         self._first_position = 0  # that of `_log[0]`
-        self._listeners: set[Callable[[], None]] = set()
+        self._listeners: OrderedSet[Callable[[], None]] = OrderedSet()
 
     # Changing the cache. Only the cacher and its converters do that.
 

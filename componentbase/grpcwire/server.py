@@ -29,6 +29,7 @@ from componentbase.http2 import frames
 from componentbase.http2.frames import ErrorCode, H2Error
 from componentbase.http2.hpack import Fields
 from componentbase.http2.protocol import ServerProtocol
+from componentbase.orderedset import OrderedSet
 
 log = logging.getLogger(__name__)
 
@@ -389,7 +390,7 @@ class Server:
     ) -> None:
         self.methods, self.other = methods, other
         self.limits, self.keepalive = limits or Limits(), keepalive or Keepalive()
-        self.connections: set[_ServerProtocol] = set()
+        self.connections: OrderedSet[_ServerProtocol] = OrderedSet()
         self.deadlines = Timetable(Call.expire)
         self.serving = True
         self._services = {path.split("/")[1] for path in methods}

@@ -47,6 +47,7 @@ from uvicorn.server import ServerState
 from componentbase import tlsutil
 from componentbase.http.stream import RawStream
 from componentbase.http2 import asgi
+from componentbase.orderedset import OrderedSet
 
 if TYPE_CHECKING:
     from uvicorn._types import ASGI3Application, ASGIReceiveCallable, ASGISendCallable, Scope
@@ -344,6 +345,10 @@ def _config(app: Any, keep_alive: int) -> Config:
 
 class _DatedState(ServerState):
     """Makes the Date header when a request needs it, so that an idle server never wakes up."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.connections = OrderedSet()  # type: ignore[assignment]
 
     @property
     def default_headers(self) -> list[tuple[bytes, bytes]]:

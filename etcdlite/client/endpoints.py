@@ -26,6 +26,7 @@ from componentbase.clock import RealClock, until_beat
 from componentbase.grpcwire.client import Channel, ClientStream
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.orderedset import OrderedSet
 from componentbase.stalls import StallMeter
 from componentbase.tasks import until_one_returns
 from etcdlite.pb import rpc_pb2
@@ -89,7 +90,8 @@ class Endpoint:
         self.status = rpc_pb2.StatusResponse()  # the last response to a probe
         self.slow = False  # the last probe was sent, and timed out
         self.sought_at = -math.inf  # when it was last probed in search of another member, or left
-        self.on_left: set[Callable[[], None]] = set()  # called when the client changes to the leader
+        # These are called when the client changes to the leader.
+        self.on_left: OrderedSet[Callable[[], None]] = OrderedSet()
 
     @property
     def leads(self) -> bool:

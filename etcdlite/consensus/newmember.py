@@ -10,6 +10,7 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import cast
 
+from componentbase.orderedset import OrderedSet
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.frames import frame
@@ -22,7 +23,7 @@ NO_DATA = "the member has no data yet"
 class _Refusing(asyncio.Protocol):
     """Gives the same response to every Hello."""
 
-    def __init__(self, connections: set[asyncio.Transport]) -> None:
+    def __init__(self, connections: OrderedSet[asyncio.Transport]) -> None:
         self._connections = connections
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -40,7 +41,7 @@ class _Refusing(asyncio.Protocol):
 @contextlib.asynccontextmanager
 async def announced(config: ConsensusConfig) -> AsyncIterator[None]:
     """Listen on the member's peer URLs. If one cannot be used, the transport reports it later."""
-    loop, connections = asyncio.get_running_loop(), set[asyncio.Transport]()
+    loop, connections = asyncio.get_running_loop(), OrderedSet[asyncio.Transport]()
     with contextlib.ExitStack() as servers:
         for url in config.listen_peer_urls or config.initial_cluster[config.name]:
             with contextlib.suppress(OSError, ConfigurationError):

@@ -21,6 +21,7 @@ from typing import Protocol
 from urllib.parse import urlsplit
 
 from componentbase.backoff import Backoff
+from componentbase.orderedset import OrderedSet
 from componentbase.tasks import spawn
 from etcdlite import measures
 from etcdlite.consensus import wire
@@ -264,7 +265,7 @@ class TcpTransport:
         self._tasks: asyncio.TaskGroup | None = None
         self._receiver: Receiver | None = None
         self._removed: Collection[int] = ()
-        self.accepted: set[_Inbound] = set()
+        self.accepted: OrderedSet[_Inbound] = OrderedSet()
         self.over = False
         """The member has stopped. A connection may still arrive that the system accepted before."""
 

@@ -19,6 +19,7 @@ from google.protobuf.message import DecodeError
 
 from componentbase.grpcwire.server import ServerStream
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.orderedset import OrderedSet
 from etcdlite.mvcc import errors as mvcc
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.watch import Delivery, Outbox, Watcher
@@ -42,7 +43,7 @@ class WatchService:
     def __init__(self, member: Member) -> None:
         self._member = member
         self._state_machine = member.state_machine
-        self._streams: set[_Stream] = set()
+        self._streams: OrderedSet[_Stream] = OrderedSet()
         self._ready: list[_Stream] = []  # streams that have something to send
         self.leader_changed = asyncio.Event()
 

@@ -19,6 +19,7 @@ from typing import TypeVar
 from urllib.parse import urlsplit
 
 from componentbase import tlsutil
+from componentbase.orderedset import OrderedSet
 from kubeclient.http1.connection import Broken, Connection
 from kubeclient.http1.message import IDEMPOTENT, ConnectionFailed, NotSent, Request, Response, Stream
 from kubeclient.http1.proxy import Proxy
@@ -125,7 +126,7 @@ class Pool:
         self._dials = self._waiting = 0
         self._changed = asyncio.Event()  # a dial has ended, or a connection is free
         self._idle: deque[Connection] = deque()
-        self._open: set[Connection] = set()
+        self._open: OrderedSet[Connection] = OrderedSet()
         self._closed = False
         self._all_lost = asyncio.Event()
 
