@@ -1,0 +1,325 @@
+"""A whole cluster on a simulated machine, with the means to break it and to watch it.
+
+    async def main(cluster: SimulatedCluster) -> str:
+        cluster.power_off("controller-0")
+        await asyncio.sleep(60)
+        return cluster.history_hash()
+
+    simulate(7, main)
+
+Hosts, units and addresses have the names of the real cluster. `main` runs on one more host, `user`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import tempfile
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+from pathlib import Path
+from random import Random
+from typing import Any, Final, TypeVar
+
+import orjson
+
+from apimachinery.errors import StatusError
+from apiserver.request.info import RequestInfo
+from apiserver.request.message import Request
+from componentbase import tasks, wellknown
+from deploy.topology import API_PORT, Topology
+from etcdlite.client import EtcdClient
+from etcdlite.server.server import EtcdServer
+from hardway.chaos.cluster import ELECTED
+from hardway.chaos.simulation.daemons import Flags, Installation, make_topology
+from hardway.chaos.simulation.machine import patches
+from hardway.chaos.simulation.machine.disk import Disk
+from hardway.chaos.simulation.machine.processes import Machine
+from hardway.chaos.simulation.runtime import Container
+from hardway.chaos.simulation.supervisor import Exit, Supervised
+from hardway.chaos.targets import View
+from kubeclient.resources import NODES, SERVICEACCOUNTS
+from kubeclient.rest import RestClient
+from kubeclient.transport import from_kubeconfig
+from kubeproxy.rules import RuleSet
+from pki import layout
+
+T = TypeVar("T")
+
+BOOT_SECONDS: Final = 120.0
+BOOT_POLL: Final = 0.25
+
+
+@dataclass(frozen=True, slots=True)
+class LogEntry:
+    host: str
+    unit: str
+    record: logging.LogRecord
+
+
+@dataclass(frozen=True, slots=True)
+class ApiRequest:
+    """A request that an API server has finished. `name` is also known for a creation."""
+
+    server: str
+    user: str
+    info: RequestInfo
+    name: str
+    code: int
+
+
+def simulate(
+    seed: int, main: Callable[[SimulatedCluster], Awaitable[T]], *, controllers: int = 3, workers: int = 3
+) -> T:
+    """Start a cluster, and run `main` once it is ready. Inside, `asyncio` and `time` are virtual.
+
+    The same seed gives the same history in a process that has run no daemon before, with the same
+    PYTHONHASHSEED. Raises the errors of `main` and of observers, and Stuck for an endless loop in a daemon.
+    """
+    topology = make_topology(controllers, workers)
+    with tempfile.TemporaryDirectory(prefix="hardway-simulation-") as folder:
+        machine = Machine(seed, Path(folder).resolve())
+        with patches.applied(machine):
+            return SimulatedCluster(machine, topology).run(main)
+
+
+class _LogHandler(logging.Handler):
+    def __init__(self, report: Callable[[logging.LogRecord], None]) -> None:
+        super().__init__()
+        self._report = report
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self._report(record)
+
+
+class SimulatedCluster:
+    """Faults act at once. One that finds nothing to break, such as the kill of a dead unit, does nothing."""
+
+    def __init__(self, machine: Machine, topology: Topology) -> None:
+        self.machine = machine
+        self.network = machine.network
+        self.topology = topology
+        self.pki = layout.generate(machine.folder, topology.cluster_names())
+        self.kubeconfig = self.pki.path("admin-inside.kubeconfig")
+        self._admin = from_kubeconfig(self.kubeconfig)
+        self._observers: dict[type, list[Callable[[Any], None]]] = {LogEntry: [], Exit: [], ApiRequest: []}
+        self._lease_holders: dict[str, str] = {}
+        self._hosts = {host.name: Installation(machine, topology, host, self.pki) for host in topology.hosts}
+        self._units = {
+            (host, unit): Supervised(machine, installation, unit, self._report)
+            for host, installation in self._hosts.items()
+            for unit in installation.units
+        }
+
+    # -- starting
+
+    def run(self, main: Callable[[SimulatedCluster], Awaitable[T]]) -> T:
+        async def boot_and_run() -> T:
+            self.on_exit(_fail_boot)
+            async with tasks.deadline(BOOT_SECONDS, "the start of the cluster"):
+                await self._boot()
+            self._observers[Exit].remove(_fail_boot)
+            return await main(self)
+
+        with patches.observed(_LogHandler(self._report_log), self._report_request):
+            return self.machine.run(boot_and_run)
+
+    async def _boot(self) -> None:
+        """Start each daemon when those that it needs are ready. Retries would only cost CPU."""
+        controllers = self.hosts("controller")
+        for host in controllers:
+            self.start(host, "etcdlite")
+        while self.etcd_leader() is None:  # noqa: ASYNC110
+            await asyncio.sleep(BOOT_POLL)
+        for host in controllers:
+            self.start(host, "apiserver")
+            async with self.client(host) as client:
+                await _wait_until(_is_ready, client)
+        for host, unit in self._units:
+            self.start(host, unit)
+        async with self.client() as client:
+            await _wait_until(self._can_run_pods, client)
+
+    async def _can_run_pods(self, client: RestClient) -> bool:
+        workers = self.hosts("worker")
+        if len(self._lease_holders) < len(ELECTED) or any(self.proxy_rules(host) is None for host in workers):
+            return False
+        await client.get(SERVICEACCOUNTS, "default", "default")
+        nodes = (await client.list(NODES))["items"]
+        return len(nodes) == len(workers) and not any(node["spec"].get("taints") for node in nodes)
+
+    # -- hosts and clients
+
+    def hosts(self, role: str) -> tuple[str, ...]:
+        return tuple(host.name for host in self.topology.by_role(role))
+
+    def units(self, host: str) -> tuple[str, ...]:
+        return tuple(self._hosts[host].units)
+
+    def address(self, host: str) -> str:
+        return self.network.addresses[host]
+
+    def data_dir(self, host: str) -> Path:
+        """The folder of an etcd member. It may be changed after `stop`."""
+        installation = self._hosts[host]
+        return installation.path(installation.units["etcdlite"].flags["data-dir"])
+
+    def client(self, server: str | None = None) -> RestClient:
+        """A client of the administrator, through the load balancer or to the API server of one host."""
+        url = self.topology.server if server is None else f"https://{self.address(server)}:{API_PORT}"
+        return RestClient(replace(self._admin, server=url), user_agent="user")
+
+    def etcd_endpoints(self, hosts: Sequence[str] | None = None) -> list[str]:
+        return [
+            f"https://{self.address(host)}:{wellknown.ETCD_PORT}"
+            for host in hosts or self.hosts("controller")
+        ]
+
+    def etcd_client(self, hosts: Sequence[str] | None = None) -> EtcdClient:
+        ca, cert, key = map(self.pki.path, ("etcd-ca.pem", "etcd-client.pem", "etcd-client-key.pem"))
+        return EtcdClient(self.etcd_endpoints(hosts), ca=ca, cert=cert, key=key)
+
+    def random(self, purpose: str) -> Random:
+        return self.machine.timeline.random(purpose)
+
+    # -- faults; those of the network are in `network`
+
+    def start(self, host: str, unit: str, flags: Flags | None = None) -> None:
+        """Undo `stop`. `flags` override those of the plan, at this start and at later ones."""
+        supervised = self._units[host, unit]
+        if flags is not None:
+            supervised.flags = flags
+        supervised.enabled = True
+        supervised.start_if_wanted()
+
+    def kill(self, host: str, unit: str) -> None:
+        """SIGKILL. The supervisor starts the unit again."""
+        self._units[host, unit].kill()
+
+    def terminate(self, host: str, unit: str, *, restart: bool = True) -> None:
+        """SIGTERM, and SIGKILL after the unit's grace period."""
+        self._units[host, unit].enabled &= restart
+        self._units[host, unit].terminate()
+
+    def stop(self, host: str, unit: str) -> None:
+        """Kill a unit, and keep it down until `start`. What it has written becomes durable."""
+        self._units[host, unit].enabled = False
+        self.kill(host, unit)
+        if unit == "etcdlite":
+            self.disk(host).sync_all()
+
+    def pause(self, host: str, unit: str) -> None:
+        if process := self._units[host, unit].process:
+            process.pause()
+
+    def resume(self, host: str, unit: str) -> None:
+        if process := self._units[host, unit].process:
+            process.resume()
+
+    def power_off(self, host: str) -> None:
+        """Unsynced writes are lost or torn, containers and rules are gone, and no peer is told."""
+        self.machine.power_off(host)
+        for unit in self.units(host):
+            self.kill(host, unit)
+        self._hosts[host].runtime.power_off()
+        self._hosts[host].packet_filter.rules = None
+
+    def power_on(self, host: str) -> None:
+        if not self.is_up(host):
+            self.machine.power_on(host)
+            for unit in self.units(host):
+                self._units[host, unit].start_if_wanted()
+
+    def skew_clock(self, host: str, seconds: float) -> None:
+        """Set the error of a host's time of day; 0 corrects it. Monotonic time and timers do not change."""
+        self.machine.hosts[host].clock_skew = seconds
+
+    def disk(self, host: str) -> Disk:
+        return self.machine.hosts[host].disk
+
+    # -- observing, which does not change the history
+
+    def is_up(self, host: str) -> bool:
+        return host not in self.network.powered_off
+
+    def is_running(self, host: str, unit: str) -> bool:
+        """Also true while it is paused."""
+        return self._units[host, unit].process is not None
+
+    def etcd_server(self, host: str) -> EtcdServer | None:
+        process = self._units[host, "etcdlite"].process
+        return process.state.get(EtcdServer) if process else None
+
+    def etcd_leader(self) -> str | None:
+        """Of the members that believe to lead, the one with the latest term."""
+        servers = {host: self.etcd_server(host) for host in self.hosts("controller")}
+        statuses = {host: server.consensus.status() for host, server in servers.items() if server}
+        leaders = [host for host, status in statuses.items() if status.is_leader]
+        return max(leaders, key=lambda host: statuses[host].term, default=None)
+
+    def view(self) -> View:
+        controllers, workers, balancers = map(self.hosts, ("controller", "worker", "balancer"))
+        holders = {unit: host for unit, host in self._lease_holders.items() if host}
+        return View(controllers, workers, balancers, self.etcd_leader(), holders)
+
+    def containers(self, host: str) -> list[Container]:
+        return self._hosts[host].runtime.running()
+
+    def proxy_rules(self, host: str) -> RuleSet | None:
+        """None from a power loss until kube-proxy's first sync."""
+        return self._hosts[host].packet_filter.rules
+
+    def history_hash(self) -> str:
+        """A hash of every byte that any process has received so far, with its time."""
+        return self.network.history.hexdigest()[:16]
+
+    def on_log(self, callback: Callable[[LogEntry], None]) -> None:
+        self._observers[LogEntry].append(callback)
+
+    def on_exit(self, callback: Callable[[Exit], None]) -> None:
+        self._observers[Exit].append(callback)
+
+    def on_request(self, callback: Callable[[ApiRequest], None]) -> None:
+        self._observers[ApiRequest].append(callback)
+
+    def _report(self, event: LogEntry | Exit | ApiRequest) -> None:
+        for callback in self._observers[type(event)]:
+            self.machine.call_as_user(callback, event)
+
+    def _report_log(self, record: logging.LogRecord) -> None:
+        process = self.machine.current
+        if process.alive and record.levelno >= process.log_level:
+            self._report(LogEntry(process.host.name, process.unit, record))
+
+    def _report_request(self, request: Request) -> None:
+        process, name = self.machine.current, request.info.name or request.named
+        if not process.alive:
+            return
+        if request.info.resource == "leases" and request.status in (HTTPStatus.OK, HTTPStatus.CREATED):
+            self._note_holder(name, request)
+        self._report(ApiRequest(process.host.name, request.user.name, request.info, name, request.status))
+
+    def _note_holder(self, lease: str, request: Request) -> None:
+        for unit, name in ELECTED.items():
+            if name == lease and request.info.verb in ("create", "update"):
+                identity = orjson.loads(request.content)["spec"].get("holderIdentity") or ""
+                self._lease_holders[unit] = identity.partition("_")[0]
+
+
+def _fail_boot(exited: Exit) -> None:
+    raise RuntimeError(f"{exited.host}/{exited.unit} exited at its start: {exited.error!r}") from exited.error
+
+
+async def _is_ready(client: RestClient) -> bool:
+    response = await client.raw("GET", "/readyz")
+    return response.status == HTTPStatus.OK
+
+
+async def _wait_until(condition: Callable[[RestClient], Awaitable[bool]], client: RestClient) -> None:
+    while True:
+        await asyncio.sleep(BOOT_POLL)
+        with contextlib.suppress(StatusError, OSError):
+            if await condition(client):
+                return

@@ -1,0 +1,172 @@
+"""The disk of one host: a real folder, and a list of the changes that a power loss could still undo.
+
+The files play the page cache, so reads need no simulation, and a killed process loses nothing. No real
+fsync is ever made. A power loss leaves what POSIX allows:
+
+- A write is durable after the sync of its file. Before, it is kept, lost, or torn: only some sectors stay.
+- A name is durable after the sync of its folder. Before, the latest changes of that folder may be lost.
+
+A sync takes time, and counts only from its end. Folders themselves are durable at once.
+"""
+
+from __future__ import annotations
+
+import errno
+import itertools
+import math
+import os
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from hardway.chaos.simulation.machine.loop import ProcessClock
+from hardway.chaos.simulation.machine.tcp import os_error
+from hardway.chaos.simulation.machine.timeline import Timeline
+
+SECTOR: Final = 512
+SYNC_SECONDS: Final = (0.0005, 0.003)
+
+# `patches.py` leads the functions of `os` here, so this file needs the originals.
+_close, _truncate, _rename, _unlink = os.close, os.ftruncate, os.rename, os.unlink
+
+
+@dataclass(slots=True)
+class _Change:
+    inode: int  # of the file or folder whose sync makes it durable
+    clock: ProcessClock  # of the process that made it
+    made_at: float
+    durable_at: float = field(default=math.inf, kw_only=True)
+
+
+@dataclass(slots=True)
+class _Write(_Change):
+    descriptor: int  # our own, since the file may be closed or renamed
+    offset: int
+    length: int
+    old_content: bytes
+    old_size: int
+    atomic: bool
+
+
+@dataclass(slots=True)
+class _Naming(_Change):
+    """`path` was created, removed, or renamed from `source`. `backup` is the file that had this name."""
+
+    path: Path
+    source: Path | None
+    backup: Path | None
+
+
+class Disk:
+    """Set `full` to refuse writes that need space, and `slow` to add seconds to each sync."""
+
+    def __init__(self, timeline: Timeline, root: Path) -> None:
+        self.root = root
+        self.full = False
+        self.slow = 0.0
+        self._timeline = timeline
+        self._chance = timeline.random(f"disk of {root.name}")
+        self._changes: list[_Write | _Naming] = []
+        self._backups = root / "lost+found"
+        self._backups.mkdir(parents=True)
+        self._backup_numbers = itertools.count()
+
+    def before_write(
+        self, clock: ProcessClock, descriptor: int, offset: int, length: int, *, atomic: bool = False
+    ) -> None:
+        """Remember what a write will replace. Raises OSError if the disk is full."""
+        status = os.fstat(descriptor)
+        if self.full and offset + length > status.st_size:
+            raise os_error(errno.ENOSPC)
+        old = os.pread(descriptor, length, offset)
+        own, now = os.dup(descriptor), clock.monotonic()
+        self._changes.append(
+            _Write(status.st_ino, clock, now, own, offset, length, old, status.st_size, atomic)
+        )
+
+    def before_naming(self, clock: ProcessClock, path: Path, source: Path | None = None) -> None:
+        """Remember what has the name `path`, before a file is created, removed or moved there."""
+        folder = path.parent.stat().st_ino
+        backup = None
+        if path.is_file():
+            backup = self._backups / str(next(self._backup_numbers))
+            os.link(path, backup)
+        self._changes.append(_Naming(folder, clock, clock.monotonic(), path, source, backup))
+
+    def sync(self, clock: ProcessClock, descriptor: int) -> None:
+        """Block the caller until a file or folder is durable."""
+        clock.advance(self._chance.uniform(*SYNC_SECONDS) + self.slow)
+        self.make_durable(descriptor, clock.monotonic())
+
+    def make_durable(self, descriptor: int, when: float) -> None:
+        inode = os.fstat(descriptor).st_ino
+        for change in self._changes:
+            if change.inode == inode:
+                change.durable_at = min(change.durable_at, when)
+        self._forget_durable(self._timeline.now)
+
+    def finish_calls(self, clock: ProcessClock) -> None:
+        """A killed process completes its blocking calls, since its successor will see their results."""
+        now = self._timeline.now
+        for change in self._changes:
+            if change.clock is clock:
+                change.made_at = min(change.made_at, now)
+                if change.durable_at < math.inf:
+                    change.durable_at = now
+
+    def sync_all(self) -> None:
+        self._forget_durable(math.inf)
+
+    def _forget_durable(self, now: float) -> None:
+        pending = []
+        for change in self._changes:
+            if change.durable_at > now:
+                pending.append(change)
+            elif isinstance(change, _Write):
+                _close(change.descriptor)
+            elif change.backup is not None and change.backup.exists():
+                _unlink(change.backup)
+        self._changes = pending
+
+    def lose_power(self) -> None:
+        now = self._timeline.now
+        self._forget_durable(now)
+        # Once a change of a folder or an atomic write is kept, all earlier ones are too.
+        settled: set[int] = set()
+        for change in reversed(self._changes):
+            if change.inode in settled:
+                continue
+            # A process that blocks is ahead of the timeline. Its last changes have not happened yet.
+            is_lost = change.made_at > now or self._chance.random() < 0.5
+            if is_lost and isinstance(change, _Naming):
+                _undo_naming(change)
+            elif is_lost and isinstance(change, _Write):
+                _undo_write(change)
+            elif isinstance(change, _Naming) or change.atomic:
+                settled.add(change.inode)
+            elif self._chance.random() < 0.5:
+                self._tear(change)
+        self.sync_all()
+
+    def _tear(self, write: _Write) -> None:
+        old = write.old_content.ljust(write.length, b"\0")
+        for sector in range(-(write.offset % SECTOR), write.length, SECTOR):
+            if self._chance.random() < 0.5:
+                start = max(sector, 0)
+                os.pwrite(write.descriptor, old[start : sector + SECTOR], write.offset + start)
+
+
+def _undo_write(write: _Write) -> None:
+    os.pwrite(write.descriptor, write.old_content, write.offset)
+    if write.offset + write.length > write.old_size:
+        _truncate(write.descriptor, write.old_size)
+
+
+def _undo_naming(naming: _Naming) -> None:
+    if naming.path.exists():
+        if naming.source is None:
+            _unlink(naming.path)
+        else:
+            _rename(naming.path, naming.source)
+    if naming.backup is not None and naming.path.parent.exists():
+        _rename(naming.backup, naming.path)

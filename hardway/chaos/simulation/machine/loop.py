@@ -1,0 +1,221 @@
+"""The event loop of one simulated process. It never waits: the timeline gives it one turn at a time.
+
+Inside a turn, callbacks run in asyncio's order, on which programs may rely. The seed decides what a real
+machine leaves open: how late each turn begins, and how long the job of a thread takes.
+
+Code takes no time, but a blocking call does, such as fsync. The clock of the process then runs ahead of the
+timeline. What the process does next carries that later time, and its next turn waits for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import itertools
+import math
+from collections.abc import AsyncGenerator, Callable
+from contextvars import Context
+from random import Random
+from typing import Any, Final, TypeVar
+
+from componentbase.virtualtime import EPOCH, BaseVirtualLoop, VirtualClock
+from hardway.chaos.simulation.machine.timeline import Timeline
+
+T = TypeVar("T")
+
+# The longest waits for a CPU, in seconds. Now and then another program has it.
+USUAL_LATENCY: Final = 50e-6
+RARE_LATENCY: Final = 5e-3
+RARE_SHARE: Final = 0.005
+THREAD_LATENCY: Final = 500e-6
+_FEW_TIMERS: Final = 100
+
+
+class ProcessClock(VirtualClock):
+    """The time as one process sees it. `skew` gives the error of its host's time of day."""
+
+    def __init__(self, timeline: Timeline, skew: Callable[[], float]) -> None:
+        super().__init__()
+        self._timeline = timeline
+        self._skew = skew
+        self.blocked_until = 0.0
+
+    def monotonic(self) -> float:
+        now = self._timeline.now
+        return now if now > self.blocked_until else self.blocked_until
+
+    def now(self) -> float:
+        return EPOCH + self._skew() + self.monotonic()
+
+    def advance(self, seconds: float) -> None:
+        """Block the process."""
+        self.blocked_until = self.monotonic() + seconds
+
+
+class _Task(asyncio.Task[Any]):
+    """asyncio keeps tasks in sets, as in a TaskGroup. The seed orders those, not addresses in memory."""
+
+    def __init__(self, rank: int, coroutine: Any, **options: Any) -> None:
+        self._rank = rank
+        super().__init__(coroutine, **options)
+
+    def __hash__(self) -> int:
+        return self._rank
+
+
+class SteppedLoop(BaseVirtualLoop):
+    """Tasks, timers, threads and signals. `take_turn` must switch to its process and call `run_turn`."""
+
+    clock: ProcessClock
+
+    def __init__(
+        self, timeline: Timeline, clock: ProcessClock, chance: Random, take_turn: Callable[[], None]
+    ) -> None:
+        super().__init__(clock)
+        self._timeline = timeline
+        self._chance = chance
+        self._take_turn = take_turn
+        self._callbacks: list[asyncio.Handle] = []
+        self._timers: list[tuple[float, int, asyncio.TimerHandle]] = []
+        self._timer_numbers = itertools.count()
+        self._timer_limit = _FEW_TIMERS
+        self._has_turn = False  # one is running, or on the timeline
+        self._alarms = [math.inf]  # the times of our alarms on the timeline, the earliest last
+        self._pools_busy_until: dict[object, float] = {}
+        self.tasks: dict[asyncio.Task[Any], None] = {}
+        self.signal_handlers: dict[int, Callable[[], object]] = {}
+        self.paused = False
+        self.turns_without_rest = 0
+
+    # -- turns
+
+    def run_turn(self) -> None:
+        """Run the callbacks that are ready, and the timers that are due."""
+        callbacks, self._callbacks = self._callbacks, []
+        now = self._timeline.now
+        while self._timers and self._timers[0][0] <= now:
+            callbacks.append(heapq.heappop(self._timers)[2])
+        for position, handle in enumerate(callbacks):
+            if self.paused or self.clock.blocked_until > now:
+                self._callbacks[:0] = callbacks[position:]
+                break
+            if not handle._cancelled:
+                handle._run()
+        self._has_turn = False
+        if self._callbacks:
+            self.turns_without_rest += 1
+            self.wake()
+        else:
+            self.turns_without_rest = 0
+            self._set_alarm()
+
+    def wake(self) -> None:
+        """Ask for a turn."""
+        if self._has_turn or self.paused:
+            return
+        self._has_turn = True
+        draw = self._chance.random()
+        latency = draw / RARE_SHARE * RARE_LATENCY if draw < RARE_SHARE else draw * USUAL_LATENCY
+        self._timeline.call_at(self.clock.monotonic() + latency, self._take_turn)
+
+    def _next_deadline(self) -> float:
+        timers = self._timers
+        while timers and timers[0][2]._cancelled:
+            heapq.heappop(timers)
+        return timers[0][0] if timers else math.inf
+
+    def _set_alarm(self) -> None:
+        deadline = self._next_deadline()
+        if deadline < self._alarms[-1]:
+            self._alarms.append(deadline)
+            self._timeline.call_at(deadline, self._on_alarm)
+
+    def _on_alarm(self) -> None:
+        self._alarms.pop()
+        if self._next_deadline() <= self._timeline.now:
+            self.wake()
+        else:
+            self._set_alarm()
+
+    def discard_work(self) -> None:
+        """Drop all that refers to the objects of a dead process."""
+        self.tasks.clear()
+        self._callbacks.clear()
+        self._timers.clear()
+        self.signal_handlers.clear()
+
+    # -- asyncio's interface
+
+    def is_running(self) -> bool:
+        return True
+
+    def set_debug(self, enabled: bool) -> None:
+        self._debug = False  # its checks know only one loop for each thread
+
+    def __del__(self) -> None:
+        """There is nothing to close."""
+
+    def call_soon(  # type: ignore[override]
+        self, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> asyncio.Handle:
+        handle = asyncio.Handle(callback, args, self, context)
+        self._callbacks.append(handle)
+        if not self._has_turn:
+            self.wake()
+        return handle
+
+    call_soon_threadsafe = call_soon  # type: ignore[assignment]
+
+    def call_at(  # type: ignore[override]
+        self, when: float, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> asyncio.TimerHandle:
+        if len(self._timers) > self._timer_limit:
+            # Most timers are timeouts, which are cancelled long before they are due.
+            self._timers = sorted(entry for entry in self._timers if not entry[2]._cancelled)
+            self._timer_limit = 2 * len(self._timers) + _FEW_TIMERS
+        timer = asyncio.TimerHandle(when, callback, args, self, context)
+        heapq.heappush(self._timers, (when, next(self._timer_numbers), timer))
+        if not self._has_turn:
+            self._set_alarm()
+        return timer
+
+    def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
+        task = _Task(self._chance.getrandbits(30), coro, loop=self, **options)
+        self.tasks[task] = None
+        task.add_done_callback(self.tasks.pop)
+        return task
+
+    def run_in_executor(  # type: ignore[override]
+        self, executor: Any, func: Callable[..., T], *args: Any
+    ) -> asyncio.Future[T]:
+        """Run a job now, on a clock of its own. The result arrives when that clock's time has come."""
+        future: asyncio.Future[T] = self.create_future()
+        blocked_until = self.clock.blocked_until
+        # A daemon's own pool runs its jobs in order. The default pool has threads enough.
+        self.clock.blocked_until = max(blocked_until, self._pools_busy_until.get(executor, 0.0))
+        self.clock.advance(self._chance.random() * THREAD_LATENCY)
+        outcome: tuple[Callable[[Any], None], object]
+        try:
+            outcome = future.set_result, func(*args)
+        except Exception as error:
+            outcome = future.set_exception, error
+        finished_at, self.clock.blocked_until = self.clock.blocked_until, blocked_until
+        if executor is not None:
+            self._pools_busy_until[executor] = finished_at
+        self.call_at(finished_at, _settle, future, *outcome)
+        return future
+
+    def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:  # type: ignore[override]
+        self.signal_handlers[sig] = lambda: callback(*args)
+
+    def remove_signal_handler(self, sig: int) -> bool:
+        return self.signal_handlers.pop(sig, None) is not None
+
+    def close_generator(self, generator: AsyncGenerator[Any, Any]) -> None:
+        """Finish an asynchronous generator that nobody refers to any more."""
+        self.call_soon(lambda: self.create_task(generator.aclose()))
+
+
+def _settle(future: asyncio.Future[Any], setter: Callable[[Any], None], value: object) -> None:
+    if not future.cancelled():
+        setter(value)

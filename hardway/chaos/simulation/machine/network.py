@@ -1,0 +1,156 @@
+"""The network between the hosts: addresses, listening ports, and the faults of links. `tcp.py` uses it.
+
+Every fault acts in one direction, and returns the function that ends it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import socket
+import struct
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import Any, Final, Protocol
+
+from hardway.chaos.simulation.machine.timeline import Timeline
+
+Address = tuple[str, int]
+Undo = Callable[[], None]
+
+ANY: Final = "0.0.0.0"
+LOOPBACK: Final = "127.0.0.1"
+# Seconds for one packet.
+MIN_LATENCY: Final = 100e-6
+JITTER: Final = 400e-6
+_PACKET_HEADER: Final = struct.Struct("!dQ")
+
+
+class Endpoint(Protocol):
+    """What the network knows about a socket."""
+
+    host: str
+    unit: str
+    server_port: int
+    stalls: int
+
+
+@dataclass(frozen=True, eq=False)
+class _LinkFault:
+    source: str
+    destination: str
+    ports: Collection[int]  # of the servers whose connections it hits; empty for all
+    loss: float = 0.0
+    delay: float = 0.0
+    jitter: float = 0.0
+    lost_responses: float = 0.0
+
+
+class Network:
+    """Hosts are given by their names."""
+
+    def __init__(self, timeline: Timeline) -> None:
+        self.timeline = timeline
+        self.addresses: dict[str, str] = {}  # by host
+        self.powered_off: set[str] = set()
+        self.sockets: dict[int, Endpoint] = {}  # by descriptor
+        self.listeners: dict[tuple[str, Address], Any] = {}  # by host and bound address
+        self.descriptors = itertools.count(1 << 20)  # no real file has such a number
+        self.history = hashlib.sha256()
+        self._chance = timeline.random("network")
+        self._faults: list[_LinkFault] = []
+
+    # -- faults
+
+    def block(
+        self, source: str, destination: str, *, ports: Collection[int] = (), share: float = 1.0
+    ) -> Undo:
+        """Drop packets, or a share of them. The other direction suffers too: it gets no acknowledgements."""
+        return self._add(_LinkFault(source, destination, ports, loss=share))
+
+    def delay(
+        self,
+        source: str,
+        destination: str,
+        seconds: float,
+        *,
+        jitter: float = 0.0,
+        ports: Collection[int] = (),
+    ) -> Undo:
+        """Delay each packet by `seconds`, and by up to `jitter` more."""
+        return self._add(_LinkFault(source, destination, ports, delay=seconds, jitter=jitter))
+
+    def lose_responses(
+        self, source: str, destination: str, share: float = 1.0, *, ports: Collection[int] = ()
+    ) -> Undo:
+        """Reset a connection when a server on `source` responds. It has carried out the request by then."""
+        return self._add(_LinkFault(source, destination, ports, lost_responses=share))
+
+    def stall(self, host: str, unit: str | None = None, *, ports: Collection[int] = ()) -> Undo:
+        """Drop the packets of the connections that are open now, in both directions. New ones work."""
+        of_owner = (each for each in self.sockets.values() if each.host == host and unit in (None, each.unit))
+        stalled = [each for each in of_owner if not ports or each.server_port in ports]
+        for each in stalled:
+            each.stalls += 1
+
+        def undo() -> None:
+            while stalled:
+                stalled.pop().stalls -= 1
+
+        return undo
+
+    def _add(self, fault: _LinkFault) -> Undo:
+        for host in (fault.source, fault.destination):
+            if host not in self.addresses:
+                raise ValueError(f"there is no host {host!r}")
+        self._faults.append(fault)
+
+        def undo() -> None:
+            if fault in self._faults:
+                self._faults.remove(fault)
+
+        return undo
+
+    # -- the fate of one packet
+
+    def _faults_of(self, source: str, destination: str, port: int) -> list[_LinkFault]:
+        if not self._faults:
+            return []
+        of_link = (each for each in self._faults if each.source == source and each.destination == destination)
+        return [each for each in of_link if not each.ports or port in each.ports]
+
+    def passes(self, source: str, destination: str, port: int) -> bool:
+        for fault in self._faults_of(source, destination, port):
+            if self._chance.random() < fault.loss:
+                return False
+        return destination not in self.powered_off
+
+    def latency(self, source: str, destination: str, port: int) -> float:
+        seconds = MIN_LATENCY + self._chance.random() * JITTER
+        for fault in self._faults_of(source, destination, port):
+            seconds += fault.delay + self._chance.random() * fault.jitter
+        return seconds
+
+    def loses_response(self, source: str, destination: str, port: int) -> bool:
+        faults = self._faults_of(source, destination, port)
+        return bool(faults) and any(self._chance.random() < fault.lost_responses for fault in faults)
+
+    def record(self, descriptor: int, data: bytes) -> None:
+        """Add the arrival of data to the history. Daemons meet only on the wire, so this is all they do."""
+        self.history.update(_PACKET_HEADER.pack(self.timeline.now, descriptor))
+        self.history.update(data)
+
+    # -- addresses
+
+    def resolve(self, name: str) -> str:
+        """The address of a name, as in the hosts' /etc/hosts. There is no DNS. Raises socket.gaierror."""
+        address = LOOPBACK if name == "localhost" else self.addresses.get(name, name)
+        if not address.replace(".", "").isdigit():
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        return address
+
+    def route(self, source: str, address: str) -> str | None:
+        """The host that gets the packets for an address."""
+        if address.startswith("127."):
+            return source
+        return next((host for host, own in self.addresses.items() if own == address), None)

@@ -1,0 +1,382 @@
+"""Everything that the simulation patches. It is the kernel's interface, as the daemons use it.
+
+Most of what a daemon does goes through its event loop, and needs no patch. The rest is here: clocks, chance,
+files, sockets, threads, and the global variables that belong to one process.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import functools
+import gc
+import logging
+import os
+import random
+import select
+import signal
+import socket
+import ssl
+import sys
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import datetime, tzinfo
+from types import FunctionType
+from typing import Any, Final, NoReturn, Self
+
+import jwt.api_jwt
+import lmdb
+from cryptography.hazmat.primitives.asymmetric import ec
+from prometheus_client import Gauge, values
+from prometheus_client.samples import Sample
+
+from apiserver.request.message import Request
+from apiserver.rest.metrics import RequestMetrics
+from componentbase import features, linux, log, series, tasks, timeouts, virtualtime
+from hardway.chaos.simulation.machine.files import Database
+from hardway.chaos.simulation.machine.processes import Machine, Process
+from hardway.chaos.simulation.machine.tcp import Socket, os_error
+
+STUCK_AFTER = 10.0
+"""Seconds of CPU between two checks for an endless loop. A debugger that waits uses none."""
+
+_DAEMON_PACKAGES: Final = (
+    *("apimachinery", "apiserver", "componentbase", "controllers", "etcdlite", "kubeclient", "kubelet"),
+    *("kubeproxy", "pki", "scheduler", "hardway.chaos.load"),
+)
+_FILE_CALLS: Final = (
+    *("open", "fdopen", "close", "write", "ftruncate", "fsync", "fdatasync"),
+    *("replace", "rename", "unlink"),
+)
+# Python's audit events for what would leave the simulation.
+_FORBIDDEN: Final = frozenset(
+    {
+        *("socket.__new__", "socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"),
+        *("subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"),
+        *("_thread.start_new_thread", "_thread.start_joinable_thread"),
+    }
+)
+_X509_V_FLAG_NO_CHECK_TIME: Final = 0x200000
+_ABSENT: Final = object()
+
+
+class NotSimulated(RuntimeError):
+    """Code has asked for a real socket, thread or process."""
+
+
+class Started(BaseException):
+    """Leaves a daemon's `main` where it would start its event loop, with what that loop was to run."""
+
+    def __init__(self, serve: Callable[[], Awaitable[int]]) -> None:
+        self.serve = serve
+
+
+class _Patcher(contextlib.ExitStack):
+    """Sets attributes, and puts the old ones back at its end."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._replacements: dict[int, object] = {}  # by the id of the original function
+
+    def set(self, owner: object, name: str, value: object) -> None:
+        original = getattr(owner, name, _ABSENT)
+        if original is _ABSENT:
+            self.callback(delattr, owner, name)
+        else:
+            self.callback(setattr, owner, name, original)
+        if callable(original) and not isinstance(original, type):
+            self._replacements[id(original)] = value
+        setattr(owner, name, value)
+
+    def update_copies(self, holder: object, seed: int) -> None:
+        """Correct what a module has kept from its import: `clock=time.monotonic`, or a `Random()`."""
+        for name, value in list(vars(holder).items()):
+            if id(value) in self._replacements:
+                self.set(holder, name, self._replacements[id(value)])
+            elif isinstance(value, random.Random):
+                value.seed(f"{seed}/{name}")
+            elif isinstance(value, FunctionType):
+                self._update_defaults(value)
+            elif isinstance(value, log.Limited) or _is_class_of(value, holder):
+                self.update_copies(value, seed)
+
+    def _update_defaults(self, function: FunctionType) -> None:
+        new = self._replacements
+        positional, named = function.__defaults__ or (), function.__kwdefaults__ or {}
+        if any(id(value) in new for value in (*positional, *named.values())):
+            self.set(function, "__defaults__", tuple(new.get(id(value), value) for value in positional))
+            self.set(
+                function, "__kwdefaults__", {key: new.get(id(value), value) for key, value in named.items()}
+            )
+
+
+def _is_class_of(value: object, module: object) -> bool:
+    return isinstance(value, type) and value.__module__ == getattr(module, "__name__", None)
+
+
+@contextlib.contextmanager
+def applied(machine: Machine) -> Iterator[None]:
+    """Let all code in the block run on the simulated machine."""
+    timeouts.correct()
+    with _Patcher() as patcher:
+        _patch_clocks(patcher, machine)
+        _patch_chance(patcher, machine)
+        _patch_cryptography(patcher)
+        _patch_files(patcher, machine)
+        _patch_sockets(patcher, machine)
+        _patch_threads(patcher)
+        _patch_start(patcher, machine)
+        _patch_gates(patcher, machine)
+        _patch_metrics(patcher, machine)
+        for name, module in list(sys.modules.items()):
+            if name.startswith(_DAEMON_PACKAGES) and module is not virtualtime:
+                patcher.update_copies(module, machine.timeline.seed)
+        _control_garbage(patcher)
+        _guard(patcher, machine)
+        yield
+
+
+class _VirtualDatetime(datetime):
+    """`datetime.now` reads the machine's clock from C."""
+
+    @classmethod
+    def now(cls, tz: tzinfo | None = None) -> Self:
+        return cls.fromtimestamp(time.time(), tz)
+
+
+def _patch_clocks(patcher: _Patcher, machine: Machine) -> None:
+    def monotonic() -> float:
+        return machine.current.clock.monotonic()
+
+    for name in ("monotonic", "perf_counter", "thread_time"):
+        patcher.set(time, name, monotonic)
+    for name in ("monotonic_ns", "perf_counter_ns", "clock_gettime_ns"):
+        patcher.set(time, name, lambda *_: int(monotonic() * 1e9))
+    patcher.set(time, "time", lambda: machine.current.clock.now())
+    patcher.set(time, "time_ns", lambda: int(machine.current.clock.now() * 1e9))
+    patcher.set(time, "sleep", lambda seconds: machine.current.clock.advance(seconds))
+    patcher.set(jwt.api_jwt, "datetime", _VirtualDatetime)
+
+
+def _patch_chance(patcher: _Patcher, machine: Machine) -> None:
+    seed_generator = random.Random.seed
+
+    def urandom(size: int) -> bytes:
+        return machine.current.entropy.randbytes(size)
+
+    def seed(generator: random.Random, a: Any = None, version: int = 2) -> None:
+        seed_generator(generator, urandom(16) if a is None else a, version)
+
+    patcher.set(os, "urandom", urandom)
+    patcher.set(random, "_urandom", urandom)  # for `secrets`
+    patcher.set(random.Random, "seed", seed)
+    patcher.callback(random.setstate, random.getstate())
+    random.seed(urandom(16))
+
+
+def _patch_cryptography(patcher: _Patcher) -> None:
+    """OpenSSL has its own random numbers, and reads the real date."""
+    wrap_bio = ssl.SSLContext.wrap_bio
+
+    def generate_private_key(curve: ec.EllipticCurve) -> ec.EllipticCurvePrivateKey:
+        return ec.derive_private_key(1 + int.from_bytes(os.urandom(24)), curve)
+
+    def wrap_without_dates(context: ssl.SSLContext, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        context.verify_flags |= _X509_V_FLAG_NO_CHECK_TIME
+        return wrap_bio(context, *arguments, **options)
+
+    patcher.set(ec, "generate_private_key", generate_private_key)
+    patcher.set(ec.ECDSA, "deterministic_signing", True)  # RFC 6979
+    patcher.set(ssl.SSLContext, "wrap_bio", wrap_without_dates)
+
+
+def _patch_files(patcher: _Patcher, machine: Machine) -> None:
+    def living_process() -> Process:
+        if not machine.current.alive:
+            raise os_error(errno.ESRCH)
+        return machine.current
+
+    def by_process(name: str) -> Callable[..., object]:
+        return lambda *arguments, **options: getattr(living_process().files, name)(*arguments, **options)
+
+    for name in _FILE_CALLS:
+        patcher.set(os, name, by_process(name))
+    patcher.set(lmdb, "open", lambda path, **options: Database(living_process().files, path, **options))
+    # Dropping a file from the real page cache would write it to the real disk.
+    patcher.set(os, "posix_fadvise", lambda *_: None)
+
+
+class _Poll:
+    """Clients poll an idle connection before they use it, to see whether the server has closed it."""
+
+    def __init__(self, sockets: dict[int, Socket]) -> None:
+        self._sockets = sockets
+        self._watched: dict[int, int] = {}
+
+    def register(self, descriptor: int, events: int) -> None:
+        self._watched[descriptor] = events
+
+    def poll(self, timeout: float) -> list[tuple[int, int]]:
+        return [watched for watched in self._watched.items() if self._has_happened(*watched)]
+
+    def _has_happened(self, descriptor: int, events: int) -> bool:
+        sock = self._sockets.get(descriptor)
+        if sock is None or sock.at_eof or sock.error:
+            return True
+        return sock.has_data and bool(events & select.POLLIN)
+
+
+def _patch_sockets(patcher: _Patcher, machine: Machine) -> None:
+    class NewSocket(socket.socket):
+        """It is a class, for the libraries that name it in types."""
+
+        def __new__(cls, family: int = socket.AF_INET, type: int = socket.SOCK_STREAM) -> Any:
+            if family not in (socket.AF_INET, socket.AF_INET6) or type & 0xF != socket.SOCK_STREAM:
+                raise NotSimulated("only TCP sockets are simulated")
+            return machine.current.loop.new_socket()
+
+    patcher.set(socket, "socket", NewSocket)
+    patcher.set(socket, "gethostname", lambda: machine.current.host.name)
+    patcher.set(select, "poll", lambda: _Poll(machine.current.loop.sockets))
+
+
+def _patch_threads(patcher: _Patcher) -> None:
+    def submit(
+        pool: ThreadPoolExecutor, function: Callable[..., object], *arguments: object
+    ) -> Future[object]:
+        future: Future[object] = Future()
+        try:
+            future.set_result(function(*arguments))
+        except Exception as error:
+            future.set_exception(error)
+        return future
+
+    patcher.set(ThreadPoolExecutor, "submit", submit)
+    patcher.set(tasks, "threads", lambda count, name: ThreadPoolExecutor(count, name))
+
+
+def _patch_start(patcher: _Patcher, machine: Machine) -> None:
+    """A daemon's own `main` runs, with its flags and checks, and its own handling of SIGTERM."""
+    log_failure = tasks._log_failure
+
+    def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = tasks.SHUTDOWN_GRACE) -> NoReturn:
+        raise Started(lambda: tasks._supervise(main, shutdown_grace))
+
+    def note_failure(error: BaseException) -> None:
+        if machine.current.failure is None and not isinstance(error, BaseExceptionGroup):
+            machine.current.failure = error
+        log_failure(error)
+
+    def set_up_log(component: str, verbosity: int = 0, **_: object) -> None:
+        machine.current.log_level = log.level_of(verbosity)
+        if machine.current.log_level < logging.root.level:
+            log.set_verbosity(verbosity)
+
+    patcher.set(tasks, "run", run)
+    patcher.set(tasks, "_log_failure", note_failure)
+    patcher.set(log, "setup", set_up_log)
+    patcher.set(os, "getpid", lambda: machine.current.pid)
+    # Daemons read proxies, flags and the address of systemd from their environment.
+    kept = {name: value for name, value in os.environ.items() if name.startswith(("PYTHON", "TERM", "HOME"))}
+    patcher.set(os, "environ", kept)
+
+
+def _patch_gates(patcher: _Patcher, machine: Machine) -> None:
+    configure = features.configured
+    defaults = features._enabled, features._minor
+
+    @contextlib.contextmanager
+    def configured(*flags: Any) -> Iterator[None]:
+        with configure(*flags):
+            machine.current.state[features] = features._enabled, features._minor
+        yield
+
+    patcher.set(features, "configured", configured)
+    patcher.set(features, "enabled", lambda name: machine.current.state.get(features, defaults)[0][name])
+    patcher.set(features, "emulated_minor", lambda: machine.current.state.get(features, defaults)[1])
+
+
+def _patch_metrics(patcher: _Patcher, machine: Machine) -> None:
+    """Metrics are declared once, at import. Their values belong to a process, and end with it."""
+
+    def store(key: object, value: object) -> None:
+        machine.current.state[key] = value
+
+    def gauge_samples(gauge: Any) -> tuple[Sample]:
+        read = machine.current.state.get(gauge, gauge._value.get)
+        return (Sample("", {}, float(read()), None, None),)
+
+    def own_series(metric: object) -> Any:
+        state = machine.current.state
+        if metric not in state:
+            state[metric] = vars(metric)["series"].copy()
+        return state[metric]
+
+    def declare_series(metric: object, empty: object) -> None:
+        vars(metric)["series"] = empty
+
+    def own_value(value: object) -> Any:
+        return machine.current.state.get(value, 0.0)
+
+    def set_value(value: object, number: float) -> None:
+        vars(value).setdefault("_value", 0.0)  # for the time after the simulation
+        store(value, number)
+
+    patcher.set(values.MutexValue, "_value", property(own_value, set_value))
+    patcher.set(Gauge, "set_function", store)
+    patcher.set(Gauge, "_child_samples", gauge_samples)
+    for kind in (series.Counter, series.Histogram):
+        patcher.set(kind, "series", property(own_series, declare_series))
+
+
+def _control_garbage(patcher: _Patcher) -> None:
+    """Only the machine collects, so that no finalizer runs in the middle of a daemon's turn."""
+    gc.freeze()  # the modules need not be searched again and again
+    patcher.callback(gc.unfreeze)
+    if gc.isenabled():
+        gc.disable()
+        patcher.callback(gc.enable)
+    for name in ("freeze", "enable", "set_threshold"):
+        patcher.set(gc, name, lambda *_: None)
+    patcher.set(linux, "release_free_memory", lambda: None)
+
+
+_guarded: list[Machine] = []
+
+
+def _refuse_escapes(event: str, arguments: tuple[object, ...]) -> None:
+    if event in _FORBIDDEN and _guarded:
+        raise NotSimulated(f"{_guarded[-1].current}: {event} is not possible in a simulation")
+
+
+@functools.cache  # Python cannot remove such a hook
+def _add_audit_hook() -> None:
+    sys.addaudithook(_refuse_escapes)
+
+
+def _guard(patcher: _Patcher, machine: Machine) -> None:
+    _add_audit_hook()
+    _guarded.append(machine)
+    patcher.callback(_guarded.pop)
+    handler = signal.signal(signal.SIGVTALRM, lambda _, frame: machine.check_progress(frame))
+    patcher.callback(signal.signal, signal.SIGVTALRM, handler)
+    signal.setitimer(signal.ITIMER_VIRTUAL, STUCK_AFTER, STUCK_AFTER)
+    patcher.callback(signal.setitimer, signal.ITIMER_VIRTUAL, 0)
+
+
+@contextlib.contextmanager
+def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> Iterator[None]:
+    """Report every log record, and every request that an API server finishes."""
+    record = RequestMetrics.record
+
+    def record_and_report(metrics: RequestMetrics, request: Request, *durations: float) -> None:
+        record(metrics, request, *durations)
+        on_request(request)
+
+    with _Patcher() as patcher:
+        patcher.set(RequestMetrics, "record", record_and_report)
+        patcher.set(logging.root, "handlers", [logs])
+        patcher.callback(logging.root.setLevel, logging.root.level)
+        log.set_verbosity(0)
+        yield

@@ -1,0 +1,273 @@
+"""Hosts and their processes. All share one thread, and `Machine.current` is the process that has it.
+
+A killed process runs no more code. But Python cannot free a coroutine without running its `finally` blocks.
+So they run while the dead process is the current one: its loop takes no turn, its sockets are closed, and
+`patches.py` refuses its file operations. The garbage collector runs in the same way, and only between turns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import errno
+import gc
+import itertools
+import logging
+import random
+import sys
+import traceback
+import warnings
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import FrameType
+from typing import Any, Final, TypeVar
+
+from hardway.chaos.simulation.machine.disk import Disk
+from hardway.chaos.simulation.machine.files import Files
+from hardway.chaos.simulation.machine.loop import ProcessClock
+from hardway.chaos.simulation.machine.network import Network
+from hardway.chaos.simulation.machine.socketloop import SocketLoop
+from hardway.chaos.simulation.machine.tcp import Socket
+from hardway.chaos.simulation.machine.timeline import Timeline
+from hardway.chaos.simulation.machine.tls import Handshakes
+
+T = TypeVar("T")
+
+USER: Final = "user"
+"""The host and the process of the simulation's main function."""
+USER_ADDRESS: Final = "192.0.2.1"
+MAX_TURNS_WITHOUT_REST: Final = 200_000
+TURNS_PER_COLLECTION: Final = 10_000
+TURNS_PER_FULL_COLLECTION: Final = 200_000
+
+
+class Stuck(Exception):
+    """A process is in an endless loop. The message has its stack."""
+
+
+@dataclass(eq=False)
+class Host:
+    name: str
+    disk: Disk
+    clock_skew: float = 0.0
+    boots: int = 1
+    processes: list[Process] = field(default_factory=list)
+
+
+class Process:
+    """One run of a program. `state` has what a real process keeps in global variables."""
+
+    def __init__(self, machine: Machine, host: Host, unit: str) -> None:
+        self._machine = machine
+        self.host = host
+        self.unit = unit
+        self.pid = next(machine.pids)
+        self.alive = True
+        self.state: dict[object, Any] = {}
+        self.log_level = logging.INFO
+        self.failure: BaseException | None = None
+        self.entropy = machine.timeline.random(f"entropy of {self.pid}")
+        self.clock = ProcessClock(machine.timeline, lambda: host.clock_skew)
+        self.files = Files(host.disk, self.clock)
+        order = machine.timeline.random(f"order of {self.pid}")
+        self.loop = SocketLoop(machine.timeline, self.clock, order, lambda: machine.give_turn(self))
+        self.loop.join_network(machine.network, machine.handshakes, host.name, unit)
+        host.processes.append(self)
+
+    def __str__(self) -> str:
+        return f"{self.host.name}/{self.unit}"
+
+    def start(self, main: Callable[[], Awaitable[T]]) -> asyncio.Task[T]:
+        async def call_main() -> T:
+            return await main()
+
+        return self.loop.create_task(call_main(), name=str(self), context=contextvars.Context())
+
+    def pause(self) -> None:
+        self.loop.paused = True
+
+    def resume(self) -> None:
+        if self.alive:
+            self.loop.paused = False
+            self.loop.wake()
+
+    def send_signal(self, number: int) -> bool:
+        """False if the process has no handler for it."""
+        handler = self.loop.signal_handlers.get(number)
+        if handler is not None:
+            self.loop.call_soon(handler)
+        return handler is not None
+
+    def kill(self) -> None:
+        if not self.alive:
+            return
+        self.alive = False
+        self.pause()
+        self.host.processes.remove(self)
+        self._close_sockets()
+        self.files.close_all()
+        self.host.disk.finish_calls(self.clock)
+        self._machine.dead.append(self)
+
+    def _close_sockets(self) -> None:
+        for sock in list(self.loop.sockets.values()):
+            sock.close()
+
+    def free(self) -> None:
+        """Unwind the tasks of a dead process."""
+        self.loop.set_exception_handler(lambda *_: None)
+        for task in list(self.loop.tasks):
+            coroutine: Any = task.get_coro()
+            # Each attempt gets as far as the next `await` in a `finally` block.
+            for _ in range(100):
+                with contextlib.suppress(Exception, asyncio.CancelledError, BaseExceptionGroup):
+                    coroutine.close()
+                    break
+        self._close_sockets()
+        self.loop.discard_work()
+        self.state.clear()
+        self.failure = None
+
+
+class Machine:
+    """Runs all processes. Its hosts keep their files below `folder`. Use it inside `patches.applied`."""
+
+    def __init__(self, seed: int, folder: Path) -> None:
+        self.folder = folder
+        self.timeline = Timeline(seed)
+        self.network = Network(self.timeline)
+        self.handshakes = Handshakes()
+        self.hosts: dict[str, Host] = {}
+        self.pids = itertools.count(100)
+        self.dead: list[Process] = []  # killed, and not yet freed
+        self.turns = 0
+        self._turns_at_last_check = -1
+        self._failure: BaseException | None = None
+        self.user = Process(self, self.add_host(USER, USER_ADDRESS), USER)
+        self.current = self.user
+        self._collector = Process(self, self.user.host, "garbage collector")
+        self._collector.kill()
+
+    def add_host(self, name: str, address: str) -> Host:
+        self.network.addresses[name] = address
+        self.hosts[name] = Host(name, Disk(self.timeline, self.folder / name))
+        return self.hosts[name]
+
+    def power_off(self, name: str) -> None:
+        host = self.hosts[name]
+        self.network.powered_off.add(name)
+        for sock in list(self.network.sockets.values()):
+            if sock.host == name and isinstance(sock, Socket):
+                sock.fail(errno.ECONNRESET)
+        host.disk.lose_power()
+        for process in list(host.processes):
+            process.kill()
+
+    def power_on(self, name: str) -> None:
+        self.network.powered_off.remove(name)
+        self.hosts[name].boots += 1
+
+    # -- running
+
+    def run(self, main: Callable[[], Awaitable[T]]) -> T:
+        """Run `main` as the user's process. All processes end with it. Raises Stuck."""
+        hooks = sys.get_asyncgen_hooks()
+        self._switch_to(self.user)
+        task = self.user.start(main)
+        try:
+            while not task.done() and self._failure is None:
+                self.timeline.run_next()
+                if self.dead:
+                    self._free_dead()
+        except SystemExit:
+            if self._failure is None:
+                raise
+        finally:
+            self._shut_down()
+            asyncio._set_running_loop(None)
+            sys.set_asyncgen_hooks(*hooks)
+        if self._failure is not None:
+            raise self._failure
+        return task.result()
+
+    def _shut_down(self) -> None:
+        for host in self.hosts.values():
+            for process in list(host.processes):
+                process.kill()
+            host.disk.sync_all()
+        self._free_dead()
+        self.collect_garbage()
+
+    def _switch_to(self, process: Process) -> None:
+        self.current = process
+        asyncio._set_running_loop(process.loop)
+        sys.set_asyncgen_hooks(None, process.loop.close_generator)
+
+    def give_turn(self, process: Process) -> None:
+        if process is not self.current:
+            self._switch_to(process)
+        process.loop.run_turn()
+        self.turns += 1
+        if self.turns % TURNS_PER_COLLECTION == 0:
+            self.collect_garbage(full=self.turns % TURNS_PER_FULL_COLLECTION == 0)
+        if process.loop.turns_without_rest > MAX_TURNS_WITHOUT_REST:
+            self._failure = Stuck(f"{process} never waits:\n{_stacks_of_ready_tasks(process)}")
+
+    def call_as_user(self, callback: Callable[..., object], *arguments: object) -> None:
+        """Call an observer, with the user's clock and loop. Its failure ends the run, not a daemon."""
+        before = self.current
+        self._switch_to(self.user)
+        try:
+            callback(*arguments)
+        except Exception as error:
+            self._failure = error
+        finally:
+            self._switch_to(before)
+
+    def check_progress(self, frame: FrameType | None) -> None:
+        """End the run if a daemon is still in the same turn as at the last check."""
+        if self.turns == self._turns_at_last_check and self.current is not self.user:
+            stack = "".join(traceback.format_stack(frame, limit=20))
+            self._failure = Stuck(f"{self.current} is in an endless loop:\n{stack}")
+            raise SystemExit  # neither asyncio nor a daemon catches this
+        self._turns_at_last_check = self.turns
+
+    # -- freeing memory
+
+    def _free_dead(self) -> None:
+        while self.dead:
+            process = self.dead.pop()
+            with self._without_effects(process):
+                process.free()
+
+    def collect_garbage(self, *, full: bool = True) -> None:
+        with self._without_effects(self._collector):
+            gc.collect(2 if full else 0)
+            self._collector.free()
+
+    @contextlib.contextmanager
+    def _without_effects(self, dead: Process) -> Iterator[None]:
+        before, hook, chance = self.current, sys.unraisablehook, random.getstate()
+        self._switch_to(dead)
+        sys.unraisablehook = lambda _: None
+        try:
+            with warnings.catch_warnings(action="ignore"):
+                yield
+        finally:
+            random.setstate(chance)
+            sys.unraisablehook = hook
+            self._switch_to(before)
+
+
+def _stacks_of_ready_tasks(process: Process) -> str:
+    frames = []
+    for task in process.loop.tasks:
+        if getattr(task, "_fut_waiter", None) is not None:
+            continue
+        coroutine: Any = task.get_coro()
+        while frame := getattr(coroutine, "cr_frame", None):
+            frames.append((frame, frame.f_lineno))
+            coroutine = coroutine.cr_await
+    return "".join(traceback.StackSummary.extract(frames).format())

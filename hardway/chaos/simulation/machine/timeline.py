@@ -1,0 +1,40 @@
+"""The one queue of everything that will happen on the machine, and the seeded source of its chance."""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+from collections.abc import Callable
+from random import Random
+from typing import Any
+
+# The time, a number that keeps equal times in their order, a function and its arguments.
+_Event = tuple[float, int, Callable[..., object], tuple[Any, ...]]
+
+
+class Timeline:
+    """Calls functions in the order of their times. `now` moves only from one call to the next."""
+
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+        self.now = 0.0
+        self._events: list[_Event] = []
+        self._numbers = itertools.count()
+
+    def random(self, purpose: str) -> Random:
+        """A new generator. Each purpose has its own, so that one more draw here changes nothing there."""
+        return Random(f"{self.seed}/{purpose}")
+
+    def call_at(self, when: float, function: Callable[..., object], *arguments: Any) -> None:
+        heapq.heappush(self._events, (when, next(self._numbers), function, arguments))
+
+    def call_later(self, seconds: float, function: Callable[..., object], *arguments: Any) -> None:
+        self.call_at(self.now + seconds, function, *arguments)
+
+    def run_next(self) -> None:
+        if not self._events:
+            raise RuntimeError("deadlock: every task waits, and no timer is set")
+        when, _, function, arguments = heapq.heappop(self._events)
+        if when > self.now:
+            self.now = when
+        function(*arguments)

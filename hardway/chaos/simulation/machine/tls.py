@@ -1,0 +1,129 @@
+"""TLS with a real handshake, and without encryption.
+
+OpenSSL checks both certificates and chooses the protocol, with the daemons' own contexts. But its random
+numbers cannot be seeded. So the handshake runs in memory, and the wire carries only its number and a byte in
+response. The data follows as plain text, which is the same in each run, and much cheaper.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import ssl
+from collections.abc import Callable
+from typing import Final, cast
+
+from hardway.chaos.simulation.machine.transport import Transport
+
+HANDSHAKE_TIMEOUT: Final = 60.0  # asyncio's default
+_SERVER_HELLO: Final = b"\x16"
+_ROUND_TRIPS: Final = 3  # enough for TLS 1.2 and 1.3
+_MAX_SESSIONS: Final = 256
+
+Session = tuple[ssl.SSLObject, ssl.SSLObject]  # of the client, and of the server
+
+
+class Handshakes:
+    """The handshakes of a machine. Two contexts that have met before resume their session."""
+
+    def __init__(self) -> None:
+        self._numbers = itertools.count()
+        self.waiting: dict[bytes, _Client] = {}  # by their ClientHello
+        self._sessions: dict[tuple[ssl.SSLContext, ssl.SSLContext, str | None], Session] = {}
+
+    async def connect(
+        self, transport: Transport, protocol: asyncio.BaseProtocol, context: ssl.SSLContext, name: str | None
+    ) -> None:
+        """Give the connection to `protocol` after a handshake. Raises OSError, of which SSLError is one."""
+        hello = b"\x16ClientHello %d" % next(self._numbers)
+        client = self.waiting[hello] = _Client(transport, protocol, context, name)
+        try:
+            transport.attach(client)
+            transport.write(hello)
+            async with asyncio.timeout(HANDSHAKE_TIMEOUT):
+                await client.finished
+        except BaseException:
+            transport.abort()
+            raise
+        finally:
+            del self.waiting[hello]
+
+    def session(self, client: ssl.SSLContext, server: ssl.SSLContext, name: str | None) -> Session:
+        key = client, server, name
+        session = self._sessions.pop(key, None) or _shake_hands(client, server, name)
+        self._sessions[key] = session
+        if len(self._sessions) > _MAX_SESSIONS:
+            del self._sessions[next(iter(self._sessions))]
+        return session
+
+
+def _shake_hands(client: ssl.SSLContext, server: ssl.SSLContext, name: str | None) -> Session:
+    to_client, to_server = ssl.MemoryBIO(), ssl.MemoryBIO()
+    session = (
+        client.wrap_bio(to_client, to_server, server_hostname=name),
+        server.wrap_bio(to_server, to_client, server_side=True),
+    )
+    for side in session * _ROUND_TRIPS:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            side.do_handshake()
+    return session
+
+
+class _Client(asyncio.Protocol):
+    """Waits for the server's response, and then makes way for the application's protocol."""
+
+    def __init__(
+        self, transport: Transport, protocol: asyncio.BaseProtocol, context: ssl.SSLContext, name: str | None
+    ) -> None:
+        self._transport = transport
+        self._protocol = protocol
+        self.context = context
+        self.server_name = name
+        self.outcome: ssl.SSLObject | ssl.SSLError = ssl.SSLError(ssl.SSL_ERROR_SSL, "wrong version number")
+        self.finished: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def data_received(self, data: bytes) -> None:
+        if self.finished.done():
+            return
+        if isinstance(self.outcome, ssl.SSLError):
+            self.finished.set_exception(self.outcome)
+            return
+        self._transport.attach(self._protocol, ssl_object=self.outcome)
+        self.finished.set_result(None)
+        if early_data := data.removeprefix(_SERVER_HELLO):
+            self._transport.get_protocol().data_received(early_data)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        if not self.finished.done():
+            self.finished.set_exception(error or ConnectionResetError("closed during the TLS handshake"))
+
+
+class ServerHandshake(asyncio.Protocol):
+    """Waits for the ClientHello, and then makes way for the application's protocol."""
+
+    def __init__(
+        self, handshakes: Handshakes, context: ssl.SSLContext, factory: Callable[[], asyncio.BaseProtocol]
+    ) -> None:
+        self._handshakes = handshakes
+        self._context = context
+        self._factory = factory
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(Transport, transport)
+        self._timer = asyncio.get_running_loop().call_later(HANDSHAKE_TIMEOUT, self._transport.abort)
+
+    def data_received(self, data: bytes) -> None:
+        self._timer.cancel()
+        client = self._handshakes.waiting.get(data)
+        if client is None:  # it has given up, or does not speak TLS
+            self._transport.abort()
+            return
+        self._transport.write(_SERVER_HELLO)
+        try:
+            client.outcome, own = self._handshakes.session(client.context, self._context, client.server_name)
+        except ssl.SSLError as error:
+            client.outcome = error.with_traceback(None)
+            self._transport.close()
+        else:
+            self._transport.attach(self._factory(), ssl_object=own)

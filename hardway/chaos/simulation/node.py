@@ -1,0 +1,168 @@
+"""The kubelet and kube-proxy of a simulated worker, without the parts that change a real machine.
+
+Unlike a hollow node, each has its own credentials, watches and loops. Neither serves a port.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from apimachinery import objects as o
+from componentbase import features, log, tasks
+from componentbase.clock import RealClock
+from hardway.chaos.simulation.runtime import SimulatedRuntime
+from kubeclient.informer import InformerFactory
+from kubeclient.rest import RestClient
+from kubeclient.transport import from_kubeconfig
+from kubelet import app as kubelet_app
+from kubelet.agent import Kubelet
+from kubelet.config import flags as kubelet_flags
+from kubelet.config.settings import Settings
+from kubelet.node.machine import Machine
+from kubelet.objects.payload import CONTENT_KINDS, files
+from kubelet.runtime.logfiles import LogFiles
+from kubelet.simulated import hollow
+from kubelet.sync.admitting import Admitter
+from kubelet.sync.prober import Outcome
+from kubelet.sync.resizing import Resizer
+from kubelet.volumes import claims
+from kubelet.volumes.manager import VolumeManager
+from kubeproxy import compiler
+from kubeproxy import options as proxy_options
+from kubeproxy.proxy import Proxy
+from kubeproxy.rules import RuleSet
+
+
+class _Volumes(VolumeManager):
+    """A volume needs its ConfigMap, Secret, token or bound claim, but has no files."""
+
+    def uids(self) -> set[str]:
+        return set(self._held)
+
+    async def _set_up(self, pod: Any, volume: Mapping[str, Any], held: Any, in_use: bool) -> tuple[Path, str]:
+        if claims.claim_name(pod, volume):
+            return await self._claimed(pod, volume, held)
+        if not in_use and any(kind in volume for kind in CONTENT_KINDS):
+            await self._write(pod, volume, held)
+        return self._path(pod, volume), "simulated"
+
+    async def _persistent(
+        self, pod: Any, volume: Mapping[str, Any], persistent: Mapping[str, Any], found: claims.Backing
+    ) -> tuple[Path, str]:
+        return self._path(pod, volume), "simulated"
+
+    async def _write(self, pod: Any, volume: Mapping[str, Any], held: Any) -> None:
+        files(pod, volume, await self._material(pod, volume))  # raises if an object or a key is missing
+
+    def _path(self, pod: Any, volume: Mapping[str, Any]) -> Path:
+        return self.pod_dir(pod["metadata"]["uid"]) / "volumes" / str(volume["name"])
+
+    async def tear_down(self, uid: str) -> None:
+        self._held.pop(uid, None)
+
+    remove = tear_down
+
+
+async def _probe(runtime: Any, container: object, container_id: str, *_: object) -> Outcome:
+    """The result of every probe and lifecycle hook."""
+    if all(running.id != container_id for running in runtime.running()):
+        return Outcome(False, "the container does not run")
+    if not runtime.program(container_id).passes_probes:
+        return Outcome(False, "the image fails its probes")
+    return Outcome(True)
+
+
+class _Kubelet(Kubelet):
+    config_builder_type = hollow.HollowConfigBuilder
+    claim_manager_type = hollow.HollowClaims
+    run_action = staticmethod(_probe)
+
+    def __init__(self, boot_id: str, *parts: Any) -> None:
+        self._boot_id = boot_id
+        super().__init__(*parts)
+
+    def _inspect_machine(self) -> Machine:
+        return replace(hollow.MACHINE, boot_id=self._boot_id)
+
+    def _make_csi(self) -> None:
+        return None
+
+    def _make_volumes(self) -> VolumeManager:
+        return _Volumes(
+            self.settings.root, self.objects, self.downward_sources, lambda: o.labels(self.node.object)
+        )
+
+    def _make_log_files(self) -> LogFiles:
+        return hollow.NoLogFiles(self.settings.log_root)
+
+    def _make_resizer(self, admitter: Admitter, pod_dir: Callable[[str], Path] | None) -> Resizer:
+        return super()._make_resizer(admitter, None)
+
+    async def _relieve_pressure(self) -> None:
+        """Containers use no memory or disk, and what the real machine has left must not matter."""
+
+
+def kubelet_main(argv: Sequence[str], runtime: SimulatedRuntime, boot_id: str) -> int:
+    values = kubelet_app.declare_flags().parse(argv)
+    log.setup("kubelet", values.v)
+    config = kubelet_flags.configuration(values)
+    root = Path(values.root_dir)
+    settings = Settings(config, values.hostname_override, (values.node_ip,), root, str(root / "logs"))
+
+    async def serve() -> None:
+        target, agent = from_kubeconfig(values.kubeconfig), f"kubelet/{settings.node_name}"
+        async with (
+            RestClient(target, user_agent=agent, qps=config.api_qps, burst=config.api_burst) as client,
+            RestClient(target, user_agent=agent, qps=config.event_qps, burst=config.event_burst) as events,
+            tasks.Background("kubelet") as background,
+        ):
+            await _Kubelet(boot_id, settings, client, runtime, RealClock(), background, events).run()
+
+    with features.configured(config.feature_gates):
+        return tasks.run(serve)
+
+
+class PacketFilter:
+    """The rules in the kernel of a worker. They outlive kube-proxy, but not a power loss."""
+
+    def __init__(self) -> None:
+        self.rules: RuleSet | None = None
+
+    async def program(self, old: RuleSet | None, new: RuleSet) -> bool:
+        await asyncio.sleep(0.02)
+        if old is not None and old != self.rules:
+            raise AssertionError("kube-proxy updates other rules than those that are installed")
+        self.rules = new
+        return old != new
+
+    async def present(self) -> bool:
+        return self.rules is not None
+
+
+def proxy_main(argv: Sequence[str], packet_filter: PacketFilter) -> int:
+    values = proxy_options.declare_flags().parse(argv)
+    log.setup("kubeproxy", values.v)
+    config = proxy_options.configuration(values)
+    settings = compiler.Settings(config.cluster_cidrs, config.node_port_addresses, config.masquerade_all)
+
+    async def serve() -> None:
+        target = from_kubeconfig(config.kubeconfig)
+        async with RestClient(target, user_agent="kube-proxy", qps=config.qps, burst=config.burst) as client:
+            factory = InformerFactory(client)
+            proxy = Proxy(
+                factory,
+                values.hostname_override,
+                settings,
+                backend=packet_filter,
+                tracked=False,
+                min_sync_period=config.min_sync_period,
+                sync_period=config.sync_period,
+            )
+            await tasks.all_of([factory.run(), proxy.run()])
+
+    with features.configured([*config.feature_gates, *values.feature_gates]):
+        return tasks.run(serve)

@@ -1,0 +1,132 @@
+"""The container runtime of a simulated worker. It outlives its kubelet, as containerd does.
+
+Each change takes time, so a kubelet can die between any two. `images.py` says what containers do.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from componentbase.virtualtime import EPOCH
+from hardway.chaos.simulation.images import Program, program_of
+from hardway.chaos.simulation.machine.processes import Host, Machine
+from kubelet.cri.interface import RuntimeFailure
+from kubelet.cri.pb import api_pb2 as pb
+from kubelet.simulated.hollow import HollowRuntime
+
+CALL_SECONDS: Final = (0.01, 0.1)
+KILLED: Final = 137
+TERMINATED: Final = 143
+_POD_NUMBERS: Final = range(2, 255)  # the last byte of an address
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """A running container."""
+
+    namespace: str
+    pod: str
+    pod_uid: str
+    name: str
+    id: str
+
+
+class SimulatedRuntime(HollowRuntime):
+    def __init__(self, machine: Machine, host: Host, subnet: str) -> None:
+        self._timeline = timeline = machine.timeline
+        super().__init__(lambda: EPOCH + host.clock_skew + timeline.now, calls=deque(maxlen=0), subnet=subnet)
+        self._machine = machine
+        self._chance = timeline.random(f"runtime of {host.name}")
+        self._pod_numbers = itertools.cycle(_POD_NUMBERS)
+        self._subscribers: list[Callable[[], None]] = []
+
+    def running(self) -> list[Container]:
+        found = []
+        for status in self._containers.values():
+            if status.state == pb.CONTAINER_RUNNING:
+                pod = self._sandboxes[self._parents[status.id]].metadata
+                found.append(Container(pod.namespace, pod.name, pod.uid, status.metadata.name, status.id))
+        return found
+
+    def program(self, container_id: str) -> Program:
+        """Raises NotFound."""
+        reference = self._container(container_id).image_ref
+        return program_of(next((name for name, image in self.images.items() if image.id == reference), ""))
+
+    async def announce(self, heard: Callable[[], None]) -> None:
+        self._subscribers.append(heard)
+        try:
+            heard()
+            await asyncio.Event().wait()
+        finally:
+            self._subscribers.remove(heard)
+
+    def _announce_change(self) -> None:
+        for heard in self._subscribers:
+            heard()
+
+    async def _take_time(self) -> None:
+        if not self._machine.current.alive:
+            raise RuntimeFailure("the caller is dead")
+        await asyncio.sleep(self._chance.uniform(*CALL_SECONDS))
+        self._announce_change()
+
+    def exit_container(self, container_id: str, code: int = 0, reason: str = "") -> None:
+        if container_id in self._containers:  # it may have been removed before its time was up
+            super().exit_container(container_id, code, reason)
+            self._announce_change()
+
+    def _free_address(self) -> str:
+        """The next one in turn, as the CNI plugin host-local chooses."""
+        used = {each.network.ip for each in self._sandboxes.values() if each.state == pb.SANDBOX_READY}
+        for number in itertools.islice(self._pod_numbers, len(_POD_NUMBERS)):
+            if f"{self.subnet}.{number}" not in used:
+                return f"{self.subnet}.{number}"
+        raise RuntimeFailure("no IP addresses available in range set")
+
+    async def run_sandbox(self, config: pb.PodSandboxConfig, handler: str = "") -> str:
+        await self._take_time()
+        address = self._free_address()
+        sandbox_id = await super().run_sandbox(config, handler)
+        self._sandboxes[sandbox_id].network.ip = address
+        return sandbox_id
+
+    async def stop_sandbox(self, sandbox_id: str) -> None:
+        await self._take_time()
+        await super().stop_sandbox(sandbox_id)
+
+    async def create_container(
+        self, sandbox_id: str, config: pb.ContainerConfig, sandbox_config: pb.PodSandboxConfig
+    ) -> str:
+        await self._take_time()
+        return await super().create_container(sandbox_id, config, sandbox_config)
+
+    async def start_container(self, container_id: str) -> None:
+        await self._take_time()
+        await super().start_container(container_id)
+        program = self.program(container_id)
+        has_recovered = program.exits_once and self._container(container_id).metadata.attempt > 0
+        if program.exits_after is not None and not has_recovered:
+            self._timeline.call_later(
+                program.exits_after, self.exit_container, container_id, program.exit_code
+            )
+
+    async def stop_container(self, container_id: str, grace: float) -> None:
+        await self._take_time()
+        status = self._containers.get(container_id)
+        if status is None or status.state == pb.CONTAINER_EXITED:
+            return
+        needed = self.program(container_id).stops_after
+        if grace > 0:  # SIGTERM has its effect, even if the caller leaves
+            self._timeline.call_later(needed, self.exit_container, container_id, TERMINATED)
+            await asyncio.sleep(min(needed, grace))
+        self.exit_container(container_id, KILLED)
+
+    async def remove_container(self, container_id: str) -> None:
+        await self._take_time()
+        await super().remove_container(container_id)
