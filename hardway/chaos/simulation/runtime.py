@@ -34,6 +34,7 @@ class Container:
     pod_uid: str
     name: str
     id: str
+    image: str
 
 
 class SimulatedRuntime(HollowRuntime):
@@ -50,13 +51,17 @@ class SimulatedRuntime(HollowRuntime):
         for status in self._containers.values():
             if status.state == pb.CONTAINER_RUNNING:
                 pod = self._sandboxes[self._parents[status.id]].metadata
-                found.append(Container(pod.namespace, pod.name, pod.uid, status.metadata.name, status.id))
+                name, image = status.metadata.name, self._image_name(status.id)
+                found.append(Container(pod.namespace, pod.name, pod.uid, name, status.id, image))
         return found
 
     def program(self, container_id: str) -> Program:
         """Raises NotFound."""
+        return program_of(self._image_name(container_id))
+
+    def _image_name(self, container_id: str) -> str:
         reference = self._container(container_id).image_ref
-        return program_of(next((name for name, image in self.images.items() if image.id == reference), ""))
+        return next((name for name, image in self.images.items() if image.id == reference), "")
 
     async def announce(self, heard: Callable[[], None]) -> None:
         self._subscribers.append(heard)
