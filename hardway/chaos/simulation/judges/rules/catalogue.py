@@ -48,7 +48,7 @@ RULES = {
     "containers": "a node runs the containers of its pods and no others, and reports them truly",
     "nodes": "heartbeats decide a node's readiness, and taints evict the pods that do not tolerate them",
     "exceptions": "no daemon meets an exception that it does not expect",
-    "quiet": "a cluster that has converged stops writing",
+    "quiet": "no daemon repeats a request without a pause, and a cluster that has converged stops writing",
     "restart": "a restart of all daemons changes nothing",
 }
 """The name that a violation has, and the promise that it breaks."""
