@@ -91,8 +91,11 @@ def change(snapshot: Path, changed: Mapping[str, Object]) -> None:
         offline.replace_values(snapshot, values)
 
 
-def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path) -> None:
-    """Make the data directory of the etcd member on `host`. Raises BackupError."""
+def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path, *, bump: bool = True) -> None:
+    """Make the data directory of the etcd member on `host`. Raises BackupError.
+
+    Without `bump`, it goes on from the snapshot's revision, as after a plain `etcdutl snapshot restore`.
+    """
     unit = next(unit for unit in units_for(topology, host, cgroup_root="/") if unit.name == "etcdlite")
     from etcdlite.consensus.errors import ConfigurationError
     from etcdlite.mvcc.errors import DatabaseDamaged
@@ -105,8 +108,8 @@ def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path) 
         name=unit.flags["name"],
         initial_cluster={name: [url] for name, url in members.items()},
         initial_cluster_token=unit.flags["initial-cluster-token"],
-        bump_revision=REVISIONS,
-        mark_compacted=True,
+        bump_revision=REVISIONS if bump else 0,
+        mark_compacted=bump,
         layout=Layout.ETCD if unit.package is None else Layout.ETCDLITE,
     )
     try:

@@ -271,6 +271,35 @@ class EtcdClient:
         request = rpc.MemberListRequest(linearizable=linearizable)
         return await self._read("Cluster/MemberList", request, rpc.MemberListResponse, timeout)
 
+    async def member_add(self, peer_url: str, *, timeout: float | None = None) -> rpc.MemberAddResponse:
+        """Announce a new voting member, which must then start with an empty directory."""
+        request = rpc.MemberAddRequest(peerURLs=[peer_url])
+        return await self._write("Cluster/MemberAdd", request, rpc.MemberAddResponse, timeout)
+
+    async def member_remove(self, id: int, *, timeout: float | None = None) -> rpc.MemberRemoveResponse:
+        """Remove a member for good."""
+        request = rpc.MemberRemoveRequest(ID=id)
+        return await self._write("Cluster/MemberRemove", request, rpc.MemberRemoveResponse, timeout)
+
+    async def snapshot(self, *, timeout: float | None = None) -> bytes:
+        """The file that `etcdctl snapshot save` writes. A member that is cut off gives an old state."""
+
+        async def once(endpoint: Endpoint, remaining: float) -> bytes:
+            parts = []
+            async with asyncio.timeout(remaining):
+                call = await endpoint.stream("/etcdserverpb.Maintenance/Snapshot")
+                try:
+                    await call.write(rpc.SnapshotRequest().SerializeToString())
+                    call.done_writing()
+                    while (reply := await call.read()) is not None:
+                        parts.append(rpc.SnapshotResponse.FromString(reply).blob)
+                finally:
+                    call.cancel()
+            return b"".join(parts)
+
+        content: bytes = await self._attempts(once, timeout, repeatable=True)
+        return content
+
     # -- the two ways to call ----------------------------------------------------------------------
 
     def _read(

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import tempfile
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from deploy.backup import archive, etcd, save
+from deploy.topology import Topology
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.load.api import numbers
 from hardway.chaos.record import Backup
@@ -28,10 +30,16 @@ def take(cluster: Cluster, namespace: str, during: str) -> Backup:
             return Backup(during, began, refused=str(error))
         try:
             snapshot = archive.read(folder / "backup", folder).snapshot
-            etcd.make_member(
-                snapshot, cluster.topology, cluster.topology.by_role("controller")[0], folder / "member"
-            )
-            stored = etcd.objects(snapshot, [f"/registry/configmaps/{namespace}/"])
         except (archive.BackupError, OSError) as error:
             return Backup(during, began, damaged=str(error))
-    return Backup(during, began, numbers=numbers(stored.values()))
+        return examine(Backup(during, began), snapshot, cluster.topology, namespace)
+
+
+def examine(backup: Backup, snapshot: Path, topology: Topology, namespace: str) -> Backup:
+    """Restore a member beside the snapshot, and add the load's numbers to `backup`. Blocks."""
+    try:
+        etcd.make_member(snapshot, topology, topology.by_role("controller")[0], snapshot.with_name("member"))
+        stored = etcd.objects(snapshot, [f"/registry/configmaps/{namespace}/"])
+    except (archive.BackupError, OSError) as error:
+        return replace(backup, damaged=str(error))
+    return replace(backup, numbers=numbers(stored.values()))

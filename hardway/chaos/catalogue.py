@@ -307,7 +307,7 @@ def _refuse(cluster: Cluster, targets: tuple[Target, ...], values: Values, key: 
 
 # Scenarios with these need `--simulate`. `simulation/faults.py` makes them.
 ONLY_SIMULATED = (
-    Entry("lose-responses", "requests of the host take effect, but their responses are lost", HOST, _refuse),
+    Entry("lose-responses", "requests of the host take effect, but many responses are lost", HOST, _refuse),
     Entry("compact", "etcd forgets its history, so watches cannot resume", CLUSTER, _refuse, lasting=False),
     Entry(
         "restore",

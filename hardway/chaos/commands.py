@@ -17,13 +17,15 @@ from deploy.topology import Topology
 from hardway.chaos import active, catalogue, schema, targets
 from hardway.chaos.catalogue import FAULTS, Entry
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.simulation import options as simulation_options
 
 Commands = argparse._SubParsersAction
 
 
 def options(chaos: argparse.ArgumentParser) -> None:
-    """Declare the actions of `chaos`, which `run` executes, except for `list`."""
+    """Declare the actions of `chaos`, which `run` executes, except for `list` and simulations."""
     chaos.set_defaults(chaos_run=_run, scenarios=[], seed=None, report=None)
+    chaos.set_defaults(simulate=False, length=None, only=None)
     actions = chaos.add_subparsers(
         metavar="action", dest="action", help="none: run all scenarios that come with Hardway"
     )
@@ -34,6 +36,10 @@ def options(chaos: argparse.ArgumentParser) -> None:
     run_.add_argument("--seed", type=int, help="replay with this seed instead of the scenario's own")
     run_.add_argument("--report", type=Path, help="where to write the HTML report")
     run_.set_defaults(chaos_run=_run)
+    simulation_options.add_to_run(run_)
+    simulation_options.add_to_search(
+        actions.add_parser("search", help="simulate many seeds on all cores, and shrink the first failure")
+    )
     actions.add_parser("list", help="list all faults with their parameters, and all scenarios")
     actions.add_parser("active", help="list the active faults").set_defaults(chaos_run=_active)
     undo = actions.add_parser("undo", help="undo faults: by id, or all")

@@ -179,6 +179,12 @@ def last_segment(directory: Path) -> Path:
     return segments[-1]
 
 
+def tear_log(directory: Path) -> None:
+    """Append a page of zeros to the log of a stopped member. Raises FaultError, OSError."""
+    with last_segment(directory).open("ab") as file:
+        file.write(bytes(TORN_BYTES))
+
+
 def torn_wal(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Kill the member, append a page of zeros to its log, and start it.
 
@@ -188,8 +194,8 @@ def torn_wal(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str,
     host = targets[0].host
 
     def apply() -> None:
-        with _stopped(cluster, host), last_segment(data(cluster, host)).open("ab") as file:
-            file.write(bytes(TORN_BYTES))
+        with _stopped(cluster, host):
+            tear_log(data(cluster, host))
 
     return Fault("torn log", apply, lambda: None)
 

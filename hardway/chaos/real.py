@@ -134,7 +134,11 @@ def run_scenario(cluster: Cluster, scenario: Scenario, seed: int, say: Say) -> R
     async def main() -> Run:
         namespace = f"chaos-{scenario.name}-{os.getpid()}"
         async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
-            return await Execution(RealTestbed(cluster), scenario, seed, client, namespace, say).execute()
+            execution = Execution(RealTestbed(cluster), scenario, seed, client, namespace, say)
+            try:
+                return await execution.execute()
+            finally:
+                await execution.tidy()
 
     try:
         return asyncio.run(main())

@@ -64,11 +64,12 @@ class Execution:
             responds=self.testbed.service_responds,
             liveness="no-restart" in self.scenario.expect,
         )
+        self.has_namespace = False
         self.run.counters = self.api.counters
         self.run.service = self.service.seen
 
     async def execute(self) -> Run:
-        """Run the scenario. An error that stops it is recorded, and counts as a violation."""
+        """Run the scenario; `tidy` must follow. An error that stops it is recorded as a violation."""
         try:
             await self.set_up_and_work()
         except Exception as error:
@@ -78,6 +79,7 @@ class Execution:
     async def set_up_and_work(self) -> None:
         await self.wait_for("the members", self.members_lacking, READY_TIMEOUT)
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}}
+        self.has_namespace = True
         await setup.create(self.client, NAMESPACES, namespace)
         prepared: list[Undo] = []
         try:
@@ -88,7 +90,6 @@ class Execution:
         finally:
             for undo in reversed(prepared):
                 await undo()
-            await self.tidy()
 
     async def prepare(self, step: Step) -> list[Undo]:
         """Put a lasting fault in force on every target. etcd must be healthy before the next one."""
@@ -276,6 +277,8 @@ class Execution:
 
     async def tidy(self) -> None:
         """Delete the namespace. Retries while the cluster still recovers."""
+        if not self.has_namespace:
+            return
         backoff = Backoff(0.2, 2.0)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(TIDY_TIMEOUT):

@@ -32,6 +32,7 @@ from hardway.chaos import targets
 from hardway.chaos.catalogue import SCHEDULABLE, CatalogueError, Entry, Value
 
 SCENARIOS = Path(__file__).parent / "scenarios"
+GENERATED = "generated"  # the scenario that a simulation makes from its seed
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
 LONGEST = 366 * 24 * 3600.0
 

@@ -76,7 +76,7 @@ def parser(others: Mapping[str, str] = NONE) -> argparse.ArgumentParser:
 
 def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], int]) -> int:
     """Call the command's function. Without root, the whole command runs `again` inside the cluster."""
-    if command.alone is not None:
+    if command.alone is not None and (command.is_alone is None or command.is_alone(arguments)):
         return command.alone(arguments)
     topology, state = locate(command, arguments)
     try:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import os
+import sys
 
 from hardway.chaos import commands as faults
 from hardway.chaos import remote as faults_on_machines
 from hardway.chaos import schema, targets
-from hardway.chaos.catalogue import FAULTS, Entry
+from hardway.chaos.catalogue import FAULTS, ONLY_SIMULATED, Entry
 from hardway.cli import commandline, output
 from hardway.cli.context import Context
 from hardway.status.report import table
@@ -24,6 +26,26 @@ def chaos(context: Context) -> int:
     return faults.run(context.topology, context.state, context.arguments)
 
 
+def is_simulated(arguments: argparse.Namespace) -> bool:
+    """True if the command asks for a simulation. Raises ValueError if it needs one, and does not ask."""
+    if arguments.simulate:
+        return True
+    if arguments.length is not None or arguments.only is not None or schema.GENERATED in arguments.scenarios:
+        raise ValueError(f"chaos: the scenario `{schema.GENERATED}`, --length and --only need --simulate")
+    return False
+
+
+def simulate(arguments: argparse.Namespace) -> int:
+    if sys.flags.hash_randomization:
+        # The order in a set of strings is part of the history, and Python fixes it when it starts.
+        again = [sys.executable, "-P", "-m", "hardway", *sys.argv[1:]]
+        os.execve(sys.executable, again, {**os.environ, "PYTHONHASHSEED": "0"})
+    # Imported here, because it loads all daemons.
+    from hardway.chaos.simulation import commands
+
+    return commands.run(arguments)
+
+
 def chaos_on_machines(context: Context) -> int:
     if context.arguments.action != "list":
         return faults_on_machines.run(context.topology, context.arguments)
@@ -35,24 +57,27 @@ def chaos_on_machines(context: Context) -> int:
 
 
 def _list_chaos(arguments: argparse.Namespace) -> int:
-    rows = [
-        (each.name, each.target, each.summary, " ".join(f"--{p.name} {p.default}" for p in each.parameters))
-        for each in FAULTS.values()
-    ]
     selectors = [(name, meaning) for name, (meaning, _) in targets.SELECTORS.items()]
     scenarios = [(each.name, each.title) for each in schema.shipped()]
     tables = (
-        table(("FAULT", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), rows),
+        table(("FAULT", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, FAULTS.values()))),
+        table(("ONLY SIMULATED", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, ONLY_SIMULATED))),
         table(("TARGET", "MEANING, RESOLVED WHEN THE FAULT STARTS"), selectors),
         table(("SCENARIO", "TITLE"), scenarios),
     )
     data = {
         "faults": list(map(_fault, FAULTS.values())),
+        "onlySimulated": list(map(_fault, ONLY_SIMULATED)),
         "targets": output.records(("NAME", "MEANING"), selectors),
         "scenarios": output.records(("NAME", "TITLE"), scenarios),
     }
     output.show(arguments, "\n\n".join(tables), data)
     return 0
+
+
+def _row(entry: Entry) -> tuple[str, ...]:
+    parameters = " ".join(f"--{each.name} {each.default}" for each in entry.parameters)
+    return (entry.name, entry.target, entry.summary, parameters)
 
 
 def _fault(entry: Entry) -> dict[str, object]:

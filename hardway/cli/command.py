@@ -16,7 +16,8 @@ class Command:
     """One row of the table. Its functions return the exit code.
 
     A command for a cluster has a function for a local cluster, for machines and for bare hosts. It is
-    refused where it has none. A command that needs no cluster has `alone` instead.
+    refused where it has none. A command that needs no cluster has `alone` instead. If only some of its
+    calls need none, `is_alone` tells which.
     """
 
     name: str
@@ -26,6 +27,7 @@ class Command:
     machines: Run | None = None
     bare: Run | None = None
     alone: Callable[[argparse.Namespace], int] | None = None
+    is_alone: Callable[[argparse.Namespace], bool] | None = None
     reads: bool | tuple[str, ...] = (
         False  # it changes nothing, so it needs no root; or its actions that do so
     )

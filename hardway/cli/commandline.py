@@ -60,7 +60,7 @@ def build(groups: Groups) -> argparse.ArgumentParser:
         if command.options is not None:
             command.options(parser)
         for each in tree(parser):
-            _add_shared(each, idle=command.alone is not None)
+            _add_shared(each, idle=command.alone is not None and command.is_alone is None)
     return main
 
 

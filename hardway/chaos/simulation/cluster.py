@@ -267,6 +267,11 @@ class SimulatedCluster:
     def containers(self, host: str) -> list[Container]:
         return self._hosts[host].runtime.running()
 
+    def host_of_pod(self, address: str) -> str | None:
+        """The worker on which a container runs with this address."""
+        workers = self.hosts("worker")
+        return next((host for host in workers if self._hosts[host].runtime.has_container_at(address)), None)
+
     def proxy_rules(self, host: str) -> RuleSet | None:
         """None from a power loss until kube-proxy's first sync."""
         return self._hosts[host].packet_filter.rules

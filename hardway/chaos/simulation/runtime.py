@@ -55,6 +55,10 @@ class SimulatedRuntime(HollowRuntime):
                 found.append(Container(pod.namespace, pod.name, pod.uid, name, status.id, image))
         return found
 
+    def has_container_at(self, address: str) -> bool:
+        """True if a container runs in the pod with this address."""
+        return any(self._sandboxes[self._parents[each.id]].network.ip == address for each in self.running())
+
     def program(self, container_id: str) -> Program:
         """Raises NotFound."""
         return program_of(self._image_name(container_id))

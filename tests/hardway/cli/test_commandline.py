@@ -80,7 +80,8 @@ def test_no_option_is_a_switch_in_one_command_and_has_a_value_in_another() -> No
 def test_each_row_is_complete() -> None:
     assert len(COMMANDS) == sum(map(len, GROUPS.values()))
     for command in COMMANDS.values():
-        assert bool(command.alone) != bool(command.local or command.machines), command.name
+        is_always_alone = bool(command.alone) and command.is_alone is None
+        assert is_always_alone != bool(command.local or command.machines), command.name
 
 
 def test_the_restore_of_the_manual_names_a_member_and_no_cluster() -> None:

@@ -33,6 +33,7 @@ class Endpoint(Protocol):
     unit: str
     server_port: int
     stalls: int
+    has_keepalive: bool
 
 
 @dataclass(frozen=True, eq=False)
@@ -86,10 +87,21 @@ class Network:
         """Reset a connection when a server on `source` responds. It has carried out the request by then."""
         return self._add(_LinkFault(source, destination, ports, lost_responses=share))
 
-    def stall(self, host: str, unit: str | None = None, *, ports: Collection[int] = ()) -> Undo:
-        """Drop the packets of the connections that are open now, in both directions. New ones work."""
+    def stall(
+        self,
+        host: str,
+        unit: str | None = None,
+        *,
+        ports: Collection[int] = (),
+        keepalive: bool | None = None,
+    ) -> Undo:
+        """Drop the packets of the connections that are open now, in both directions. New ones work.
+
+        `keepalive` chooses only those with, or those without, TCP's keepalive.
+        """
         of_owner = (each for each in self.sockets.values() if each.host == host and unit in (None, each.unit))
         stalled = [each for each in of_owner if not ports or each.server_port in ports]
+        stalled = [each for each in stalled if keepalive in (None, each.has_keepalive)]
         for each in stalled:
             each.stalls += 1
 

@@ -19,7 +19,7 @@ import socket
 import ssl
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import datetime, tzinfo
 from types import FunctionType
@@ -34,6 +34,7 @@ from prometheus_client.samples import Sample
 from apiserver.request.message import Request
 from apiserver.rest.metrics import RequestMetrics
 from componentbase import features, linux, log, series, tasks, timeouts, virtualtime
+from etcdlite.raft.node import RawNode
 from hardway.chaos.simulation.machine.files import Database
 from hardway.chaos.simulation.machine.processes import Machine, Process
 from hardway.chaos.simulation.machine.tcp import Socket, os_error
@@ -379,4 +380,23 @@ def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> It
         patcher.set(logging.root, "handlers", [logs])
         patcher.callback(logging.root.setLevel, logging.root.level)
         log.set_verbosity(0)
+        yield
+
+
+@contextlib.contextmanager
+def raft_observed(methods: Iterable[str], on_call: Callable[[RawNode, str, object], None]) -> Iterator[None]:
+    """Report each finished call of these methods of Raft, with its first argument."""
+
+    def reporting(name: str) -> Callable[..., None]:
+        method = getattr(RawNode, name)
+
+        def call_and_report(node: RawNode, *arguments: object) -> None:
+            method(node, *arguments)
+            on_call(node, name, arguments[0] if arguments else None)
+
+        return call_and_report
+
+    with _Patcher() as patcher:
+        for name in methods:
+            patcher.set(RawNode, name, reporting(name))
         yield

@@ -81,7 +81,7 @@ class Socket:
         self._last_arrival = 0.0
         self._unacknowledged_since: float | None = None
         self._lost_packet = False
-        self._probes = False
+        self.has_keepalive = False
 
     # -- the interface of socket.socket
 
@@ -109,8 +109,8 @@ class Socket:
 
     def setsockopt(self, level: int, option: int, value: int) -> None:
         self._options[level, option] = value
-        if (level, option) == (socket.SOL_SOCKET, socket.SO_KEEPALIVE) and not self._probes:
-            self._probes = True
+        if (level, option) == (socket.SOL_SOCKET, socket.SO_KEEPALIVE) and not self.has_keepalive:
+            self.has_keepalive = True
             self._timeline.call_later(0, self._keep_alive, 0)  # when the other options are set too
 
     def bind(self, address: Address) -> None:
@@ -270,7 +270,7 @@ class Socket:
 
     def _keep_alive(self, failed_probes: int) -> None:
         if self.closed or self.error or not self._options[socket.SOL_SOCKET, socket.SO_KEEPALIVE]:
-            self._probes = False
+            self.has_keepalive = False
             return
         idle = self._tcp_option(socket.TCP_KEEPIDLE)
         if self._timeline.now < self._heard_at + idle:

@@ -1,0 +1,143 @@
+"""`hardway chaos run --simulate` and `hardway chaos search`. They need no cluster and no root."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import itertools
+import math
+import os
+import shutil
+import signal
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from hardway.chaos import campaign, schema
+from hardway.chaos.record import Run
+from hardway.chaos.runner import Say
+from hardway.chaos.schema import GENERATED, Scenario
+from hardway.chaos.simulation import debugger, faults, runner, workers
+from hardway.chaos.simulation.options import DEFAULT_LENGTH, DEFAULT_TIME
+from hardway.chaos.simulation.plan import Plan, generate_plan
+from hardway.chaos.simulation.search import Failure, Search, print_history
+
+CLUSTER = "simulated cluster"  # for the title of the report
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Run the command, and return its exit code. Raises ValueError for what cannot be simulated."""
+    for number in workers.STOP_SIGNALS:
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            signal.signal(number, signal.default_int_handler)
+    if arguments.action == "search":
+        return _search(arguments)
+    return _run_scenarios(arguments)
+
+
+def _read_scenarios(names: list[str], arguments: argparse.Namespace) -> dict[str, Scenario]:
+    """The scenarios that have a file. All are checked before the first one runs."""
+    if GENERATED not in names and (arguments.length is not None or arguments.only is not None):
+        raise ValueError(f"chaos: --length and --only are for the scenario `{GENERATED}`")
+    scenarios = {name: schema.find(name) for name in names if name != GENERATED}
+    for name, scenario in scenarios.items():
+        if problem := faults.why_not_simulated(scenario):
+            raise ValueError(f"chaos: {name}: {problem}")
+    return scenarios
+
+
+def _plan(scenario: Scenario | None, seed: int | None, arguments: argparse.Namespace) -> Plan:
+    if scenario is not None:
+        return Plan(scenario, scenario.seed if seed is None else seed)
+    return generate_plan(
+        Scenario.seed if seed is None else seed, arguments.length or DEFAULT_LENGTH, arguments.only
+    )
+
+
+def _shipped_names() -> Iterator[str]:
+    for scenario in schema.shipped():
+        if problem := faults.why_not_simulated(scenario):
+            print(f"{scenario.name} is left out: {problem}")
+        else:
+            yield scenario.name
+
+
+def _report_file(chosen: Path | None) -> Path:
+    """Where the report goes. There is no cluster, in whose folder it could lie. Raises OSError."""
+    if chosen is None:
+        return Path(tempfile.mkdtemp(prefix="hardway-simulation-"), "report.html")
+    chosen.parent.mkdir(parents=True, exist_ok=True)
+    if chosen.is_dir() or not os.access(chosen.parent, os.W_OK):
+        raise OSError(
+            f"--report {chosen}: needs the name of a file in a folder that this account may write to"
+        )
+    return chosen
+
+
+def _log_file(report: Path, scenario: Scenario) -> Path:
+    return report.with_suffix(f".{scenario.name}.log")
+
+
+def _run_scenarios(arguments: argparse.Namespace) -> int:
+    names = arguments.scenarios or list(_shipped_names())
+    from_files = _read_scenarios(names, arguments)
+    plans = [_plan(from_files.get(name), arguments.seed, arguments) for name in names]
+    report = _report_file(arguments.report)
+
+    def run_scenario(scenario: Scenario, seed: int, say: Say) -> Run:
+        plan = next(plan for plan in plans if plan.scenario is scenario)
+        log = _log_file(report, scenario)
+        print(f"logs: {log}")
+        with contextlib.closing(workers.Worker(plan, lambda: runner.run_plan(plan, log, say))) as worker:
+            return worker.result()
+
+    simulated = campaign.Campaign(CLUSTER, run_scenario, report, in_real_time=False)
+    with debugger.on_terminal():
+        held = campaign.run(simulated, [plan.scenario for plan in plans], seed=arguments.seed)
+    return 0 if held else 1
+
+
+def _run_unattended(plan: Plan, log: Path) -> Run:
+    sys.breakpointhook = lambda *arguments, **options: None  # the workers cannot share a terminal
+    return runner.run_plan(plan, log, say=lambda line: None)
+
+
+def _search(arguments: argparse.Namespace) -> int:
+    names = arguments.scenarios or [GENERATED]
+    from_files = _read_scenarios(names, arguments)
+    seeds = itertools.islice(itertools.count(arguments.seed), arguments.seeds)
+    plans = (_plan(from_files.get(name), seed, arguments) for seed in seeds for name in names)
+    seconds = arguments.duration or (math.inf if arguments.seeds else DEFAULT_TIME)
+    jobs = arguments.jobs or len(os.sched_getaffinity(0))
+    if arguments.report is not None:
+        _report_file(arguments.report)  # a wrong name must not fail only after the search
+    limit = "" if seconds == math.inf else f", for at most {seconds:g} s"
+    print(f"Searching from seed {arguments.seed} on, {jobs} at a time{limit}. Ctrl-C ends it early.")
+    with tempfile.TemporaryDirectory(prefix="hardway-search-") as folder:
+        search = Search(_run_unattended, Path(folder), jobs)
+        exit_code = 0
+        try:
+            search.run(plans, seconds, keep_going=arguments.keep_going)
+            is_generated = search.failure and search.failure.result.run.scenario not in from_files.values()
+            if is_generated and arguments.shrink:
+                search.shrink(arguments.length or DEFAULT_LENGTH, arguments.shrink)
+        except KeyboardInterrupt:
+            search.progress.say("Interrupted.")
+            exit_code = 130
+        search.progress.say(search.summary())
+        if search.failure is not None:
+            _tell(search.failure, _report_file(arguments.report))
+            return 1
+    if exit_code == 0 and not search.passed:
+        raise ValueError(f"chaos search: no run was done within {seconds:g} s; give it more time with --for")
+    return exit_code
+
+
+def _tell(failure: Failure, report: Path) -> None:
+    print_history(failure.result)
+    log = _log_file(report, failure.result.run.scenario)
+    shutil.copyfile(failure.log, log)
+    campaign.write_report(report, CLUSTER, [failure.result])
+    print(f"logs: {log}")
+    print(f"report: {report}")

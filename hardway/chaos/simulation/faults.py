@@ -1,0 +1,310 @@
+"""The faults of the catalogue, on a simulated cluster. Each is in force inside an `async with` block."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import shutil
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
+
+from componentbase import wellknown
+from deploy.backup import etcd as backups
+from etcdlite.client import EtcdError
+from hardway.chaos import daemons, disks, links
+from hardway.chaos import targets as selectors
+from hardway.chaos.catalogue import Values
+from hardway.chaos.schema import Scenario
+from hardway.chaos.simulation import etcdadmin
+from hardway.chaos.simulation.cluster import SimulatedCluster
+from hardway.chaos.simulation.daemons import UNITS
+from hardway.chaos.simulation.machine.processes import USER
+from hardway.chaos.simulation.schedule import CONTROLLERS, WORKERS
+from hardway.chaos.targets import Target
+
+Targets = tuple[Target, ...]
+InForce = AsyncIterator[None]
+
+MEMBER = disks.UNIT
+API_CLIENTS = ("controllers", "scheduler", "kubelet", "kubeproxy")
+# If all were lost, no TLS handshake would end, and so no further request would arrive.
+SHARE_OF_LOST_RESPONSES = 0.3
+RESTORE_SECONDS = 3.0
+
+
+class Faults:
+    """Faults may overlap. A unit that two of them keep down starts when both are over.
+
+    `on_restore` is called while all members are down. `compactable` gives the revision to compact at.
+    """
+
+    def __init__(
+        self,
+        cluster: SimulatedCluster,
+        on_restore: Callable[[], None],
+        compactable: Callable[[], Awaitable[int]],
+    ) -> None:
+        self._cluster = cluster
+        self._network = cluster.network
+        self._on_restore = on_restore
+        self._compactable = compactable
+        self._amounts: dict[str, list[float]] = {}
+
+    @contextlib.contextmanager
+    def _adding(self, setting: str, amount: float, apply: Callable[[float], None]) -> Iterator[None]:
+        """Add to a setting during the block. `apply` gets the sum of all faults, at both ends."""
+        amounts = self._amounts.setdefault(setting, [])
+        amounts.append(amount)
+        apply(sum(amounts))
+        try:
+            yield
+        finally:
+            amounts.remove(amount)
+            apply(sum(amounts))
+
+    def _holding(
+        self, begin: Callable[..., None], end: Callable[..., None], *where: str
+    ) -> AbstractContextManager[None]:
+        """Call `begin(*where)`, and `end(*where)` once no fault holds this any more."""
+
+        def apply(holders: float) -> None:
+            if holders:
+                begin(*where)
+            else:
+                end(*where)
+
+        return self._adding(f"{begin.__name__} {where}", 1, apply)
+
+    def _down(self, units: Iterable[tuple[str, str]]) -> AbstractContextManager[None]:
+        return _together(self._holding(self._cluster.stop, self._cluster.start, *unit) for unit in units)
+
+    # -- processes and hosts
+
+    @asynccontextmanager
+    async def kill(self, targets: Targets, values: Values) -> InForce:
+        with self._down(daemons.each_unit(self._cluster, targets)):
+            yield
+
+    @asynccontextmanager
+    async def pause(self, targets: Targets, values: Values) -> InForce:
+        units = daemons.each_unit(self._cluster, targets)
+        with _together(self._holding(self._cluster.pause, self._cluster.resume, *unit) for unit in units):
+            yield
+
+    @asynccontextmanager
+    async def restart(self, targets: Targets, values: Values) -> InForce:
+        (unit,) = daemons.each_unit(self._cluster, targets)
+        self._cluster.terminate(*unit, restart=False)
+        deadline = time.monotonic() + daemons.STOP_TIMEOUT
+        while self._cluster.is_running(*unit) and time.monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(daemons.POLL)
+        with self._down([unit]):
+            yield
+
+    @asynccontextmanager
+    async def power_off(self, targets: Targets, values: Values) -> InForce:
+        cluster = self._cluster
+        with _together(self._holding(cluster.power_off, cluster.power_on, each.host) for each in targets):
+            yield
+
+    @asynccontextmanager
+    async def power_on(self, targets: Targets, values: Values) -> InForce:
+        for target in targets:
+            self._cluster.power_on(target.host)
+        yield
+
+    @asynccontextmanager
+    async def clock(self, targets: Targets, values: Values) -> InForce:
+        """The clock of the unit's whole host jumps, under its running daemons."""
+        host = targets[0].host
+        skew = functools.partial(self._cluster.skew_clock, host)
+        with self._adding(f"clock of {host}", float(values["seconds"]), skew):
+            yield
+
+    # -- the network
+
+    def _others(self, side: Iterable[str], wanted: str = "everyone") -> tuple[str, ...]:
+        others = links.others(self._cluster, side, wanted)
+        return (*others, USER) if wanted == "everyone" else others
+
+    def _links(self, host: str, wanted: str = "everyone") -> Iterator[tuple[str, str]]:
+        """The source and destination of all packets between a host and the others."""
+        for other in self._others([host], wanted):
+            yield host, other
+            yield other, host
+
+    @asynccontextmanager
+    async def partition(self, targets: Targets, values: Values) -> InForce:
+        side = [target.host for target in targets]
+        ports = (wellknown.ETCD_PEER_PORT,) if values["traffic"] == "store-peers" else ()
+        with contextlib.ExitStack() as undos:
+            for host in side:
+                for other in self._others(
+                    [host] if values["sides"] == "apart" else side, str(values["from"])
+                ):
+                    if values["direction"] != "in":
+                        undos.callback(self._network.block(host, other, ports=ports))
+                    if values["direction"] != "out":
+                        undos.callback(self._network.block(other, host, ports=ports))
+            yield
+
+    @asynccontextmanager
+    async def delay(self, targets: Targets, values: Values) -> InForce:
+        seconds = float(values["ms"]) / 1000
+        jitter = float(values["jitter"]) / 1000
+        with contextlib.ExitStack() as undos:
+            for link in self._links(targets[0].host):
+                undos.callback(self._network.delay(*link, seconds, jitter=jitter))
+            yield
+
+    @asynccontextmanager
+    async def loss(self, targets: Targets, values: Values) -> InForce:
+        with contextlib.ExitStack() as undos:
+            for link in self._links(targets[0].host, str(values["from"])):
+                undos.callback(self._network.block(*link, share=float(values["percent"]) / 100))
+            yield
+
+    @asynccontextmanager
+    async def lose_responses(self, targets: Targets, values: Values) -> InForce:
+        host = targets[0].host
+        ports = (wellknown.API_PORT, wellknown.ETCD_PORT)
+        with contextlib.ExitStack() as undos:
+            for server in (host, *self._others([host])):
+                undos.callback(
+                    self._network.lose_responses(server, host, SHARE_OF_LOST_RESPONSES, ports=ports)
+                )
+            yield
+
+    @asynccontextmanager
+    async def stall(self, targets: Targets, values: Values) -> InForce:
+        # Our watches have PINGs in place of TCP's keepalive. The real fault tells them by that too.
+        keepalive = {"watches": False, "requests": True, "all": None}[str(values["connection"])]
+        target = targets[0]
+        undo = self._network.stall(target.host, target.unit, ports=[int(values["port"])], keepalive=keepalive)
+        try:
+            yield
+        finally:
+            undo()
+
+    # -- disks
+
+    def _on_disks(self, targets: Targets, setting: str, amount: float) -> AbstractContextManager[None]:
+        def change(host: str) -> AbstractContextManager[None]:
+            apply = functools.partial(setattr, self._cluster.disk(host), setting)
+            return self._adding(f"{setting} disk of {host}", amount, apply)
+
+        return _together(change(target.host) for target in targets)
+
+    @asynccontextmanager
+    async def prepare_disk(self, targets: Targets, values: Values) -> InForce:
+        """A simulated disk can be filled and slowed down as it is."""
+        yield
+
+    @asynccontextmanager
+    async def disk_full(self, targets: Targets, values: Values) -> InForce:
+        with self._on_disks(targets, "full", 1):
+            yield
+
+    @asynccontextmanager
+    async def disk_slow(self, targets: Targets, values: Values) -> InForce:
+        with self._on_disks(targets, "slow", float(values["ms"]) / 1000):
+            yield
+
+    @asynccontextmanager
+    async def torn_wal(self, targets: Targets, values: Values) -> InForce:
+        host = targets[0].host
+        with self._down([(host, MEMBER)]):
+            disks.tear_log(self._cluster.data_dir(host))
+            yield
+
+    # -- etcd
+
+    @asynccontextmanager
+    async def replace_member(self, targets: Targets, values: Values) -> InForce:
+        host = targets[0].host
+        with self._down([(host, MEMBER)]):
+            await etcdadmin.remove_and_add(self._cluster, host)
+            shutil.rmtree(self._cluster.data_dir(host))
+            self._cluster.start(host, MEMBER, {"initial-cluster-state": "existing"})
+        yield
+
+    @asynccontextmanager
+    async def compact(self, targets: Targets, values: Values) -> InForce:
+        revision = await self._compactable()
+        async with self._cluster.etcd_client() as etcd:
+            # Another fault may have taken the quorum, or etcd has compacted this far already.
+            with contextlib.suppress(EtcdError):
+                await etcd.compact(revision)
+        yield
+
+    @asynccontextmanager
+    async def restore(self, targets: Targets, values: Values) -> InForce:
+        cluster = self._cluster
+        is_bumped = values["revision"] == "bumped"
+        members = cluster.topology.by_role("controller")
+        stopped = [(member.name, MEMBER) for member in members]
+        if not is_bumped:
+            # Nothing tells Kubernetes' informers that their revisions are void, so its manual asks for this.
+            all_units = daemons.each_unit(cluster, targets)
+            stopped += [(host, unit) for host, unit in all_units if unit in API_CLIENTS]
+        async with etcdadmin.snapshot(cluster) as snapshot:
+            yield
+            with self._down(stopped):
+                await asyncio.sleep(RESTORE_SECONDS)
+                self._on_restore()
+                for member in members:
+                    folder = cluster.data_dir(member.name)
+                    shutil.rmtree(folder)
+                    backups.make_member(snapshot, cluster.topology, member, folder, bump=is_bumped)
+
+
+@contextlib.contextmanager
+def _together(faults: Iterable[AbstractContextManager[None]]) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        for fault in faults:
+            stack.enter_context(fault)
+        yield
+
+
+SIMULATED: Mapping[str, Callable[[Faults, Targets, Values], AbstractAsyncContextManager[None]]] = {
+    "kill": Faults.kill,
+    "balancer": Faults.kill,
+    "pause": Faults.pause,
+    "sleep": Faults.pause,
+    "restart": Faults.restart,
+    "power-off": Faults.power_off,
+    "power-on": Faults.power_on,
+    "clock": Faults.clock,
+    "partition": Faults.partition,
+    "delay": Faults.delay,
+    "loss": Faults.loss,
+    "lose-responses": Faults.lose_responses,
+    "stall": Faults.stall,
+    "small-disk": Faults.prepare_disk,
+    "watched-disk": Faults.prepare_disk,
+    "disk-full": Faults.disk_full,
+    "disk-slow": Faults.disk_slow,
+    "torn-wal": Faults.torn_wal,
+    "replace-member": Faults.replace_member,
+    "compact": Faults.compact,
+    "restore": Faults.restore,
+}
+
+
+def why_not_simulated(scenario: Scenario) -> str | None:
+    """The first thing in a scenario that the simulated cluster lacks, or None."""
+    for step in (*scenario.prepare, *scenario.steps):
+        if step.fault not in SIMULATED:
+            return f"the fault {step.fault} cannot be simulated; it needs a real cluster"
+        if step.fault == "disk-full" and step.values["leave"]:
+            return "`leave` of the fault disk-full cannot be simulated; it needs a real cluster"
+        _, unit = selectors.split(step.target)
+        if unit is not None and not any(unit in units for units in UNITS.values()):
+            return f"the unit {unit} cannot be simulated; it needs a real cluster"
+        try:
+            selectors.check(step.target, (*CONTROLLERS, *WORKERS))
+        except selectors.TargetError as error:
+            return str(error)
+    return None

@@ -1,0 +1,70 @@
+"""The plan of one simulated run: a scenario, a seed, and what the user does. Pure.
+
+The scenario `generated` has no file: its seed and its length decide its faults and the user's actions. These
+events are numbered in the order of their times. A shrunk plan is a list of such numbers, so it fits on a
+command line.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from random import Random
+
+from hardway.chaos.schema import GENERATED, Scenario, Step, Work
+from hardway.chaos.simulation.options import DEFAULT_LENGTH, format_numbers
+from hardway.chaos.simulation.schedule import WORKERS, generate_faults
+from hardway.chaos.simulation.user.actions import Action
+from hardway.chaos.simulation.user.generator import generate_actions
+
+Event = Step | Action
+
+# The usual load would take most of the CPU time, which more seeds make better use of.
+LIGHT_WORK = Work(etcd_clients=1, etcd_keys=3, api_writers=1, replicas=1, pause=1.0, probe_interval=4.0)
+
+
+@dataclass(frozen=True)
+class Plan:
+    """All input of a run. `options` are those of the command that makes the same plan again."""
+
+    scenario: Scenario
+    seed: int
+    actions: tuple[Action, ...] = ()
+    options: tuple[str, ...] = ()
+
+
+def generate_events(seed: int, length: float) -> dict[int, Event]:
+    """The faults and actions of a seed, by their numbers."""
+    events: list[Event] = [
+        *generate_faults(Random(f"{seed}/faults"), length),
+        *generate_actions(Random(f"{seed}/user"), length, WORKERS),
+    ]
+    events.sort(key=lambda event: event.at)
+    return dict(enumerate(events, start=1))
+
+
+def generate_plan(seed: int, length: float, only: Collection[int] | None = None) -> Plan:
+    """The plan of a seed, or the part of it that `only` names. Raises ValueError for an unknown number."""
+    numbered = generate_events(seed, length)
+    events = list(numbered.values())
+    options: list[str] = []
+    if length != DEFAULT_LENGTH:
+        options += ["--length", f"{length:.15g}s"]
+    if only is not None:
+        if not numbered.keys() >= set(only):
+            raise ValueError(
+                f"--only: seed {seed} has {len(numbered)} events in {length:g} s, not {max(only)}"
+            )
+        events = [numbered[number] for number in sorted(only)]
+        options += ["--only", format_numbers(only)]
+    scenario = Scenario(
+        name=GENERATED,
+        title="Generated faults, while a generated user works",
+        why="The seed has chosen a few kinds of faults, of workloads, and of changes to them.",
+        length=max((event.at for event in events), default=0.0),
+        steps=tuple(event for event in events if isinstance(event, Step)),
+        work=LIGHT_WORK,
+        seed=seed,
+    )
+    actions = tuple(event for event in events if isinstance(event, Action))
+    return Plan(scenario, seed, actions, tuple(options))

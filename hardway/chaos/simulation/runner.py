@@ -1,0 +1,136 @@
+"""Runs one plan on a simulated cluster.
+
+The scenario runs as on a real cluster, with the user's actions beside it and the judges watching. Then the
+cluster must converge, and a restart of all daemons must change nothing. The first violation ends the run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import time
+import traceback
+from pathlib import Path
+from typing import TextIO
+
+from componentbase.log import LineFormatter
+from hardway.chaos.record import CheckResult, Run, Simulated
+from hardway.chaos.runner import Execution, Say, describe_error
+from hardway.chaos.simulation import rafttrace
+from hardway.chaos.simulation.cluster import LogEntry, SimulatedCluster, simulate
+from hardway.chaos.simulation.judges.judges import Judges
+from hardway.chaos.simulation.judges.rules.catalogue import RULES
+from hardway.chaos.simulation.machine import patches
+from hardway.chaos.simulation.plan import Plan
+from hardway.chaos.simulation.testbed import SimulatedTestbed
+from hardway.chaos.simulation.user.actions import Action
+from hardway.chaos.simulation.user.perform import perform
+
+POLL = 0.5  # seconds between two looks at the judges
+
+
+def run_plan(plan: Plan, log: Path, say: Say) -> Run:
+    """Run a plan, in a process that has run no other. All daemons log to the file `log`."""
+    # Each line is written at once, so the log is complete at a breakpoint and after a crash.
+    with log.open("w", encoding="utf-8", buffering=1) as file:
+        try:
+            return simulate(plan.seed, lambda cluster: _Simulation(cluster, plan, file, say).run())
+        except Exception as error:
+            traceback.print_exception(error, file=file)
+            return Run(
+                plan.scenario, plan.seed, broken=describe_error(error), simulated=Simulated(plan.options)
+            )
+
+
+class _Simulation:
+    def __init__(self, cluster: SimulatedCluster, plan: Plan, log: TextIO, say: Say) -> None:
+        self._cluster = cluster
+        self._plan = plan
+        self._log = log
+        self._print = say
+        self._simulated = Simulated(plan.options, cut_short=True)
+        self._judges = Judges(cluster)
+        self._trace = rafttrace.RaftTrace(cluster)
+        self._testbed = SimulatedTestbed(cluster, self._judges, self._trace)
+        self._client = cluster.client()
+        namespace = f"chaos-{plan.scenario.name}"
+        self._execution = Execution(
+            self._testbed, plan.scenario, plan.seed, self._client, namespace, self._say, self._act
+        )
+
+    async def run(self) -> Run:
+        self._cluster.on_log(self._write_log)
+        with patches.raft_observed(rafttrace.INPUTS, self._trace.note_input):
+            # The machine owns this task, and ends it with all others when we return.
+            work = asyncio.get_running_loop().create_task(self._work(), name="plan")
+            while not work.done() and not self._judges.violations:
+                await asyncio.wait([work], timeout=POLL)
+        if work.done():
+            work.result()
+        return self._record()
+
+    async def _work(self) -> None:
+        async with self._client, self._judges.watching():
+            run = await self._execution.execute()
+            self._simulated.cut_short = False
+            if run.broken or run.lacking:
+                return
+            self._judges.note_action(Action(0.0, "delete", "Namespace", self._execution.namespace))
+            await self._execution.tidy()
+            self._announce("waiting until the cluster is quiet")
+            await self._judges.check_convergence()
+            if not self._judges.violations:
+                self._announce("restarting all daemons")
+                await self._judges.check_restart()
+
+    async def _act(self) -> None:
+        """Perform the user's actions. A slow one does not hold up the next."""
+        async with asyncio.TaskGroup() as group:
+            for action in self._plan.actions:
+                await self._execution.sleep_until(action.at)
+                self._announce(str(action))
+                self._simulated.actions.append((time.monotonic(), str(action)))
+                self._judges.note_action(action)
+                group.create_task(perform(self._client, action), name="action")
+
+    def _elapsed(self) -> str:
+        start = self._execution.run.start
+        return f"{time.monotonic() - start:6.1f} s" if start else "  set-up"
+
+    def _announce(self, text: str) -> None:
+        self._say(f"{self._elapsed()}  {text}")
+
+    def _say(self, line: str) -> None:
+        self._print(line)
+        print(line, file=self._log)
+
+    def _write_log(self, entry: LogEntry) -> None:
+        line = LineFormatter(entry.unit).format(entry.record)
+        print(f"{self._elapsed()}  {entry.host}/{entry.unit} {line}", file=self._log)
+
+    def _record(self) -> Run:
+        now = time.monotonic()
+        simulated = self._simulated
+        simulated.history_hash = self._cluster.history_hash()
+        simulated.seconds = now
+        simulated.elections = self._trace.elections
+        simulated.results = self._results()
+        run = self._execution.run
+        run.simulated = simulated
+        run.end = run.end or now
+        for strike in run.strikes:
+            strike.began = strike.began or now
+            strike.ended = strike.ended or now
+        self._testbed.add_etcd_record(run)
+        # Tasks that still run would change the record while they are unwound.
+        return copy.deepcopy(run) if simulated.cut_short else run
+
+    def _results(self) -> list[CheckResult]:
+        """The violated rules in the order of their violations. Only a run without any has checked all."""
+        by_rule: dict[str, list[str]] = {}
+        for violation in self._judges.violations:
+            by_rule.setdefault(violation.rule, []).append(f"at {self._elapsed().strip()}: {violation.what}")
+        run = self._execution.run
+        if by_rule or run.broken or run.lacking:
+            return [CheckResult(rule, RULES[rule], tuple(found)) for rule, found in by_rule.items()]
+        return [CheckResult(rule, meaning) for rule, meaning in RULES.items()]

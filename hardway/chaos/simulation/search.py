@@ -1,0 +1,166 @@
+"""Runs many plans on all cores, and tells the first failure as a short history."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from hardway.chaos import campaign
+from hardway.chaos.campaign import Result
+from hardway.chaos.expectations import decide
+from hardway.chaos.record import Run
+from hardway.chaos.simulation import workers
+from hardway.chaos.simulation.plan import Plan, generate_events, generate_plan
+from hardway.chaos.simulation.shrink import Numbers, Shrinker
+from hardway.chaos.simulation.workers import Worker
+
+SHOWN_EVENTS = 30
+PROGRESS_INTERVAL = 10.0  # seconds between two lines, if the output is no terminal
+
+
+@dataclass(frozen=True)
+class Failure:
+    """A run with a violation, and the file with its daemons' logs."""
+
+    result: Result
+    log: Path
+
+
+class Progress:
+    """A line that is overwritten on a terminal. Other outputs get a new line now and then."""
+
+    def __init__(self) -> None:
+        self._printed_at = time.monotonic()
+
+    def show(self, text: str) -> None:
+        if sys.stdout.isatty():
+            print(f"\r\x1b[K{text}", end="", flush=True)
+        elif time.monotonic() - self._printed_at >= PROGRESS_INTERVAL:
+            self.say(text)
+
+    def say(self, text: str) -> None:
+        """Print a line that stays."""
+        erase = "\r\x1b[K" if sys.stdout.isatty() else ""
+        print(erase + text, flush=True)
+        self._printed_at = time.monotonic()
+
+
+class Search:
+    """One search. `simulate` runs a plan and writes its log, which lies in `folder`.
+
+    The attributes are right at all times, so they can be reported after Ctrl-C.
+    """
+
+    def __init__(self, simulate: Callable[[Plan, Path], Run], folder: Path, jobs: int) -> None:
+        self.passed = 0
+        self.failed = 0
+        self.simulated_seconds = 0.0
+        self.failure: Failure | None = None  # the first one, as far as it is shrunk
+        self.progress = Progress()
+        self._simulate = simulate
+        self._jobs = jobs
+        self._log_files = (folder / f"{number}.log" for number in itertools.count())
+        self._running: dict[Worker, Path] = {}
+        self._started = time.monotonic()
+
+    def run(self, plans: Iterator[Plan], seconds: float, *, keep_going: bool) -> None:
+        """Run the plans for at most `seconds`. Runs that are not done by then count for nothing."""
+        deadline = self._started + seconds
+        with self._closing_workers():
+            while time.monotonic() < deadline and (keep_going or not self.failed):
+                for plan in itertools.islice(plans, self._jobs - len(self._running)):
+                    self._start(plan)
+                if not self._running:
+                    return
+                self.progress.show(self.summary())
+                for worker in workers.finished(self._running, timeout=1.0):
+                    self._count(*self._finish(worker))
+
+    def summary(self) -> str:
+        simulated = (
+            f"{self.simulated_seconds / 60:.0f} min simulated in {time.monotonic() - self._started:.0f} s"
+        )
+        return f"{self.passed} passed, {self.failed} failed, {simulated}"
+
+    def _count(self, result: Result, log: Path) -> None:
+        assert result.run.simulated is not None
+        self.simulated_seconds += result.run.simulated.seconds
+        if not result.evaluation.violations:
+            self.passed += 1
+            log.unlink()
+            return
+        self.failed += 1
+        first_line = _first_violation(result).partition("\n")[0]
+        self.progress.say(f"seed {result.run.seed} violates {result.evaluation.violated[0]}: {first_line}")
+        self.progress.say(f"  replay: {result.run.replay}")
+        if self.failure is None:
+            self.failure = Failure(result, log)
+        else:
+            log.unlink()
+
+    def shrink(self, length: float, runs: int) -> None:
+        """Shrink the failure, which must be one of a generated plan."""
+        assert self.failure is not None
+        original = self.failure.result
+        seed = original.run.seed
+        check = original.evaluation.violated[0]
+        events = generate_events(seed, length)
+        self.progress.say(
+            f"Shrinking its {len(events)} events, in at most {runs} runs. Ctrl-C ends that early."
+        )
+
+        def first_failing(candidates: Sequence[Numbers]) -> Numbers | None:
+            self.progress.show(f"{len(shrinker.kept)} events are left")
+            with self._closing_workers():
+                started = [self._start(generate_plan(seed, length, only)) for only in candidates]
+                for only, worker in zip(candidates, started, strict=True):
+                    result, log = self._finish(worker)
+                    if check in result.evaluation.violated:
+                        self.failure = Failure(result, log)
+                        return only
+                    log.unlink()
+            return None
+
+        shrinker = Shrinker(events, first_failing, runs=runs, jobs=self._jobs)
+        shrinker.shrink(_first_violation(original))
+
+    def _start(self, plan: Plan) -> Worker:
+        log = next(self._log_files)
+        log.touch()
+        worker = Worker(plan, lambda: self._simulate(plan, log))
+        self._running[worker] = log
+        return worker
+
+    def _finish(self, worker: Worker) -> tuple[Result, Path]:
+        run = worker.result()
+        worker.close()
+        return Result(run, decide(run)), self._running.pop(worker)
+
+    @contextlib.contextmanager
+    def _closing_workers(self) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            for worker in self._running:
+                worker.close()
+            self._running.clear()
+
+
+def _first_violation(result: Result) -> str:
+    return next(violation for check in result.evaluation.results for violation in check.violations)
+
+
+def print_history(result: Result) -> None:
+    """Print what happened in a failed run, what that violated, and the command that replays it."""
+    events = result.run.events()
+    print(f"\n{result.run.scenario.name} (seed {result.run.seed}):")
+    if len(events) > SHOWN_EVENTS:
+        print(f"  ({len(events) - SHOWN_EVENTS} earlier events are in the report)")
+    for at, text in events[-SHOWN_EVENTS:]:
+        print(f"  {at:6.1f} s  {text}")
+    campaign.print_outcome(result)

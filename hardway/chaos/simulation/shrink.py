@@ -1,0 +1,91 @@
+"""Shrinks a failure: leaves events out for as long as the same check fails (delta debugging). Pure.
+
+A run takes seconds, so the order of the attempts matters:
+
+1. Guesses that drop much at once, such as all faults.
+2. All events about one object, or of one fault, together. Without its creation, the rest is useless anyway.
+3. Single events.
+
+To leave an event out changes the timing of all later ones. So a failure that needs a narrow race shrinks
+badly. The result is not always the smallest, but it has always been seen to fail.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+
+from hardway.chaos.schema import Step
+from hardway.chaos.simulation.plan import Event
+
+Numbers = frozenset[int]
+FirstFailing = Callable[[Sequence[Numbers]], Numbers | None]
+"""Runs some parts of the plan side by side. Returns the first of them that fails, or None."""
+
+
+class Shrinker:
+    """`kept` are the numbers of the smallest failing part so far. It makes at most `runs` runs."""
+
+    def __init__(
+        self, events: Mapping[int, Event], first_failing: FirstFailing, *, runs: int, jobs: int
+    ) -> None:
+        self.kept = frozenset(events)
+        self._events = events
+        self._first_failing = first_failing
+        self._runs_left = runs
+        self._jobs = jobs
+        self._tried = {self.kept}
+
+    def shrink(self, violation: str) -> Numbers:
+        """Shrink until no single event can go, or the runs are used up. `violation` is the failure's text."""
+        self._try_to_drop(self._guesses(violation))
+        self._drop_in_halves(self._by_subject())
+        before = None
+        while self.kept != before:
+            before = self.kept
+            self._drop_in_halves([frozenset({number}) for number in sorted(self.kept)])
+        return self.kept
+
+    def _guesses(self, violation: str) -> list[Numbers]:
+        words = set(re.findall(r"[a-z]+", violation.lower()))
+        faults = set()
+        not_mentioned = set()
+        for number, event in self._events.items():
+            if isinstance(event, Step):
+                faults.add(number)
+            elif event.name.partition("-")[0] not in words:
+                not_mentioned.add(number)
+        return [frozenset(faults), self.kept - faults, frozenset(not_mentioned)]
+
+    def _by_subject(self) -> list[Numbers]:
+        groups: dict[str, set[int]] = {}
+        for number in sorted(self.kept):
+            event = self._events[number]
+            subject = event.fault if isinstance(event, Step) else event.name.partition("-")[0]
+            groups.setdefault(subject, set()).add(number)
+        return [frozenset(group) for group in groups.values()]
+
+    def _drop_in_halves(self, groups: list[Numbers]) -> None:
+        """Try to drop halves of the groups, then quarters, and so on."""
+        size = len(groups)
+        while size > 1:
+            groups = [group for group in groups if group & self.kept]
+            size = max(1, (min(size, len(groups)) + 1) // 2)
+            chunks = [
+                frozenset().union(*groups[first : first + size]) for first in range(0, len(groups), size)
+            ]
+            # Late events go first: without them, all further runs are shorter.
+            self._try_to_drop(chunks[::-1])
+
+    def _try_to_drop(self, chunks: list[Numbers]) -> None:
+        while self._runs_left:
+            chunks = [chunk for chunk in chunks if self.kept - chunk not in self._tried]
+            candidates = [self.kept - chunk for chunk in chunks[: min(self._jobs, self._runs_left)]]
+            if not candidates:
+                return
+            self._runs_left -= len(candidates)
+            self._tried.update(candidates)
+            failing = self._first_failing(candidates)
+            if failing is not None:
+                self.kept = failing
+                chunks = chunks[candidates.index(failing) + 1 :]

@@ -1,0 +1,109 @@
+"""The testbed of a simulated cluster. It also tells the judges and the trace of Raft about each fault."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import AsyncIterator
+
+from hardway.chaos import backups
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.load import etcd, service
+from hardway.chaos.record import Backup, Run, Sample
+from hardway.chaos.schema import Step
+from hardway.chaos.simulation import etcdadmin
+from hardway.chaos.simulation.cluster import SimulatedCluster
+from hardway.chaos.simulation.faults import SIMULATED, Faults
+from hardway.chaos.simulation.judges.judges import Judges
+from hardway.chaos.simulation.rafttrace import RaftTrace
+from hardway.chaos.targets import Target, View
+from hardway.chaos.testbed import Undo
+from kubeproxy.trace import Packet, Tracer
+
+HARMLESS = ("compact", "small-disk", "watched-disk", "power-on")
+"""These faults excuse nothing: all promises hold meanwhile."""
+
+
+class SimulatedTestbed:
+    """A `Testbed`, which describes the methods."""
+
+    def __init__(self, cluster: SimulatedCluster, judges: Judges, trace: RaftTrace) -> None:
+        self._cluster = cluster
+        self._judges = judges
+        self._trace = trace
+        self._faults = Faults(cluster, judges.note_restore, self._compactable_revision)
+        self._random = cluster.random("requests to the Service")
+        self._load: etcd.Load | None = None
+
+    def hosts(self, role: str) -> tuple[str, ...]:
+        return self._cluster.hosts(role)
+
+    async def view(self, *, leaders: bool) -> View:
+        return self._cluster.view()
+
+    async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
+        targets = step.entry.check(self._cluster, targets)
+        async with contextlib.AsyncExitStack() as in_force:
+            if step.fault not in HARMLESS:
+                in_force.enter_context(self._judges.during_fault(target.host for target in targets))
+            await in_force.enter_async_context(SIMULATED[step.fault](self._faults, targets, step.values))
+            self._trace.note_fault(f"{step.fault} {', '.join(map(str, targets))}")
+            return in_force.pop_all().aclose
+
+    async def member_lacking(self, host: str) -> str | None:
+        return await etcdadmin.member_lacking(self._cluster, host)
+
+    async def service_responds(self, worker: str, address: str) -> bool:
+        """Follow a packet through the worker's rules, and look for a running container where it ends."""
+        cluster = self._cluster
+        rules = cluster.proxy_rules(worker)
+        if rules is None:
+            return False
+        source = cluster.address(worker)
+        tracer = Tracer(rules, frozenset({source}), self._random.randrange)
+        outcome = tracer.send(Packet(source, address, service.SERVICE_PORT, from_host=True))
+        pod_address, port = outcome.destination
+        host = cluster.host_of_pod(pod_address)
+        if outcome.verdict != "accept" or host is None or port != service.PORT:
+            return False
+        return cluster.network.passes(worker, host, port) and cluster.network.passes(host, worker, port)
+
+    async def backup(self, namespace: str, during: str) -> Backup:
+        began = time.monotonic()
+        try:
+            async with etcdadmin.snapshot(self._cluster) as snapshot:
+                return backups.examine(Backup(during, began), snapshot, self._cluster.topology, namespace)
+        except FaultError as error:
+            return Backup(during, began, refused=str(error))
+
+    @contextlib.asynccontextmanager
+    async def etcd_load(self, plan: etcd.Plan, run: Run) -> AsyncIterator[None]:
+        cluster = self._cluster
+        members = dict(zip(run.members, cluster.etcd_endpoints(), strict=True))
+        hosts = {url: host for host, url in members.items()}
+        load = self._load = etcd.Load(
+            plan, members, lambda urls: cluster.etcd_client([hosts[url] for url in urls])
+        )
+        async with asyncio.TaskGroup() as group:
+            running = group.create_task(load.run(), name="etcd clients")
+            await load.ready.wait()
+            yield
+            load.stop.set()
+        run.etcd = running.result()
+
+    def add_etcd_record(self, run: Run) -> None:
+        """Add what the etcd clients have seen so far. A run may end while they are at work."""
+        if self._load is not None:
+            recorder = self._load.recorder
+            run.etcd.calls = recorder.calls
+            run.samples = [Sample(*sample) for sample in recorder.samples]
+            run.bindings = recorder.bindings
+
+    async def _compactable_revision(self) -> int:
+        """The checker and the judges need every change. What they have not yet read must stay."""
+        if self._load is None:
+            return self._judges.history.revision
+        async with self._cluster.etcd_client() as client:
+            await self._load.read_log(client, self._load.reached)
+        return min(self._load.logged, self._load.reached, self._judges.history.revision)

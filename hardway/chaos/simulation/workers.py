@@ -1,0 +1,88 @@
+"""Gives each simulated run a process of its own, since a simulation patches its process for good.
+
+A worker is a fork, so the daemons are imported only once. It keeps the terminal, for a debugger. Only the
+parent reacts to Ctrl-C: it kills its workers, and removes their files.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import tempfile
+import traceback
+from collections.abc import Callable, Iterable
+from multiprocessing import connection
+from typing import NoReturn
+
+from componentbase import linux
+from hardway.chaos.record import Run, Simulated
+from hardway.chaos.simulation.plan import Plan
+
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+class Worker:
+    """A process that calls `work`, and sends back its result. The owner must `close` it."""
+
+    def __init__(self, plan: Plan, work: Callable[[], Run]) -> None:
+        self.plan = plan
+        self._folder = tempfile.TemporaryDirectory(prefix="hardway-worker-")
+        self._exit_code: int | None = None
+        self.pipe, sending = connection.Pipe(duplex=False)
+        sys.stdout.flush()  # or both processes would write what is in the buffer
+        self._pid = os.fork()
+        if self._pid == 0:
+            self._work_and_exit(work, sending)
+        sending.close()
+
+    def _work_and_exit(self, work: Callable[[], Run], sending: connection.Connection) -> NoReturn:
+        exit_code = 1
+        try:
+            for number in STOP_SIGNALS:
+                signal.signal(number, signal.SIG_IGN)
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
+            tempfile.tempdir = self._folder.name
+            run = work()
+            sys.stdout.flush()
+            sending.send(run)
+            exit_code = 0
+        except BaseException:
+            traceback.print_exc()
+        finally:
+            os._exit(exit_code)
+
+    def result(self) -> Run:
+        """Wait for the record of the run. The death of the process is a failure of the run."""
+        try:
+            run: Run = self.pipe.recv()
+        except EOFError:
+            run = Run(self.plan.scenario, self.plan.seed, simulated=Simulated(self.plan.options))
+            run.broken = f"the simulator's process {_describe_exit(self._wait())}"
+        return run
+
+    def _wait(self) -> int:
+        _, status = os.waitpid(self._pid, 0)
+        self._exit_code = os.waitstatus_to_exitcode(status)
+        return self._exit_code
+
+    def close(self) -> None:
+        """End the process if it still runs, and remove its temporary files."""
+        if self._exit_code is None:
+            os.kill(self._pid, signal.SIGKILL)
+            self._wait()
+        self.pipe.close()
+        self._folder.cleanup()
+
+
+def _describe_exit(code: int) -> str:
+    if code < 0:
+        return f"was killed by {signal.Signals(-code).name}"
+    return f"exited with {code}"
+
+
+def finished(workers: Iterable[Worker], timeout: float) -> list[Worker]:
+    """Wait until some workers have a result, for at most `timeout` seconds."""
+    by_pipe = {worker.pipe: worker for worker in workers}
+    ready = connection.wait(by_pipe, timeout)
+    return [worker for pipe, worker in by_pipe.items() if pipe in ready]
