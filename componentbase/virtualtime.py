@@ -27,8 +27,10 @@ Select = Callable[[float | None], Ready]
 EPOCH: Final = 1_767_225_600.0
 """The time of day at which a virtual clock starts: 2026-01-01T00:00:00Z."""
 
+# The kernel nearly always delivers at once what one socket of the loop sends to another. For the other
+# cases, a loop with sockets really waits for a fifth of the time that it skips, and for 0.1 s at most.
+SOCKET_SPEEDUP: Final = 5
 SOCKET_WAIT: Final = 0.1
-"""Real seconds in which the kernel delivers what one socket of the loop has sent to another."""
 
 # `install` and `replace_time` do not change these.
 real_monotonic: Final = time.monotonic
@@ -123,17 +125,17 @@ class _Selector(selectors.DefaultSelector):
             self._real_deadline = real_monotonic() + 1  # to cancel the tasks
             raise TimeoutError(f"the loop still runs, after {self._clock.monotonic():g} virtual seconds")
         if timeout == 0 or self.jobs or not self.idle_waiters:
-            return self._clock.wait(super().select, timeout, self._longest_real_wait())
+            return self._clock.wait(super().select, timeout, self._longest_real_wait(timeout or 0.0))
         ready = super().select(0)
         if not ready:
             self.idle_waiters.pop(0).set()
         return ready
 
-    def _longest_real_wait(self) -> float:
+    def _longest_real_wait(self, timeout: float) -> float:
         if self.jobs:
             return math.inf
         has_sockets = len(self.get_map()) > 1  # one is the loop's own, by which threads wake it
-        return SOCKET_WAIT if has_sockets else 0.0
+        return min(timeout / SOCKET_SPEEDUP, SOCKET_WAIT) if has_sockets else 0.0
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):

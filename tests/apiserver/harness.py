@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
@@ -23,7 +24,7 @@ from apiserver.request.user import User, authenticated
 from apiserver.storage import codec, transform
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import PREFIX, Store
-from componentbase import features
+from componentbase import features, virtualtime
 from componentbase.http.server import Connections
 from etcdlite.client import EtcdClient
 from tests.apiserver.memory import MemoryStore
@@ -183,7 +184,19 @@ def run(test: Callable[[Harness], Coroutine[Any, Any, None]], *flags: str) -> No
         async with harness(*flags) as api:
             await test(api)
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
+
+
+def run_on_virtual_time(main: Coroutine[Any, Any, None]) -> None:
+    """With a real etcd it is the machine's time. It begins now, as the tests' certificates do."""
+    if MEMBERS:
+        asyncio.run(main)
+    else:
+        virtualtime.run(
+            main,
+            virtualtime.VirtualClock(time.time()),
+            real_timeout=3600 if os.environ.get("HARDWAY_LONG") else 100,
+        )
 
 
 def config_map(name: str, **data: str) -> Object:

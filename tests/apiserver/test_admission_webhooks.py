@@ -23,7 +23,7 @@ from apiserver.request.user import User
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
 from tests.apiserver import scraping
-from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness
+from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run_on_virtual_time
 
 Respond = Callable[[Object], Object]
 HOOKS = "/apis/admissionregistration.k8s.io/v1"
@@ -129,7 +129,7 @@ def test_a_mutating_webhook_changes_the_object(tmp_path: Path) -> None:
             await api.ok("POST", CONFIG_MAPS.replace("default", "kube-system"), config_map("c"))
             assert len(calls) == 1
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 def test_a_validating_webhook_refuses_and_sees_deletions(tmp_path: Path) -> None:
@@ -147,7 +147,7 @@ def test_a_validating_webhook_refuses_and_sees_deletions(tmp_path: Path) -> None
             assert calls[-1]["operation"] == "DELETE" and calls[-1]["oldObject"]["data"] == {"x": "1"}
             assert calls[-1]["object"] is None
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 def test_failure_policy_and_timeout(tmp_path: Path) -> None:
@@ -166,7 +166,7 @@ def test_failure_policy_and_timeout(tmp_path: Path) -> None:
             await api.ok("GET", path)
             await api.ok("POST", CONFIG_MAPS, config_map("a"))
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 def test_a_service_is_reached_at_its_endpoints(tmp_path: Path) -> None:
@@ -186,7 +186,7 @@ def test_a_service_is_reached_at_its_endpoints(tmp_path: Path) -> None:
             await api.ok("POST", CONFIG_MAPS, config_map("a", x="1"))
             assert calls[0]["name"] == "a"
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 async def expose(api: Harness, port: int) -> None:
@@ -221,7 +221,7 @@ def test_match_conditions_decide_which_requests_are_sent(tmp_path: Path) -> None
                 in refused["message"]
             )
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 @pytest.mark.parametrize(
@@ -253,7 +253,7 @@ def test_match_conditions_share_a_budget(
             else:
                 await api.ok("POST", CONFIG_MAPS, wanted)
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 def test_bad_configurations_are_refused_with_their_paths() -> None:
@@ -276,7 +276,7 @@ def test_bad_configurations_are_refused_with_their_paths() -> None:
             sent = configuration("ValidatingWebhookConfiguration", "http://x.test", "")
             assert "'https' is the only" in (await api.fails(422, "Invalid", "POST", path, sent))["message"]
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 SCALER: Object = {
@@ -316,7 +316,7 @@ def test_a_rule_for_another_version_sees_that_version(tmp_path: Path, policy: st
             assert made["apiVersion"] == "autoscaling/v1"
             assert made["spec"]["targetCPUUtilizationPercentage"] == 20
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 @pytest.mark.parametrize(
@@ -351,7 +351,7 @@ def test_a_webhook_may_name_a_new_object_but_not_move_it(tmp_path: Path) -> None
             assert await api.ok("GET", f"{CONFIG_MAPS}/other") == made
             await api.fails(400, "BadRequest", "POST", CONFIG_MAPS, config_map("namespace"))
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 @pytest.mark.parametrize(
@@ -374,4 +374,4 @@ def test_metrics_tell_a_denial_from_a_failed_call(
         assert scraping.total(added, "apiserver_admission_webhook_request_total", code=code) == 1
         assert scraping.total(added, f"apiserver_admission_webhook_{metric}", **labels) == 1
 
-    asyncio.run(body())
+    run_on_virtual_time(body())

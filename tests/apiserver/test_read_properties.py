@@ -24,7 +24,7 @@ from apiserver.rest import watch as watching
 from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
 from apiserver.storage.interface import Batch, Change, Unavailable
-from tests.apiserver.harness import Harness, config_map, harness
+from tests.apiserver.harness import Harness, config_map, harness, run_on_virtual_time
 from tests.apiserver.memory import MemoryStore
 from tests.apiserver.reference import Accepts, Reference, Seen, shown
 
@@ -171,7 +171,7 @@ def test_pages_make_one_list(seed: int) -> None:
                 lasting = store.reference.throughout(versions[0], versions[-1], accepts)
                 assert lasting <= set(names), f"seed {seed}: skipped {lasting - set(names)}"
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
 
 
 # Watches ----------------------------------------------------------------------------------------------------
@@ -272,4 +272,4 @@ def test_a_watcher_that_comes_back_sees_every_later_event_once(
                 wanted = list(store.reference.events(after, until, follower.accepts))
                 assert seen == wanted, f"seed {seed}: from {after} to {until}"
 
-    asyncio.run(main())
+    run_on_virtual_time(main())

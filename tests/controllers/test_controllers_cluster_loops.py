@@ -321,7 +321,7 @@ def test_a_silent_node_is_tainted_and_its_pods_leave_after_their_toleration() ->
 
 
 class SlowApi(MemoryApi):
-    """An API in which every write takes a second of the fake clock."""
+    """An API in which every write takes a second of virtual time."""
 
     world: World
 

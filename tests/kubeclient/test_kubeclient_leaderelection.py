@@ -1,4 +1,4 @@
-"""Leader election: several candidates with one fake clock and one Lease."""
+"""Leader election: several candidates with one virtual clock and one Lease."""
 
 from __future__ import annotations
 

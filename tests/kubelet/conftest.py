@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
 
+from componentbase import virtualtime
 from kubelet import agent
 from kubelet.volumes import host
 from tests.kubelet.world import World
@@ -34,6 +35,6 @@ def play(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]
     monkeypatch.setattr(agent, "MANIFESTS", 0.02)
 
     def run(scenario: Callable[[World], Awaitable[None]]) -> None:
-        asyncio.run(World(tmp_path).play(scenario))
+        virtualtime.run(World(tmp_path).play(scenario), virtualtime.VirtualClock(time.time()))
 
     return run

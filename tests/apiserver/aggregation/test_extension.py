@@ -20,7 +20,7 @@ from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
 from tests.apiserver.aggregation.extension import GROUP, ROOT, VERSION, Extension, running
 from tests.apiserver.aggregation.test_apiservices import SERVICES, api_service, eventually
-from tests.apiserver.harness import Harness, harness
+from tests.apiserver.harness import Harness, harness, run_on_virtual_time
 from tests.ports import free_port
 
 FLUNDERS = f"{ROOT}/namespaces/default/flunders"
@@ -108,7 +108,7 @@ def check(directory: Path, test: Callable[[Harness, Extension], Awaitable[None]]
         async with aggregated(directory) as (api, app):
             await test(api, app)
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
 
 
 def test_requests_carry_the_callers_identity_and_no_other(tmp_path: Path) -> None:
@@ -245,7 +245,7 @@ def test_reasons_for_not_being_available(tmp_path: Path) -> None:
             await api.ok("PUT", f"{SERVICES}/{NAME}", stored)
             await until(api, "ServicePortError")
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
 
 
 def test_an_extension_of_another_authority_is_not_spoken_to(tmp_path: Path) -> None:
@@ -273,7 +273,7 @@ def test_an_extension_of_another_authority_is_not_spoken_to(tmp_path: Path) -> N
             found = await until(api, "FailedDiscoveryCheck")
             assert "unable to load root certificates" in found["message"]
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
 
 
 def test_a_missing_document_costs_no_new_connection(tmp_path: Path) -> None:
@@ -289,4 +289,4 @@ def test_a_missing_document_costs_no_new_connection(tmp_path: Path) -> None:
         async with aggregated(tmp_path, WithoutSchemas):
             assert len(clients) >= 3 and len(set(clients)) == 1
 
-    asyncio.run(test())
+    run_on_virtual_time(test())

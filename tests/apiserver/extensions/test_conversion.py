@@ -17,7 +17,7 @@ from apiserver.extensions.conversion import WebhookConversion, converted
 from apiserver.registry.webhookclient import CallFailed
 from apiserver.storage.interface import PREFIX
 from tests.apiserver.extensions.test_crds import CRDS, condition, until
-from tests.apiserver.harness import Harness, harness
+from tests.apiserver.harness import Harness, harness, run_on_virtual_time
 from tests.apiserver.test_admission_webhooks import credentials, expose
 
 NAME = "endpoints.stable.example.com"
@@ -127,7 +127,7 @@ def check(
             await until(api, 200, "GET", V1)
             await test(api, hook)
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
 
 
 def endpoint(name: str, version: str = "v2", **spec: str) -> Object:
@@ -286,7 +286,7 @@ def test_a_webhook_behind_a_service(tmp_path: Path) -> None:
             await expose(api, hook.port)
             await api.ok("POST", V2, endpoint("a", host="h", port="1"))
 
-    asyncio.run(main())
+    run_on_virtual_time(main())
 
 
 OLD = {"apiVersion": "g/v1", "kind": "K", "metadata": {"name": "a", "uid": "u", "generation": 3}}
@@ -348,7 +348,7 @@ def test_a_crd_with_an_unreadable_ca_bundle_is_not_served() -> None:
             assert cause["field"] == "spec.conversion.webhookClientConfig.caBundle"
             assert "unable to load root certificates" in cause["message"]
 
-    asyncio.run(asyncio.wait_for(main(), 60))
+    run_on_virtual_time(asyncio.wait_for(main(), 60))
 
 
 def test_of_the_metadata_labels_and_annotations_are_taken() -> None:
@@ -387,4 +387,4 @@ def test_rules(webhook: Object, field: str, message: str) -> None:
             causes = {cause["field"]: cause["message"] for cause in status["details"]["causes"]}
             assert message in causes[field]
 
-    asyncio.run(main())
+    run_on_virtual_time(main())

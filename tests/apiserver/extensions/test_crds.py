@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.harness import Harness, harness, run
+from tests.apiserver.harness import Harness, harness, run, run_on_virtual_time
 
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 GROUP = "/apis/stable.example.com"
@@ -372,7 +372,7 @@ def test_watch_and_a_second_server() -> None:
             lines = (await second.call("GET", path)).text.splitlines()
             assert '"type":"DELETED"' in lines[0] and '"kind":"Widget"' in lines[0]
 
-    asyncio.run(body())
+    run_on_virtual_time(body())
 
 
 def test_openapi_describes_the_kind() -> None:
