@@ -206,8 +206,9 @@ $(SYSTEM): $(READY) deploy/system/packages.py deploy/system/debs.py deploy/syste
 	@$(STEP) "container images" sh -c '$(BIN)/python -m deploy.images.standard && $(BIN)/python -m deploy.images.stock'
 	@$(AS_OWNER) touch $@
 
+# The tests import only a small share of these libraries, so Python compiles them on demand.
 $(CHECKS): $(READY) requirements-test.lock
-	@$(STEP) "Python libraries for the tests" $(PIP) -r requirements-test.lock
+	@$(STEP) "Python libraries for the tests" $(PIP) --no-compile -r requirements-test.lock
 	@$(AS_OWNER) touch $@
 
 $(DOCS): $(READY) requirements-docs.lock

@@ -118,10 +118,10 @@ async def balanced(directory: Path, machine: str = "") -> AsyncIterator[Cluster]
 
 
 async def until(check: Callable[[], Awaitable[bool]]) -> None:
-    """Repeat the check until it holds. Each one takes time, so this is no busy loop."""
+    """Repeat the check until it holds."""
     async with asyncio.timeout(WAIT_TIMEOUT):
-        while not await check():
-            pass
+        while not await check():  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
 
 
 def test_a_server_that_is_not_ready_keeps_its_connections_and_gets_no_new_ones(tmp_path: Path) -> None:
@@ -189,6 +189,7 @@ def test_a_connection_from_a_time_without_ready_servers_is_closed_if_its_server_
             async with asyncio.timeout(WAIT_TIMEOUT):
                 while await client.ask():
                     await cluster.reached()
+                    await asyncio.sleep(0.05)
 
     assert run(check) == 0
 
