@@ -124,6 +124,7 @@ async def until(check: Callable[[], Awaitable[bool]]) -> None:
             await asyncio.sleep(0.05)
 
 
+@pytest.mark.slow
 def test_a_server_that_is_not_ready_keeps_its_connections_and_gets_no_new_ones(tmp_path: Path) -> None:
     async def check() -> None:
         async with balanced(tmp_path) as cluster:

@@ -84,6 +84,7 @@ def test_the_fingerprint_follows_the_sources(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("root")
+@pytest.mark.slow
 def test_the_packed_interpreter_needs_nothing_of_the_machine(tmp_path: Path) -> None:
     entries = python.python_entries(["pki.layout"], ["apimachinery", "pki"], ROOT)
     compiled = {entry.path for entry in entries if entry.path.endswith(".pyc")}

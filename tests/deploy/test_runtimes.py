@@ -166,6 +166,7 @@ print(handle.holder())
 
 
 @pytest.mark.needs("root")
+@pytest.mark.slow
 def test_a_user_has_a_machine_of_his_own_for_as_long_as_it_is_used(tmp_path: Path) -> None:
     place = tmp_path / "user"
     place.mkdir()

@@ -189,6 +189,7 @@ def test_a_day_of_a_cronjob(cluster: Cluster, namespace: Namespace) -> None:
         eventually(lambda run=run: done() == run, 60)
 
 
+@pytest.mark.slow
 def test_a_jump_ends_a_pods_deadline_and_is_no_outage(cluster: Cluster, namespace: Namespace) -> None:
     spec = {**PODS, "restartPolicy": "Never", "activeDeadlineSeconds": 600}
     pod = namespace.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec})

@@ -348,7 +348,7 @@ def test_a_reader_that_pauses_slows_the_server_down() -> None:
             assert sent[0] < count // 2
             assert len(await response.read()) == count * 65536
 
-    on_loop(test)
+    virtualtime.run(test())
 
 
 def test_a_finished_stream_gives_its_connection_back_and_an_aborted_one_closes_it() -> None:

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from componentbase import tlsutil
+from componentbase import tlsutil, virtualtime
 from componentbase.grpcwire.keepalive import Keepalive
 from controllers.options import Options
 from kubeclient import watches
@@ -43,7 +43,9 @@ async def watch(transport: Transport, path: str, timeout: float = 60) -> Respons
     return await transport.send(Request("GET", path.encode(), headers, timeout=timeout, stream=True))
 
 
-def run(certificates: Certificates, test: Test, http2: bool = True, **options: Any) -> None:
+def run(
+    certificates: Certificates, test: Test, http2: bool = True, loop: Any = on_loop, **options: Any
+) -> None:
     async def main() -> None:
         context = tlsutil.server_context(certificates.server.cert, certificates.server.key, http2=http2)
         trust = partial(tlsutil.client_context, certificates.ca)
@@ -52,7 +54,7 @@ def run(certificates: Certificates, test: Test, http2: bool = True, **options: A
             async with contextlib.aclosing(open_transport(target)) as transport:
                 await test(transport)
 
-    on_loop(main)
+    loop(main)
 
 
 @both_versions
@@ -138,6 +140,19 @@ def test_a_quiet_connection_stays_and_a_silent_one_fails(
         assert before.headers["port"] != after.headers["port"]
 
     run(certificates, test)
+
+
+def test_a_pause_of_the_client_is_no_silence_of_the_server(certificates: Certificates) -> None:
+    async def test(transport: Transport) -> None:
+        clock = virtualtime.running_clock()
+        response = await watch(transport, "/200/1/stays", timeout=5)
+        began = clock.monotonic()
+        clock.call_later(1, lambda: clock.advance(20))
+        with pytest.raises(ConnectionFailed, match="nothing received for 5s"):
+            await response.read()
+        assert clock.monotonic() - began == pytest.approx(1 + 20 + 5)
+
+    run(certificates, test, loop=lambda main: virtualtime.run(main()))
 
 
 def test_silence_is_noticed_before_a_healthy_node_counts_as_lost() -> None:

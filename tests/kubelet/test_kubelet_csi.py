@@ -340,6 +340,7 @@ def test_usage_is_in_the_summary(play_csi: Callable[..., None]) -> None:
 
 
 @pytest.mark.needs("root")
+@pytest.mark.slow
 def test_the_driver_of_the_project_mounts_a_directory(often: None) -> None:
     """A running pod needs the driver neither after a restart of the kubelet nor after one of the driver."""
 

@@ -144,6 +144,7 @@ async def wait_corrupt(members: list[MemberProcess]) -> str:
     return "".join(member.log.read_text() for member in members)
 
 
+@pytest.mark.slow
 def test_a_member_with_other_data_is_reported_and_does_not_start(tmp_path: Path) -> None:
     with running_cluster(tmp_path, extra=("--corrupt-check-time=1s",)) as members:
         asyncio.run(fill(members))

@@ -161,6 +161,7 @@ async def _leader(client: EtcdClient, members: list[MemberProcess]) -> MemberPro
     raise AssertionError("no member leads")
 
 
+@pytest.mark.slow
 def test_frozen_member_is_left(tmp_path: Path) -> None:
     """A client whose member is paused (SIGSTOP) uses another one, and does not wait for its own timeout."""
     with running_cluster(tmp_path) as members:

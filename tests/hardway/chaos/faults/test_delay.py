@@ -39,6 +39,7 @@ def round_trip(source: Host, target: Host) -> float:
 class TestOnACable:
     pytestmark = NEEDS_ROOT
 
+    @pytest.mark.slow
     def test_each_way_takes_longer_and_nothing_is_left(self, hosts: Hosts) -> None:
         a, b = hosts
         before = a.run("iptables", "-t", "mangle", "-S").stdout
