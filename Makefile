@@ -141,7 +141,9 @@ unit: $(TESTS) ## Run the tests that need no cluster
 
 e2e: test-e2e ## Run the end-to-end tests on a cluster of their own
 
-simulate: $(CHECKS) ## Run 10,000 seeds of the consensus simulation
+SEEDS ?= 200
+simulate: $(CHECKS) ## Simulate 200 seeds of the whole cluster, and 10,000 of Raft alone
+	@$(BIN)/hardway chaos search --seed $(SEED) --seeds $(SEEDS)
 	@$(BIN)/python -m tests.etcdlite.simulation --seeds 10000
 
 robustness: $(TESTS) ## Test etcdlite under faults for 36 minutes; every sixth round is for the real etcd

@@ -83,10 +83,10 @@ def _report(campaign: Campaign, results: Sequence[Result], started: float) -> bo
         if result.evaluation.violations and result.run.simulated is None:
             kept = _keep(file, result)
             print(f"what clients of etcd did and saw in {result.run.scenario.name}: {kept}")
-    held = not any(result.evaluation.violations for result in results)
-    print(f"\n{'0' if held else sum(r.evaluation.violations for r in results)} violations", end=" ")
+    violations = sum(result.evaluation.violations for result in results)
+    print(f"\n{report.count_violations(violations)}", end=" ")
     print(f"in {_counted(len(results))}, {time.monotonic() - started:.0f} s. Report: {file}")
-    return held
+    return violations == 0
 
 
 def _one(campaign: Campaign, scenario: Scenario, seed: int) -> Result:

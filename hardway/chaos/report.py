@@ -57,9 +57,13 @@ def _seconds(value: float | None) -> str:
     return "never" if value is None else f"{value:.2f} s"
 
 
+def count_violations(number: int) -> str:
+    return "1 violation" if number == 1 else f"{number} violations"
+
+
 def _mark(evaluation: Evaluation) -> str:
     if evaluation.violations:
-        return f'<span class="violated">&#10007; {evaluation.violations} violations</span>'
+        return f'<span class="violated">&#10007; {count_violations(evaluation.violations)}</span>'
     return '<span class="held">&#10003; held</span>'
 
 
@@ -93,6 +97,17 @@ def _check_row(check: CheckResult) -> str:
         tail = f"\nand {more} more" if more > 0 else ""
         broken = f"<pre>{escape(shown + tail)}</pre>"
     return f"<tr><td>{mark}</td><td>{escape(check.check)}</td><td>{escape(check.meaning)}{broken}</td></tr>"
+
+
+def _checks(run: Run, evaluation: Evaluation) -> str:
+    """The judges of a simulation have many rules. Those that held are folded away."""
+    folded = [check for check in run.simulated.results if check.holds] if run.simulated else []
+    shown = [check for check in evaluation.results if check not in folded]
+    table = f"<table>{''.join(map(_check_row, shown))}</table>"
+    if not folded:
+        return table
+    summary = f"<summary>{len(folded)} further promises of Kubernetes held</summary>"
+    return f"{table}<details>{summary}<table>{''.join(map(_check_row, folded))}</table></details>"
 
 
 def _strikes(run: Run) -> str:
@@ -141,7 +156,7 @@ def _scenario(run: Run, evaluation: Evaluation) -> str:
         f"<p>{escape(scenario.why)}</p>{_simulation(run)}{timeline.draw(run)}"
         f'<p class="dim">After the last fault: {escape(back)}. '
         f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.</p>"
-        f"<table>{''.join(_check_row(check) for check in evaluation.results)}</table>"
+        f"{_checks(run, evaluation)}"
         f"{_strikes(run)}{_actions(run)}{_elections(run)}"
         f'<p class="dim">Again: <code>{escape(run.replay)}</code></p></section>'
     )
@@ -150,7 +165,7 @@ def _scenario(run: Run, evaluation: Evaluation) -> str:
 def page(title: str, pairs: Sequence[tuple[Run, Evaluation]]) -> str:
     """The whole HTML file."""
     violations = sum(evaluation.violations for _, evaluation in pairs)
-    words = f"{violations} violations" if violations else "0 violations: everything held"
+    words = count_violations(violations) if violations else "0 violations: everything held"
     kind = "violated" if violations else "held"
     legend = " ".join(
         f'<span class="item"><span class="key" style="background: var({colour})"></span>'

@@ -9,14 +9,15 @@ from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from itertools import pairwise
 
-from hardway.chaos.record import Run, leaders
+from hardway.chaos.record import Run, Strike, leaders
 
 WIDTH, LEFT, RIGHT = 1000, 108, 12
 LANE, GAP, BAR = 64, 12, 18
 BIN = 0.5  # seconds
 AXIS = 26
-STEPS = (1, 2, 5, 10, 20, 30, 60, 120, 300)  # seconds between two marks of the axis
+STEPS = (1, 2, 5, 10, 20, 30, 60, 120, 300, 900, 3600, 7200)  # seconds between two marks of the axis
 MARKS = 12
+LETTER = 7  # its usual width
 
 
 def _rect(x: float, y: float, width: float, height: float, kind: str, title: str = "") -> str:
@@ -80,22 +81,28 @@ class _Picture:
             for one in strikes
         )
 
+    def is_late(self, strike: Strike) -> bool:
+        """True if its label must stand on its left."""
+        return self.x(strike.asked) + LETTER * len(str(strike)) > WIDTH
+
+    def fault_rows(self) -> list[int]:
+        """A row for each fault, so that neither bars nor labels overlap."""
+        spans = []
+        for strike in self.run.strikes:
+            begin, end = self.x(strike.asked), self.x(strike.ended)
+            label = LETTER * len(str(strike)) + 8
+            spans.append((begin - label, end) if self.is_late(strike) else (begin, max(end, begin + label)))
+        return rows_of(spans)
+
     def faults(self, top: float, height: float) -> None:
-        strikes = self.run.strikes
-        # A letter is about seven units wide. Labels must not overlap.
-        spans = [
-            (self.x(one.asked), max(self.x(one.ended), self.x(one.asked) + 7 * len(str(one)) + 8))
-            for one in strikes
-        ]
-        for one, row in zip(strikes, rows_of(spans), strict=True):
+        for one, row in zip(self.run.strikes, self.fault_rows(), strict=True):
             x, y = self.x(one.asked), top + row * (BAR + 2)
             seconds = f"{one.asked - self.start:.1f} s to {one.ended - self.start:.1f} s"
             width = max(3.0, self.x(one.ended) - x)
             self.parts.append(
                 _rect(x, y, width, BAR, "fault failed" if one.error else "fault", f"{one}: {seconds}")
             )
-            late = x + 7 * len(str(one)) > WIDTH
-            where, anchor = (x - 4, "end") if late else (x + 5, "start")
+            where, anchor = (x - 4, "end") if self.is_late(one) else (x + 5, "start")
             self.parts.append(_text(where, y + 13, str(one), "label", anchor))
 
     def leader(self, top: float, height: float) -> None:
@@ -107,7 +114,7 @@ class _Picture:
             words = f"{reign.host} leads in term {reign.term}"
             self.parts.append(_rect(x, top, width, height, f"leader host{colour}", words))
             label = f"{reign.host} ({reign.term})"
-            if width > 7 * len(label):
+            if width > LETTER * len(label):
                 self.parts.append(_text(x + 5, top + 13, label, "on"))
 
     def members(self, top: float, height: float) -> None:
@@ -194,20 +201,12 @@ class _Picture:
             self.parts.append(_text(x, self.y + 14, f"{second} s", "small", "middle"))
 
 
-def _fault_rows(picture: _Picture) -> int:
-    spans = [
-        (picture.x(one.asked), max(picture.x(one.ended), picture.x(one.asked) + 7 * len(str(one)) + 8))
-        for one in picture.run.strikes
-    ]
-    return max(rows_of(spans), default=0) + 1
-
-
 def draw(run: Run) -> str:
     """The whole picture, or an empty text if the run did not begin."""
     if not run.start or not run.end:
         return ""
     picture = _Picture(run)
-    picture.lane("faults", _fault_rows(picture) * (BAR + 2), picture.faults)
+    picture.lane("faults", (max(picture.fault_rows(), default=0) + 1) * (BAR + 2), picture.faults)
     picture.lane("leader", BAR, picture.leader)
     picture.lane("members", 10.0 * len(run.members), picture.members)
     picture.lane("writes", LANE, picture.throughput)

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import json
 import os
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -56,3 +58,35 @@ def test_it_knows_its_commit_and_passes_the_smoke_test(
             print(run([*hardway, "smoke"], timeout=600))
         finally:
             run([*hardway, "clean"])
+
+
+def test_the_wheel_simulates_for_an_ordinary_user_without_any_program(built: dict[str, str]) -> None:
+    with tempfile.TemporaryDirectory(prefix="hardway-install-", dir="/var/tmp") as place:
+        run([sys.executable, "-m", "venv", f"{place}/environment"])
+        run([f"{place}/environment/bin/pip", "install", "--quiet", built["wheel"]], timeout=900)
+        shutil.chown(place, "nobody")
+        done = subprocess.run(
+            [
+                f"{place}/environment/bin/hardway",
+                "chaos",
+                "run",
+                "leader-killed",
+                "--simulate",
+                "--seed",
+                "7",
+            ],
+            user="nobody",
+            group="nogroup",
+            extra_groups=[],
+            env={"PATH": "/nonexistent", "HOME": "/nonexistent", "TMPDIR": place},
+            cwd="/",
+            capture_output=True,
+            text=True,
+            timeout=600,
+            check=False,
+        )
+        print(done.stdout)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert re.search(r"(?m)^history: [0-9a-f]{16}$", done.stdout)
+        report = Path(done.stdout.rpartition("Report: ")[2].strip())
+        assert "This run was simulated" in report.read_text()

@@ -91,6 +91,8 @@ class Load:
         while not self._stop.is_set():
             number += 1
             for name in names:
+                if self._stop.is_set():
+                    return
                 if await self._write_one(name, number):
                     backoff.reset()
                     await asyncio.sleep(self._pause)

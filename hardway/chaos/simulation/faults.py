@@ -32,6 +32,7 @@ API_CLIENTS = ("controllers", "scheduler", "kubelet", "kubeproxy")
 # If all were lost, no TLS handshake would end, and so no further request would arrive.
 SHARE_OF_LOST_RESPONSES = 0.3
 RESTORE_SECONDS = 3.0
+START_SECONDS = 0.5  # a simulated daemon starts in no time, so its peers would hardly miss it
 
 
 class Faults:
@@ -86,6 +87,7 @@ class Faults:
     async def kill(self, targets: Targets, values: Values) -> InForce:
         with self._down(daemons.each_unit(self._cluster, targets)):
             yield
+            await asyncio.sleep(START_SECONDS)
 
     @asynccontextmanager
     async def pause(self, targets: Targets, values: Values) -> InForce:
@@ -218,6 +220,7 @@ class Faults:
         with self._down([(host, MEMBER)]):
             disks.tear_log(self._cluster.data_dir(host))
             yield
+            await asyncio.sleep(START_SECONDS)
 
     # -- etcd
 

@@ -20,7 +20,7 @@ from hardway.chaos.simulation.user.generator import generate_actions
 Event = Step | Action
 
 # The usual load would take most of the CPU time, which more seeds make better use of.
-LIGHT_WORK = Work(etcd_clients=1, etcd_keys=3, api_writers=1, replicas=1, pause=1.0, probe_interval=4.0)
+LIGHT_WORK = Work(etcd_clients=1, etcd_keys=3, api_writers=1, replicas=1, pause=2.0, probe_interval=4.0)
 
 
 @dataclass(frozen=True)

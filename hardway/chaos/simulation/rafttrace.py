@@ -47,14 +47,15 @@ class RaftTrace:
         host = process.host.name
         self._hosts[node.raft.id] = host
         before = self._members.get(host)
-        after = self._members[host] = _state_of(node)
+        after = before if before is not None and _is_current(before, node) else _state_of(node)
+        self._members[host] = after
         if isinstance(argument, m.Message):
-            if after != before or not isinstance(argument, _ROUTINE):
+            if after is not before or not isinstance(argument, _ROUTINE):
                 sender = self._hosts.get(argument.sender, "another member")
                 self._add(host, type(argument).__name__, _describe(argument), sender)
         elif before is None:
             self._add(host, "Running", "with the term and the log from its disk")
-        elif after != before:
+        elif after is not before:
             self._add(host, INPUTS[method], "")
         if before is not None and before.role != after.role == Role.LEADER.value:
             self._begin_election(host, after.term)
@@ -87,6 +88,18 @@ def _is_campaigning(step: RaftStep) -> bool:
     return any(member.role in _CAMPAIGNING for member in step.members.values())
 
 
+def _is_current(member: Member, node: RawNode) -> bool:
+    """Most inputs change nothing. Two logs with the same last entry are equal (Log Matching)."""
+    raft = node.raft
+    log = raft.log
+    has_same_log = member.log[-1] == (log.last, log.last_term) if member.log else log.last == log.base
+    return has_same_log and (member.role, member.term, member.commit) == (
+        raft.role.value,
+        raft.term,
+        log.committed,
+    )
+
+
 def _state_of(node: RawNode) -> Member:
     raft = node.raft
     log = raft.log
@@ -100,6 +113,8 @@ def _describe(message: m.Message) -> str:
     match message:
         case m.PreVoteRequest() | m.VoteRequest():
             return f"{term}, my last entry is {message.last_index} of term {message.last_term}"
+        case m.VoteReply() if message.sender == message.to:
+            return f"{term}, its own vote counts once it is on disk"
         case m.PreVoteReply() | m.VoteReply():
             return f"{term}, {'rejected' if message.rejected else 'granted'}"
         case m.AppendRequest():

@@ -47,7 +47,7 @@ def test_violations_are_spelt_out_and_escaped() -> None:
     run.bindings.append((104, "<b>", "w0"))
     run.bindings.append((105, "<b>", "w1"))
     page = report.page("lab", [(run, decide(run))])
-    assert "1 violations" in page
+    assert "1 violation<" in page
     assert "pod &lt;b&gt;: bound to w0, then w1" in page
     assert "<b>" not in page
 

@@ -1,0 +1,181 @@
+"""Simulations from the command line. Each has its own process, and its own folder for temporary files."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from hardway.chaos import schema
+from hardway.chaos.simulation import faults
+from hardway.cli import app
+from tests.hardway.console.webdriver import chromium
+
+pytestmark = pytest.mark.timeout(900)
+
+OWN_SCENARIO = """
+name: own
+title: Faults that no shipped scenario has
+length: 60s
+workload: {storeClients: 1, apiWriters: 1, pause: 1s}
+faults:
+- {at: 1s, fault: lose-responses, target: controllers-holder, for: 4s}
+- {at: 1s, fault: loss, target: any-worker, for: 4s}
+- {at: 2s, fault: clock, target: worker-0/kubelet, for: 4s, with: {seconds: 30}}
+- {at: 3s, fault: restart, target: leader/etcdlite}
+- {at: 9s, fault: compact, target: all}
+- {at: 15s, fault: restore, target: all, for: 5s}
+- {at: 40s, fault: restore, target: all, for: 10s, with: {revision: kept}}
+"""
+
+# It runs STATEMENT whenever an API server has served a request, and then the command line.
+CHANGED_DAEMON = """
+import logging, sys, time
+from apiserver.rest.metrics import RequestMetrics
+from hardway.main import main
+
+def record(metrics, request, *durations):
+    creates = request.info.resource if request.info.verb == "create" else ""
+    STATEMENT
+
+RequestMetrics.record = record
+sys.exit(main())
+"""
+BUG = 'if creates == "services" and request.named == "back": logging.error("", exc_info=KeyError("back"))'
+BREAKPOINT = 'if creates == "deployments": breakpoint()'
+
+
+def start(folder: Path, line: str, statement: str = "") -> subprocess.Popen[str]:
+    program = ["-m", "hardway"]
+    environment = {**os.environ, "TMPDIR": str(folder), "PYTHONHASHSEED": "random"}
+    if statement:
+        program = ["-c", CHANGED_DAEMON.replace("STATEMENT", statement)]
+        environment["PYTHONHASHSEED"] = "0"  # otherwise the command would start again, without the change
+    return subprocess.Popen(
+        [sys.executable, *program, "chaos", *line.split()],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        env=environment,
+        start_new_session=True,
+    )
+
+
+def chaos(folder: Path, line: str, *, statement: str = "", typed: str = "", exit_code: int = 0) -> str:
+    with start(folder, line, statement) as process:
+        try:
+            output, _ = process.communicate(typed, timeout=800)
+        finally:
+            process.kill()
+    assert process.returncode == exit_code, output
+    return output
+
+
+def value(output: str, name: str) -> str:
+    """The rest of the last line with `name:`."""
+    return str(re.findall(rf"\b{name}: (.*)", output)[-1])
+
+
+def test_a_few_seeds_pass(tmp_path: Path) -> None:
+    """It has no mark although it is slow, so that `make test` simulates the whole cluster."""
+    assert "3 passed, 0 failed" in chaos(tmp_path, "search --seeds 3 --length 15s --jobs 1 --shrink 0")
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("line", ["generated", "leader-killed --only 3", "--length 1m"])
+def test_options_of_simulations_are_refused_for_a_real_cluster(
+    line: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert app.main(["chaos", "run", *line.split()]) == 1
+    assert "need --simulate" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", [each.name for each in schema.shipped() if not faults.why_not_simulated(each)]
+)
+def test_a_shipped_scenario_passes(tmp_path: Path, name: str) -> None:
+    assert "0 violations in 1 scenario" in chaos(tmp_path, f"run {name} --simulate")
+
+
+@pytest.mark.slow
+def test_a_users_file_passes_twice_with_the_same_history(tmp_path: Path) -> None:
+    (tmp_path / "own.yaml").write_text(OWN_SCENARIO)
+    first, second = (chaos(tmp_path, f"run {tmp_path}/own.yaml --simulate") for _ in range(2))
+    assert value(first, "history") == value(second, "history")
+
+
+@pytest.mark.slow
+def test_nothing_runs_if_one_scenario_is_refused(tmp_path: Path) -> None:
+    output = chaos(tmp_path, "run leader-killed machine-starved --simulate", exit_code=1)
+    assert output.startswith("hardway: chaos: machine-starved: the fault starve cannot be simulated")
+
+
+@pytest.mark.slow
+def test_a_failure_is_shrunk_and_replays(tmp_path: Path) -> None:
+    found = chaos(tmp_path, "search --seeds 1 --length 10s --jobs 1 --shrink 4", statement=BUG, exit_code=1)
+    events = re.findall(r"(?m)^ +\d+\.\d s  (.*)", found)
+    assert [event.split()[:4] for event in events] == [["kubectl", "create", "service", "back"]]
+    assert "KeyError: 'back'" in Path(value(found, "logs")).read_text()
+    assert value(found, "replay") in Path(value(found, "report")).read_text()
+    line = value(found, "replay").removeprefix("hardway chaos ")
+    replayed = chaos(tmp_path, line, statement=BUG, exit_code=1)
+    assert value(replayed, "history") == value(found, "history")
+
+
+@pytest.mark.slow
+def test_time_stands_still_at_a_breakpoint(tmp_path: Path) -> None:
+    line = "run generated --simulate --only none"
+    typed = "p request.named\n!before = time.time()\np time.time() - before\ncontinue\n"
+    debugged = chaos(tmp_path, line, statement=BREAKPOINT, typed=typed)
+    assert "(Pdb) 'web'" in debugged
+    assert "(Pdb) 0.0\n" in debugged
+    assert value(debugged, "history") == value(chaos(tmp_path, line, statement="pass"), "history")
+    assert "VIOLATED" not in chaos(tmp_path, line, statement=BREAKPOINT, typed="quit\n", exit_code=130)
+
+
+@pytest.mark.slow
+def test_ctrl_c_leaves_no_process_and_no_file(tmp_path: Path) -> None:
+    statement = 'if creates == "deployments": print("at work", flush=True)'
+    with start(tmp_path, "search --jobs 2 --for 2m", statement) as process:
+        assert process.stdout is not None
+        assert "at work\n" in process.stdout
+        os.killpg(process.pid, signal.SIGINT)
+        rest = process.stdout.read()
+    assert process.returncode == 130
+    assert "Interrupted.\n0 passed, 0 failed" in rest
+    assert "Traceback" not in rest
+    assert list(tmp_path.iterdir()) == []
+    with pytest.raises(ProcessLookupError):
+        os.killpg(process.pid, 0)
+
+
+@pytest.mark.browser
+@pytest.mark.needs("chromedriver")
+def test_the_report_shows_an_election_step_by_step(tmp_path: Path) -> None:
+    output = chaos(tmp_path, "run leader-killed --simulate --seed 7")
+    with chromium() as page:
+        page.open(Path(value(output, "Report")).as_uri())
+        assert "This run was simulated" in page.text(".simulated")
+        assert value(output, "history") in page.text(".simulated")
+        assert len(page.all(".election")) == 7
+        names = iter(page.all(".election[open] strong"))
+        in_order = ("Fault", "PreVoteRequest", "PreVoteReply", "VoteRequest", "VoteReply", "AppendRequest")
+        assert all(name in names for name in in_order)
+        term = page.text(".election summary").split()[-1]
+        first_row = page.text(".election[open] tbody tr:first-child")
+        last_row = page.text(".election[open] tbody tr:last-child")
+        assert f"leader, term {int(term) - 1}, commit" in first_row
+        assert f"leader, term {term}, commit" in last_row
+        assert "down" in last_row
+        assert term in page.all(".election[open] tr:last-child .committed sub")
+        page.click(".election:not([open]) summary")
+        assert len(page.all(".election[open]")) == 2
+        assert page.run("return document.documentElement.scrollWidth <= innerWidth")
+        assert page.complaints() == []

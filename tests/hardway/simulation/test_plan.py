@@ -1,0 +1,103 @@
+"""A seed decides a plan, and a failing plan shrinks within its budget."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from random import Random
+
+import pytest
+
+from hardway.chaos import schema
+from hardway.chaos.catalogue import SCHEDULABLE
+from hardway.chaos.record import Run, Simulated
+from hardway.chaos.simulation import faults
+from hardway.chaos.simulation.options import format_numbers, parse_numbers
+from hardway.chaos.simulation.plan import generate_events, generate_plan
+from hardway.chaos.simulation.schedule import generate_faults
+from hardway.chaos.simulation.shrink import Numbers, Shrinker
+from hardway.cli import app
+
+SCHEDULES = [generate_faults(Random(seed), 120) for seed in range(100)]
+
+
+def test_all_faults_occur_but_never_in_one_schedule() -> None:
+    wanted = {"kill", "pause", "power-off", "partition", "lose-responses", "clock", "compact", "restore"}
+    used = [{step.fault for step in steps} for steps in SCHEDULES]
+    assert wanted <= set().union(*used) <= faults.SIMULATED.keys()
+    assert not any(wanted <= each for each in used)
+    assert set() in used
+
+
+def test_no_fault_overlaps_a_restore() -> None:
+    for steps in SCHEDULES:
+        for restore in (step for step in steps if step.fault == "restore"):
+            assert [step for step in steps if step.ends >= restore.at and step.at <= restore.ends] == [
+                restore
+            ]
+
+
+@pytest.mark.parametrize("only", [None, [], [1, 2, 3, 7]])
+def test_the_command_of_a_replay_gives_the_same_plan(only: list[int] | None) -> None:
+    plan = generate_plan(5, 45.5, only)
+    command = Run(plan.scenario, plan.seed, simulated=Simulated(plan.options)).replay
+    given = app.parser().parse_args(command.split()[1:])
+    assert (given.scenarios, given.simulate) == (["generated"], True)
+    assert generate_plan(given.seed, given.length, given.only) == plan != generate_plan(6, 45.5, only)
+
+
+def test_an_event_that_the_seed_lacks_is_refused() -> None:
+    with pytest.raises(ValueError, match=r"seed 5 has \d+ events in 30 s, not 9000"):
+        generate_plan(5, 30, [1, 9000])
+
+
+@pytest.mark.parametrize(("text", "numbers"), [("none", []), ("4", [4]), ("1-3,7,9-10", [1, 2, 3, 7, 9, 10])])
+def test_numbers_as_text(text: str, numbers: list[int]) -> None:
+    assert (parse_numbers(text), format_numbers(numbers)) == (numbers, text)
+
+
+@pytest.mark.parametrize("text", ["", "0", "3-1", "1,,2", "x", "1-99999999999"])
+def test_wrong_numbers_are_refused(text: str) -> None:
+    with pytest.raises(argparse.ArgumentTypeError):
+        parse_numbers(text)
+
+
+@pytest.mark.parametrize(
+    ("step", "problem"),
+    [
+        ({"fault": "starve", "target": "all"}, "the fault starve cannot be simulated"),
+        ({"fault": "kill", "target": "worker-0/containerd"}, "the unit containerd cannot be simulated"),
+        ({"fault": "kill", "target": "worker-7"}, "'worker-7' is neither a host"),
+        ({"fault": "disk-full", "target": "leader", "with": {"leave": 9}}, "`leave` of the fault disk-full"),
+    ],
+)
+def test_what_cannot_be_simulated_is_named(step: dict[str, object], problem: str) -> None:
+    document = {"name": "own", "title": "Own", "length": "5s", "faults": [{"at": "1s", "for": "1s", **step}]}
+    assert problem in str(faults.why_not_simulated(schema.parse(document)))
+
+
+def test_few_faults_and_one_scenario_need_a_real_cluster() -> None:
+    assert SCHEDULABLE.keys() ^ faults.SIMULATED.keys() == {
+        "starve",
+        "rate",
+        "certificate",
+        "disk-fail",
+        "corrupt-wal",
+    }
+    assert [each.name for each in schema.shipped() if faults.why_not_simulated(each)] == ["machine-starved"]
+
+
+@pytest.mark.parametrize("jobs", [1, 4])
+@pytest.mark.parametrize("runs", [0, 7, 500])
+@pytest.mark.parametrize("needed", [set(), {9}, {2, 17, 30}])
+def test_shrinking_keeps_what_the_failure_needs(needed: set[int], runs: int, jobs: int) -> None:
+    tried: list[Numbers] = []
+
+    def first_failing(candidates: Sequence[Numbers]) -> Numbers | None:
+        assert len(candidates) <= jobs
+        tried.extend(candidates)
+        return next((each for each in candidates if needed <= each), None)
+
+    kept = Shrinker(generate_events(3, 120), first_failing, runs=runs, jobs=jobs).shrink("Pod web-1 is wrong")
+    assert len(tried) <= runs
+    assert kept == needed if runs == 500 else kept >= needed
