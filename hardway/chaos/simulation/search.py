@@ -127,7 +127,7 @@ class Search:
             return None
 
         shrinker = Shrinker(events, first_failing, runs=runs, jobs=self._jobs)
-        shrinker.shrink(_first_violation(original))
+        shrinker.shrink(_first_violation(original), original.run.end - original.run.start)
 
     def _start(self, plan: Plan) -> Worker:
         log = next(self._log_files)

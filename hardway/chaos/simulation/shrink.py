@@ -36,9 +36,9 @@ class Shrinker:
         self._jobs = jobs
         self._tried = {self.kept}
 
-    def shrink(self, violation: str) -> Numbers:
+    def shrink(self, violation: str, failed_at: float) -> Numbers:
         """Shrink until no single event can go, or the runs are used up. `violation` is the failure's text."""
-        self._try_to_drop(self._guesses(violation))
+        self._try_to_drop(self._guesses(violation, failed_at))
         self._drop_in_halves(self._by_subject())
         before = None
         while self.kept != before:
@@ -46,7 +46,7 @@ class Shrinker:
             self._drop_in_halves([frozenset({number}) for number in sorted(self.kept)])
         return self.kept
 
-    def _guesses(self, violation: str) -> list[Numbers]:
+    def _guesses(self, violation: str, failed_at: float) -> list[Numbers]:
         words = set(re.findall(r"[a-z]+", violation.lower()))
         faults = set()
         not_mentioned = set()
@@ -55,7 +55,8 @@ class Shrinker:
                 faults.add(number)
             elif event.name.partition("-")[0] not in words:
                 not_mentioned.add(number)
-        return [frozenset(faults), self.kept - faults, frozenset(not_mentioned)]
+        too_late = frozenset(number for number, event in self._events.items() if event.at > failed_at)
+        return [too_late, frozenset(faults), self.kept - faults, frozenset(not_mentioned)]
 
     def _by_subject(self) -> list[Numbers]:
         groups: dict[str, set[int]] = {}

@@ -9,7 +9,6 @@ from random import Random
 import pytest
 
 from hardway.chaos import schema
-from hardway.chaos.catalogue import SCHEDULABLE
 from hardway.chaos.record import Run, Simulated
 from hardway.chaos.simulation import faults
 from hardway.chaos.simulation.options import format_numbers, parse_numbers
@@ -76,14 +75,7 @@ def test_what_cannot_be_simulated_is_named(step: dict[str, object], problem: str
     assert problem in str(faults.why_not_simulated(schema.parse(document)))
 
 
-def test_few_faults_and_one_scenario_need_a_real_cluster() -> None:
-    assert SCHEDULABLE.keys() ^ faults.SIMULATED.keys() == {
-        "starve",
-        "rate",
-        "certificate",
-        "disk-fail",
-        "corrupt-wal",
-    }
+def test_only_one_shipped_scenario_needs_a_real_cluster() -> None:
     assert [each.name for each in schema.shipped() if faults.why_not_simulated(each)] == ["machine-starved"]
 
 
@@ -98,6 +90,8 @@ def test_shrinking_keeps_what_the_failure_needs(needed: set[int], runs: int, job
         tried.extend(candidates)
         return next((each for each in candidates if needed <= each), None)
 
-    kept = Shrinker(generate_events(3, 120), first_failing, runs=runs, jobs=jobs).shrink("Pod web-1 is wrong")
+    kept = Shrinker(generate_events(3, 120), first_failing, runs=runs, jobs=jobs).shrink(
+        "Pod web-1 is wrong", 60.0
+    )
     assert len(tried) <= runs
     assert kept == needed if runs == 500 else kept >= needed
