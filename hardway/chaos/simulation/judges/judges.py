@@ -23,9 +23,10 @@ from hardway.chaos.simulation.judges.etcdclients import EtcdClients
 from hardway.chaos.simulation.judges.history import Change, Container, History, describe
 from hardway.chaos.simulation.judges.rules.catalogue import Needs
 from hardway.chaos.simulation.judges.rules.jobs import cron_jobs_converge
+from hardway.chaos.simulation.judges.rules.nodes import crashes_for_ever
 from hardway.chaos.simulation.judges.verdicts import Verdicts
-from hardway.chaos.simulation.user.actions import Action
-from kubeclient.resources import CRONJOBS
+from hardway.chaos.simulation.user.actions import ORIGIN, Action
+from kubeclient.resources import CRONJOBS, PODS
 from kubeclient.rest import RestClient
 from kubeproxy.rules import RuleSet
 
@@ -183,23 +184,27 @@ class Judges:
         while not self.violations:
             await asyncio.sleep(2.0)
             self._look_at_nodes()
-            await self._suspend_cron_jobs()
+            with contextlib.suppress(*FAILURES):
+                await self._stop_endless_work()
             obstacle = self._find_unrest(began) or self._verdicts.first_finding() or await self._read_all()
             if obstacle is None:
                 return
             if time.time() > began + CONVERGENCE_TIMEOUT:
                 self.report(obstacle)
 
-    async def _suspend_cron_jobs(self) -> None:
-        """They would never let the cluster fall quiet. One that is late must first catch up."""
-        late = [cron_job for cron_job, _ in cron_jobs_converge(self.history)]
+    async def _stop_endless_work(self) -> None:
+        """CronJobs and crash loops would never let the cluster fall quiet. Raises the errors of a request."""
+        client = self._random.choice(list(self._servers.values()))
+        # Suspending a CronJob that is behind would hide that.
+        behind = [cron_job for cron_job, _ in cron_jobs_converge(self.history)]
         for cron_job in self.history.all("CronJob"):
-            if not cron_job["spec"].get("suspend") and cron_job not in late:
-                client = self._random.choice(list(self._servers.values()))
-                with contextlib.suppress(*FAILURES):
-                    await client.patch(
-                        CRONJOBS, o.name(cron_job), {"spec": {"suspend": True}}, o.namespace(cron_job)
-                    )
+            if not cron_job["spec"].get("suspend") and cron_job not in behind:
+                await client.patch(
+                    CRONJOBS, o.name(cron_job), {"spec": {"suspend": True}}, o.namespace(cron_job)
+                )
+        for pod in filter(crashes_for_ever, self.history.living("Pod")):
+            self.note_action(Action(0.0, "delete", "Pod", o.labels(pod)[ORIGIN], o.namespace(pod)))
+            await client.delete(PODS, o.name(pod), o.namespace(pod))
 
     def _find_unrest(self, began: float) -> Violation | None:
         """Silence counts only while the leaders are at work."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from apimachinery import objects as o
 from apimachinery.api import Node, Pod
-from hardway.chaos.simulation.images import program_of
+from hardway.chaos.simulation.images import FAILS, program_of
 from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
 from hardway.chaos.simulation.judges.rules.common import (
     Findings,
@@ -81,6 +81,12 @@ def _should_be_ready(pod: Pod) -> bool:
     return program_of(image_of(pod)).passes_probes or "readinessProbe" not in pod["spec"]["containers"][0]
 
 
+def crashes_for_ever(pod: Pod) -> bool:
+    """True for the orphan of a failing Job. No backoffLimit ends its restarts."""
+    restarts = pod["spec"]["restartPolicy"] != "Never"
+    return restarts and image_of(pod) == FAILS and not o.owner_references(pod)
+
+
 def containers_follow_pods(history: History) -> Findings:
     for container in history.containers:
         pod, node = history.by_uid(container.pod_uid), history.get("Node", container.node)
@@ -88,7 +94,7 @@ def containers_follow_pods(history: History) -> Findings:
             yield node, f"still runs a container of the former pod {container.pod_key}"
     addresses: dict[str, Pod] = {}
     for pod in history.all("Pod"):
-        if not node_of(pod) or not is_active(pod):
+        if not node_of(pod) or not is_active(pod) or crashes_for_ever(pod):
             continue
         if problem := _pod_problem(pod, history):
             yield pod, f"{problem}, after {_restarts(pod)} restarts"
