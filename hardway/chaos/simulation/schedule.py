@@ -32,6 +32,7 @@ DIRECTIONS = ("both", "in", "out")
 SHARE_WITHOUT_FAULTS = 0.1
 SHARE_ONLY_ON_WORKERS = 0.15  # some promises hold only while the control plane has fresh caches
 SHARE_WITH_RESTORE = 0.3  # of the others
+CALM_START = 40.0  # seconds; most other schedules check those promises before their first fault
 CALM_AROUND_RESTORE = 15.0  # seconds
 
 
@@ -96,7 +97,8 @@ def generate_faults(random: Random, seconds: float) -> list[Step]:
     kinds += random.sample(ON_WORKERS, random.randint(0, 2))
     if random.random() < 0.5:
         kinds.append(COMPACTION)  # it matters only to a watch that another fault has interrupted
-    steps = _scatter(random, kinds, seconds)
+    calm_until = random.choice((0.0, 1.0, 1.0)) * min(CALM_START, seconds / 3)
+    steps = [step for step in _scatter(random, kinds, seconds) if step.at >= calm_until]
     if random.random() < SHARE_WITH_RESTORE:
         return _with_restore(steps, RESTORE.step(random, random.uniform(0.0, seconds * 0.8)))
     return steps

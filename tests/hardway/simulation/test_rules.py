@@ -100,6 +100,8 @@ CHANGES = {
     "while it contained": ((terminating(make("Namespace", "default")), None), [PART], [(PART, None)]),
     "has 1 of 1 pods": ((None, pod("q", SET)), [SET, pod("p", SET)], [(scaled(SET, 2), SET)]),
     "has only 1 of 1": ((pod("q", SET), None), [SET], [pod("p", SET)]),
+    "reports 1 available": (update(SET, status={"availableReplicas": 1}), [], [POD]),
+    "was released while": ((make("IPAddress", "10.32.0.5"), None), [SERVICE], [(SERVICE, None)]),
     "maxSurge": ((None, NEW), [DEPLOYMENT, scaled(OLD, 2)], [OLD]),
     "maxUnavailable": (
         (OLD, scaled(OLD, 0)),
@@ -191,6 +193,7 @@ STATES = {
     "a volume for it is free": ([CLAIM, VOLUME], [terminating(VOLUME)]),
     "EndpointSlices that lack": ([SERVICE, POD], [SLICE]),
     "EndpointSlices that wrongly have": ([SERVICE, SLICE, terminating(POD)], [POD]),
+    "outlives its Service": ([make("Endpoints", "s")], [SERVICE]),
     "former pod": ([container("p")], [POD]),
     "instead of server:1": ([POD], [container("p")]),
     "is not evicted": ([TAINTED, POD], [pod("p", None, "toleration")]),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from apimachinery import objects as o
-from apimachinery.api import Node, Pod
+from apimachinery.api import ContainerState, Node, Pod
 from hardway.chaos.simulation.images import FAILS, program_of
 from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
 from hardway.chaos.simulation.judges.rules.common import (
@@ -23,6 +23,7 @@ from hardway.chaos.simulation.user.actions import ORIGIN
 NODE_GRACE = 50.0  # seconds without a heartbeat after which a node counts as unreachable
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NOT_READY = "node.kubernetes.io/not-ready"
+KILLED = 137  # the exit code after SIGKILL
 LONG_TOLERATION = 60  # seconds; the judges do not wait for a longer one to end
 
 
@@ -52,6 +53,18 @@ def _restarts(pod: Pod) -> int:
     return sum(status["restartCount"] for status in o.status(pod).get("containerStatuses", []))
 
 
+def _container_states(pod: Pod) -> list[ContainerState]:
+    return [status.get("state", {}) for status in o.status(pod).get("containerStatuses", [])]
+
+
+def _was_killed(pod: Pod) -> bool:
+    return any(o.dig(state, "terminated", "exitCode") == KILLED for state in _container_states(pod))
+
+
+def _has_run(pod: Pod) -> bool:
+    return any("running" in state for state in _container_states(pod))
+
+
 def pod_status_is_true(change: Change, history: History) -> Iterator[str]:
     if not change.is_update:
         return
@@ -64,6 +77,8 @@ def pod_status_is_true(change: Change, history: History) -> Iterator[str]:
     running = [container.name for container in history.containers if container.pod_uid == o.uid(pod)]
     if len(running) > 1:
         yield f"runs the containers {' and '.join(sorted(running))} at once"
+    if o.meta(pod).get("deletionGracePeriodSeconds") and _was_killed(pod) and _has_run(change.old):
+        yield "had its container killed before the end of its grace period"
     # The kubelet restarts a container whose image was changed, whatever the policy says.
     if o.generation(pod) > 1 or o.is_terminating(pod):
         return
@@ -154,6 +169,8 @@ def node_failures_are_noticed(history: History) -> Findings:
         node = history.get("Node", node_of(pod))
         if node is not None and is_active(pod) and _tolerated_seconds(pod, node) < LONG_TOLERATION:
             yield pod, f"is not evicted from {o.name(node)}, which has a NoExecute taint"
+        if node is not None and is_ready(pod) and o.condition_status(node, "Ready") == "Unknown":
+            yield pod, f"is still Ready on the unreachable node {o.name(node)}"
 
 
 def _tolerated_seconds(pod: Pod, node: Node) -> float:
@@ -179,5 +196,13 @@ def taint_eviction_has_a_cause(change: Change, history: History) -> Iterator[str
         for node in history.recent_objects("Node")
         if o.name(node) == node_of(pod)
     ]
-    if min(limits, default=0) == float("inf"):
-        yield f"was evicted for a taint, although it tolerates all taints of {node_of(change.new)}"
+    tolerated, name = min(limits, default=0), node_of(change.new)
+    if tolerated == float("inf"):
+        yield f"was evicted for a taint, although it tolerates all taints of {name}"
+        return
+    # Only the oldest version counts: the controller may miss that a taint was gone for a moment.
+    earlier = [
+        each.old for each in history.recent_changes("Node", tolerated - LAG) if o.name(each.object) == name
+    ]
+    if earlier and earlier[-1] and not o.spec(earlier[-1]).get("taints"):
+        yield f"was evicted from {name} before the end of its toleration of {tolerated:g} s"

@@ -45,6 +45,20 @@ def replicas_are_not_overshot(change: Change, history: History) -> Iterator[str]
             yield f"was deleted, although {describe(owner)} has only {active} of {min(wanted)} pods"
 
 
+def availability_takes_time(change: Change, history: History) -> Iterator[str]:
+    if not change.is_update or _available(change.new) <= _available(change.old):
+        return
+    ready_by = history.now - change.new["spec"].get("minReadySeconds", 0)
+    available = {
+        o.uid(pod)
+        for pod in history.recent_objects("Pod")
+        if selects(change.new, pod) and is_healthy(pod)
+        if o.parse_time(o.dig(o.condition(pod, "Ready"), "lastTransitionTime")) <= ready_by
+    }
+    if _available(change.new) > len(available):
+        yield f"reports {_available(change.new)} available pods, and has {len(available)}"
+
+
 def ownerless_pods_stay(change: Change, history: History) -> Iterator[str]:
     if not is_deleted_by_controller(change, history):
         return

@@ -43,6 +43,12 @@ def addresses_are_unique(change: Change, history: History) -> Iterator[str]:
                 yield f"got {shared}, which {describe(other)} has"
 
 
+def addresses_stay_allocated(change: Change, history: History) -> Iterator[str]:
+    for service in history.all("Service") if change.new is None else ():
+        if service["spec"].get("clusterIP") == o.name(change.old):
+            yield f"was released while {describe(service)} had it"
+
+
 def _target(pod: Pod, port: ServicePort) -> str:
     named = {
         each.get("name"): each["containerPort"] for each in pod["spec"]["containers"][0].get("ports", [])
@@ -94,6 +100,9 @@ def _differences(found: Set[object], expected: Set[object]) -> list[str]:
 
 
 def endpoints_follow_pods(history: History) -> Findings:
+    for endpoints in history.living("Endpoints"):
+        if history.get("Service", o.name(endpoints), o.namespace(endpoints)) is None:
+            yield endpoints, "outlives its Service"
     for service in history.living("Service"):
         if not service["spec"].get("selector"):
             continue
