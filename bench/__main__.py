@@ -8,6 +8,7 @@
 `python -m bench edits [REVISION]` measures the time from an edit to its effect, and compares `up`.
 `python -m bench costs [real | REVISION]` measures a cluster's costs at rest, and `starved` how it recovers.
 `python -m bench soak MINUTES` watches the memory of all daemons for a long time.
+`python -m bench simulation HOURS [faults]` does so in simulated time.
 
 When it is interrupted or terminated, a measurement stops the processes that it has started.
 """
@@ -19,7 +20,7 @@ import signal
 import sys
 from collections.abc import Callable
 
-from bench import real
+from bench import real, simulation
 from bench.api import apiturns, rates, testing
 from bench.cluster import costs, edits, soak, startup, starved
 from bench.etcd import compare, turns
@@ -41,6 +42,7 @@ MEASUREMENTS: dict[str, Callable[[], object]] = {
     "nodes": parts.main,
     "proxy": proxy.main,
     "dns": dns.main,
+    "simulation": lambda: simulation.main([]),
     "store": compare.main,
     "testing": testing.main,
     "tracing": tracing.main,
@@ -52,6 +54,7 @@ WITH_ARGUMENTS = {
     "apiturns": apiturns.main,
     "podturns": podturns.main,
     "control": control.main,
+    "simulation": simulation.main,
     "soak": soak.main,
     "costs": costs.main,
     "edits": edits.main,

@@ -85,6 +85,7 @@ class SteppedLoop(BaseVirtualLoop):
         self.tasks: dict[asyncio.Task[Any], None] = {}
         self.signal_handlers: dict[int, Callable[[], object]] = {}
         self.paused = False
+        self.dead = False
         self.turns_without_rest = 0
 
     # -- turns
@@ -115,7 +116,8 @@ class SteppedLoop(BaseVirtualLoop):
             return
         self._has_turn = True
         draw = self._chance.random()
-        latency = draw / RARE_SHARE * RARE_LATENCY if draw < RARE_SHARE else draw * USUAL_LATENCY
+        is_rare = draw < RARE_SHARE
+        latency = self._chance.random() * RARE_LATENCY if is_rare else draw * USUAL_LATENCY
         self._timeline.call_at(self.clock.monotonic() + latency, self._take_turn)
 
     def _next_deadline(self) -> float:
@@ -190,6 +192,8 @@ class SteppedLoop(BaseVirtualLoop):
     ) -> asyncio.Future[T]:
         """Run a job now, on a clock of its own. The result arrives when that clock's time has come."""
         future: asyncio.Future[T] = self.create_future()
+        if self.dead:
+            return future
         blocked_until = self.clock.blocked_until
         # A daemon's own pool runs its jobs in order. The default pool has threads enough.
         self.clock.blocked_until = max(blocked_until, self._pools_busy_until.get(executor, 0.0))

@@ -18,13 +18,16 @@ import signal
 import socket
 import ssl
 import sys
+import threading
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import datetime, tzinfo
+from pathlib import Path
 from types import FunctionType
 from typing import Any, Final, NoReturn, Self
 
+import fastapi.dependencies.models
 import jwt.api_jwt
 import lmdb
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -33,7 +36,7 @@ from prometheus_client.samples import Sample
 
 from apiserver.request.message import Request
 from apiserver.rest.metrics import RequestMetrics
-from componentbase import features, linux, log, series, tasks, timeouts, virtualtime
+from componentbase import features, linux, log, series, tasks, timeouts, tlsutil, virtualtime
 from etcdlite.raft.node import RawNode
 from hardway.chaos.simulation.machine.files import Database
 from hardway.chaos.simulation.machine.processes import Machine, Process
@@ -55,7 +58,6 @@ _FORBIDDEN: Final = frozenset(
     {
         *("socket.__new__", "socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"),
         *("subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"),
-        *("_thread.start_new_thread", "_thread.start_joinable_thread"),
     }
 )
 _X509_V_FLAG_NO_CHECK_TIME: Final = 0x200000
@@ -121,6 +123,7 @@ def applied(machine: Machine) -> Iterator[None]:
     """Let all code in the block run on the simulated machine."""
     timeouts.correct()
     with _Patcher() as patcher:
+        _control_garbage(patcher, machine)
         _patch_clocks(patcher, machine)
         _patch_chance(patcher, machine)
         _patch_cryptography(patcher)
@@ -133,7 +136,6 @@ def applied(machine: Machine) -> Iterator[None]:
         for name, module in list(sys.modules.items()):
             if name.startswith(_DAEMON_PACKAGES) and module is not virtualtime:
                 patcher.update_copies(module, machine.timeline.seed)
-        _control_garbage(patcher)
         _guard(patcher, machine)
         yield
 
@@ -190,6 +192,19 @@ def _patch_cryptography(patcher: _Patcher) -> None:
     patcher.set(ec, "generate_private_key", generate_private_key)
     patcher.set(ec.ECDSA, "deterministic_signing", True)  # RFC 6979
     patcher.set(ssl.SSLContext, "wrap_bio", wrap_without_dates)
+    patcher.set(tlsutil, "client_context", _shared(tlsutil.client_context))
+    patcher.set(tlsutil, "server_context", _shared(tlsutil.server_context))
+
+
+def _shared(make_context: Callable[..., ssl.SSLContext]) -> Callable[..., ssl.SSLContext]:
+    """Equal certificates and options get one context, whose sessions resume. Handshakes are costly."""
+    cached = functools.lru_cache(maxsize=100)(make_context)
+
+    def by_content(*sources: object, **options: object) -> ssl.SSLContext:
+        contents = (Path(each).read_bytes() if isinstance(each, str | Path) else each for each in sources)
+        return cached(*contents, **options)
+
+    return by_content
 
 
 def _patch_files(patcher: _Patcher, machine: Machine) -> None:
@@ -331,7 +346,7 @@ def _patch_metrics(patcher: _Patcher, machine: Machine) -> None:
         patcher.set(kind, "series", property(own_series, declare_series))
 
 
-def _control_garbage(patcher: _Patcher) -> None:
+def _control_garbage(patcher: _Patcher, machine: Machine) -> None:
     """Only the machine collects, so that no finalizer runs in the middle of a daemon's turn."""
     gc.freeze()  # the modules need not be searched again and again
     patcher.callback(gc.unfreeze)
@@ -341,6 +356,9 @@ def _control_garbage(patcher: _Patcher) -> None:
     for name in ("freeze", "enable", "set_threshold"):
         patcher.set(gc, name, lambda *_: None)
     patcher.set(linux, "release_free_memory", lambda: None)
+    # FastAPI caches facts about each handler, which would keep every dead API server in memory.
+    caches = vars(fastapi.dependencies.models).values()
+    machine.after_death += [cache.cache_clear for cache in caches if hasattr(cache, "cache_clear")]
 
 
 _guarded: list[Machine] = []
@@ -348,7 +366,11 @@ _guarded: list[Machine] = []
 
 def _refuse_escapes(event: str, arguments: tuple[object, ...]) -> None:
     if event in _FORBIDDEN and _guarded:
-        raise NotSimulated(f"{_guarded[-1].current}: {event} is not possible in a simulation")
+        _refuse(event)
+
+
+def _refuse(what: str) -> NoReturn:
+    raise NotSimulated(f"{_guarded[-1].current}: {what} is not possible in a simulation")
 
 
 @functools.cache  # Python cannot remove such a hook
@@ -360,6 +382,9 @@ def _guard(patcher: _Patcher, machine: Machine) -> None:
     _add_audit_hook()
     _guarded.append(machine)
     patcher.callback(_guarded.pop)
+    # Not every version of Python has an event for these two.
+    patcher.set(threading.Thread, "start", lambda _: _refuse("a thread"))
+    patcher.set(socket, "socketpair", lambda *_: _refuse("socket.socketpair"))
     handler = signal.signal(signal.SIGVTALRM, lambda _, frame: machine.check_progress(frame))
     patcher.callback(signal.signal, signal.SIGVTALRM, handler)
     signal.setitimer(signal.ITIMER_VIRTUAL, STUCK_AFTER, STUCK_AFTER)

@@ -20,6 +20,7 @@ import traceback
 import warnings
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import Any, Final, TypeVar
@@ -64,7 +65,6 @@ class Process:
         self.host = host
         self.unit = unit
         self.pid = next(machine.pids)
-        self.alive = True
         self.state: dict[object, Any] = {}
         self.log_level = logging.INFO
         self.failure: BaseException | None = None
@@ -72,12 +72,16 @@ class Process:
         self.clock = ProcessClock(machine.timeline, lambda: host.clock_skew)
         self.files = Files(host.disk, self.clock)
         order = machine.timeline.random(f"order of {self.pid}")
-        self.loop = SocketLoop(machine.timeline, self.clock, order, lambda: machine.give_turn(self))
+        self.loop = SocketLoop(machine.timeline, self.clock, order, partial(machine.give_turn, self))
         self.loop.join_network(machine.network, machine.handshakes, host.name, unit)
         host.processes.append(self)
 
     def __str__(self) -> str:
         return f"{self.host.name}/{self.unit}"
+
+    @property
+    def alive(self) -> bool:
+        return not self.loop.dead
 
     def start(self, main: Callable[[], Awaitable[T]]) -> asyncio.Task[T]:
         async def call_main() -> T:
@@ -103,7 +107,7 @@ class Process:
     def kill(self) -> None:
         if not self.alive:
             return
-        self.alive = False
+        self.loop.dead = True
         self.pause()
         self.host.processes.remove(self)
         self._close_sockets()
@@ -142,6 +146,7 @@ class Machine:
         self.hosts: dict[str, Host] = {}
         self.pids = itertools.count(100)
         self.dead: list[Process] = []  # killed, and not yet freed
+        self.after_death: list[Callable[[], None]] = []
         self.turns = 0
         self._turns_at_last_check = -1
         self._failure: BaseException | None = None
@@ -241,6 +246,8 @@ class Machine:
             process = self.dead.pop()
             with self._without_effects(process):
                 process.free()
+                for clean_up in self.after_death:
+                    clean_up()
 
     def collect_garbage(self, *, full: bool = True) -> None:
         with self._without_effects(self._collector):

@@ -14,6 +14,7 @@ import ssl
 from collections.abc import Callable
 from typing import Final, cast
 
+from componentbase.tlsutil import ReloadingContext
 from hardway.chaos.simulation.machine.transport import Transport
 
 HANDSHAKE_TIMEOUT: Final = 60.0  # asyncio's default
@@ -50,12 +51,16 @@ class Handshakes:
             del self.waiting[hello]
 
     def session(self, client: ssl.SSLContext, server: ssl.SSLContext, name: str | None) -> Session:
-        key = client, server, name
+        key = _in_use(client), _in_use(server), name
         session = self._sessions.pop(key, None) or _shake_hands(client, server, name)
         self._sessions[key] = session
         if len(self._sessions) > _MAX_SESSIONS:
             del self._sessions[next(iter(self._sessions))]
         return session
+
+
+def _in_use(context: ssl.SSLContext) -> ssl.SSLContext:
+    return context._fresh() if isinstance(context, ReloadingContext) else context
 
 
 def _shake_hands(client: ssl.SSLContext, server: ssl.SSLContext, name: str | None) -> Session:
