@@ -28,6 +28,7 @@ class Outcome:
     detail: str = ""
     warning: str = ""
     """A doubt about a success."""
+    timed_out: bool = False
 
     @property
     def refused(self) -> bool:
@@ -96,7 +97,7 @@ async def _command(runtime: Runtime, container_id: str, command: list[str], time
         result = await runtime.exec_sync(container_id, list(command), timeout)
     except TimedOut:
         text = f'command timed out: "{" ".join(command)}" timed out after {format_duration(timeout)}'
-        return Outcome(False, text)
+        return Outcome(False, text, timed_out=True)
     output = (result.stdout + result.stderr)[: httpget.MAX_BODY].decode("utf-8", "replace")
     return Outcome(result.exit_code == 0, output or f"command exited with {result.exit_code}")
 
@@ -109,7 +110,7 @@ async def _tcp(
         async with asyncio.timeout(timeout):
             _, writer = await asyncio.open_connection(host, port)
     except TimeoutError:
-        return Outcome(False, f"dial tcp {httpget.authority(host, port)}: i/o timeout")
+        return Outcome(False, f"dial tcp {httpget.authority(host, port)}: i/o timeout", timed_out=True)
     except OSError as error:
         return Outcome(False, _not_connected(error, httpget.authority(host, port)))
     writer.close()
@@ -132,6 +133,7 @@ async def _http(
             response = await httpget.get(request)
     except TimeoutError:
         why = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
+        return Outcome(False, f'Get "{request.url}": {why}', timed_out=True)
     except ConnectionResetError:
         why = "read: connection reset by peer"
     except EOFError:
@@ -169,9 +171,11 @@ async def _grpc(pod_ip: str, action: Mapping[str, Any], timeout: float) -> Outco
             response: bytes = await check(request, timeout=deadline - asyncio.get_running_loop().time())
         except TimeoutError:
             text = f'failed to connect service "{address}" within {within}: context deadline exceeded'
-            return Outcome(False, f"timeout: {text}")
+            return Outcome(False, f"timeout: {text}", timed_out=True)
         except grpc.aio.AioRpcError as error:
-            return Outcome(False, _not_checked(error.code().name, error.details() or "", within))
+            code = error.code().name
+            text = _not_checked(code, error.details() or "", within)
+            return Outcome(False, text, timed_out=code == "DEADLINE_EXCEEDED")
     health = HEALTH[response[1]] if len(response) == 2 and response[1] < len(HEALTH) else HEALTH[0]
     return Outcome(health == "SERVING", f'service unhealthy (responded with "{health}")')
 

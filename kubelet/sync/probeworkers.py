@@ -4,8 +4,8 @@ A result changes only after `successThreshold` or `failureThreshold` equal outco
 readiness probes wait for the startup probe. Each change of a result wakes the pod's worker.
 A restarted kubelet takes the first results from the pod's status.
 
-A failure does not count if the kubelet itself stood still for half of the probe's timeout. Then the machine
-was frozen or starved, and the container had no chance either.
+Every failure counts, also on a node that is short of CPU. There is one exception, for a machine that was
+suspended: a timeout during which the kubelet itself stood still. It is made only once between two successes.
 """
 
 from __future__ import annotations
@@ -50,6 +50,17 @@ class ProbeCounter:
     result: bool | None = None
     last: bool | None = None
     row: int = 0
+    was_excused: bool = False
+    """True if a timeout has not counted since the last success."""
+
+    def excuse(self, outcome: Outcome, stalled: float, timeout: float) -> Outcome:
+        """The outcome that counts, for a probe during which the kubelet stood still for `stalled` seconds."""
+        if outcome.ok:
+            self.was_excused = False
+        elif outcome.timed_out and stalled >= timeout / 2 and not self.was_excused:
+            self.was_excused = True
+            return Outcome(None, f"the node stood still during the probe: {outcome.detail}")
+        return outcome
 
     def record(self, ok: bool) -> bool:
         """Count one outcome. True if it changed the result."""
@@ -89,13 +100,6 @@ def _expanded(probe: Mapping[str, Any], container: Mapping[str, Any]) -> Mapping
         **probe,
         "exec": {"command": [expand(word, values) for word in probe["exec"].get("command") or ()]},
     }
-
-
-def _excused(outcome: Outcome, stalled: float, timeout: float) -> Outcome:
-    """The outcome of a probe during which the kubelet stood still for `stalled` seconds."""
-    if outcome.ok is False and stalled >= timeout / 2:
-        return Outcome(None, f"the node stood still during the probe: {outcome.detail}")
-    return outcome
 
 
 Warn = Callable[[Mapping[str, Any], str, str, str], None]
@@ -237,7 +241,7 @@ class Probes:
                     )
             except Exception as error:  # a probe that cannot run is tried again
                 return Outcome(None, reason(error))
-            return _excused(outcome, stall.seconds, timeout)
+            return counter.excuse(outcome, stall.seconds, timeout)
 
         eager = kind == READINESS and counter.success_threshold == 1 and "exec" not in probe
         while kind != STARTUP and STARTUP in container and not self._result(container_id, STARTUP):

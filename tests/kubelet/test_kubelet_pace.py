@@ -21,7 +21,7 @@ from kubelet.linux import cgroups
 from kubelet.node.agent import NETWORK_POLL
 from kubelet.sync.housekeeping import SEARCH
 from kubelet.sync.prober import Outcome
-from kubelet.sync.probeworkers import Probes
+from kubelet.sync.probeworkers import ProbeCounter, Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view
 
 REFUSED = Outcome(False, "dial tcp 10.0.0.1:80: connect: connection refused")
@@ -179,12 +179,12 @@ def test_no_statistics_are_read_without_pressure_or_limits(tmp_path: Path) -> No
     ],
     ids=["hangs", "slow to kill", "one hiccup", "frozen", "starved"],
 )
-def test_a_probe_does_not_fail_because_the_node_stood_still(steps: list[float], counts: bool) -> None:
+def test_a_first_timeout_does_not_count_if_the_node_stood_still(steps: list[float], counts: bool) -> None:
     clock = VirtualClock()
 
     async def times_out(*_: object) -> Outcome:
         await clock.sleep(sum(steps))
-        return Outcome(False, "timed out")
+        return Outcome(False, "timed out", timed_out=True)
 
     async def scenario() -> None:
         async with Background("test") as tasks:
@@ -198,3 +198,10 @@ def test_a_probe_does_not_fail_because_the_node_stood_still(steps: list[float], 
             assert [counter.result for counter in probes._counters.values()] == [False if counts else None]
 
     virtualtime.run(scenario(), clock)
+
+
+def test_only_one_timeout_between_two_successes_is_excused() -> None:
+    late, wrong, good = Outcome(False, timed_out=True), Outcome(False), Outcome(True)
+    counter = ProbeCounter(1, 3)
+    counted = [counter.excuse(each, 600, 1).ok for each in (wrong, late, late, wrong, late, good, late)]
+    assert counted == [False, None, False, False, False, True, None]
