@@ -128,13 +128,15 @@ async def _binary_events(chunks: AsyncIterator[bytes]) -> Messages:
             start = end
 
 
-async def _pieces(chunks: AsyncIterator[bytes]) -> Messages:
+async def _pieces(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    from componentbase.streams.websocket import pieces
+
     yield b""
     async for chunk in chunks:
-        yield chunk
+        for piece in pieces(chunk):
+            yield piece
 
 
 async def _base64_pieces(chunks: AsyncIterator[bytes]) -> Messages:
-    yield ""
-    async for chunk in chunks:
-        yield base64.b64encode(chunk).decode()
+    async for piece in _pieces(chunks):
+        yield base64.b64encode(piece).decode()

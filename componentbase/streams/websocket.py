@@ -31,6 +31,7 @@ V1, V1_BASE64, UNNAMED = "channel.k8s.io", "base64.channel.k8s.io", ""
 TUNNEL = "SPDY/3.1+portforward.k8s.io"
 STDIN, STDOUT, STDERR, ERROR, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
 MAX_MESSAGE = 8 << 20
+MAX_PIECE = 32 << 10  # bytes of a stream in one message, as from Go; some clients take only 64 KiB
 CLOSE_TIMEOUT = 5.0  # for the peer to reply to a close message
 _GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
@@ -80,6 +81,11 @@ def client_headers(protocols: Sequence[str]) -> dict[str, str]:
     }
 
 
+def pieces(data: bytes) -> list[bytes]:
+    """Cut a stream's data into the payloads of messages. No data gives one empty payload."""
+    return [data[start : start + MAX_PIECE] for start in range(0, len(data), MAX_PIECE)] or [b""]
+
+
 class WebSocket:
     """Messages over a byte stream after the handshake. Text messages are returned as UTF-8 bytes."""
 
@@ -123,17 +129,18 @@ class WebSocket:
                 with contextlib.suppress(ConnectionError):
                     await self._send(event.response())
 
-    async def _send(self, event: BytesMessage | TextMessage | Ping | Pong | CloseConnection) -> None:
+    async def _send(self, *events: BytesMessage | TextMessage | Ping | Pong | CloseConnection) -> None:
         async with self._writing:
             try:
-                frame = self._core.send(event)
+                frames = b"".join(self._core.send(event) for event in events)
             except LocalProtocolError as error:
                 raise ConnectionResetError("the WebSocket is closed") from error
-            await self._stream.write(frame)
+            await self._stream.write(frames)
 
-    async def send(self, message: bytes | str) -> None:
-        """Send one message, binary or text. Raises ConnectionError."""
-        await self._send(TextMessage(message) if isinstance(message, str) else BytesMessage(message))
+    async def send(self, *messages: bytes | str) -> None:
+        """Send messages, binary or text. No other comes between them. Raises ConnectionError."""
+        events = [TextMessage(each) if isinstance(each, str) else BytesMessage(each) for each in messages]
+        await self._send(*events)
 
     async def ping(self) -> None:
         """Send a ping, which the peer acknowledges when it reads. Raises ConnectionError."""
@@ -176,7 +183,7 @@ class Tunnel:
         return b""
 
     async def write(self, data: bytes) -> None:
-        await self._socket.send(data)
+        await self._socket.send(*pieces(data))
 
     def close(self) -> None:
         self._stream.close()
@@ -208,10 +215,12 @@ class Channels:
         return None
 
     async def send(self, channel: int, payload: bytes) -> None:
+        await self.socket.send(*(self._encode(channel, piece) for piece in pieces(payload)))
+
+    def _encode(self, channel: int, piece: bytes) -> bytes | str:
         if self.base64:
-            await self.socket.send(chr(ord("0") + channel) + base64.b64encode(payload).decode())
-        else:
-            await self.socket.send(bytes([channel]) + payload)
+            return chr(ord("0") + channel) + base64.b64encode(piece).decode()
+        return bytes([channel]) + piece
 
     async def close_channel(self, channel: int) -> None:
         """Half-close one channel. Only v5 has a message for this; otherwise nothing is sent."""

@@ -162,6 +162,23 @@ def test_channels_and_the_close_signal_of_v5() -> None:
     asyncio.run(asyncio.wait_for(dialogue(), 5))
 
 
+@pytest.mark.parametrize("protocol", [websocket.V5, websocket.V4_BASE64, websocket.TUNNEL])
+def test_a_stream_comes_in_messages_that_small_clients_take(protocol: str) -> None:
+    data = bytes(range(250)) * 280
+
+    async def dialogue() -> list[bytes]:
+        left, right = sockets()
+        if protocol == websocket.TUNNEL:
+            await Tunnel(right).write(data)
+            return [await Tunnel(left).read() for _ in range(3)]
+        await Channels(right, protocol).send(1, data)
+        return [(await Channels(left, protocol).receive())[1] for _ in range(3)]
+
+    received = asyncio.run(asyncio.wait_for(dialogue(), 5))
+    assert [len(piece) for piece in received] == [32768, 32768, 4464]
+    assert b"".join(received) == data
+
+
 def test_v4_has_no_close_signal() -> None:
     async def dialogue() -> None:
         left, right = sockets()
