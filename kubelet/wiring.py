@@ -165,7 +165,14 @@ class Parts(ABC):
         self.eviction_manager = self._make_eviction_manager()
         self.shutdown = self._make_shutdown_manager()
         self.housekeeping = Housekeeping(
-            config, self.runtime, self.cache, self.workers, self.volumes, self.cgroup_driver, self.clock
+            config,
+            self.runtime,
+            self.cache,
+            self.workers,
+            self.volumes,
+            self.cgroup_driver,
+            self.clock,
+            self.executor.logs,
         )
 
     # -- what the agent does for the parts -------------------------------------------------------------------

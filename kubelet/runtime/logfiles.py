@@ -64,6 +64,8 @@ class LogFiles:
 
 
 def _link(link: Path, target: Path) -> None:
+    if link.is_symlink() and link.readlink() == target:
+        return
     link.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
     link.unlink(missing_ok=True)  # two long names can be cut to the same
     link.symlink_to(target)

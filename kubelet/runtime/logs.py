@@ -156,21 +156,28 @@ def _moved(descriptor: int, path: Path) -> bool:
     return False
 
 
-def oversized(path: Path, limit: int) -> bool:
-    """True if the log is larger than `limit` bytes. Blocking."""
+def size_of(path: Path) -> int | None:
+    """The bytes of a log; None if the file is missing. Blocking."""
     try:
-        return path.stat().st_size > limit
-    except OSError:
-        return False
+        return path.stat().st_size
+    except FileNotFoundError:
+        return None
 
 
-def rotate(path: Path, keep: int) -> None:
-    """Rename the log with a time stamp, and delete the oldest files if there are more than `keep`. Blocking.
+def rotate(path: Path, keep: int) -> Path:
+    """Rename the log with a time stamp, and return that path. The runtime must then reopen the log.
 
-    The runtime must then reopen the log.
+    The oldest files are deleted, so that there are `keep` with the renamed and the new one. Blocking.
     """
-    moment = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
-    path.rename(path.with_name(f"{path.name}.{moment}"))
     aside = sorted(entry for entry in path.parent.iterdir() if entry.name.startswith(f"{path.name}."))
-    for entry in aside[: max(0, len(aside) - (keep - 1))]:
+    for entry in aside[: max(0, len(aside) - (keep - 2))]:
         entry.unlink()
+    moment = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
+    return path.rename(path.with_name(f"{path.name}.{moment}"))
+
+
+def undo_rotation(path: Path, rotated: Path) -> None:
+    """Give a log its name back, unless the runtime has made a new one after all. Blocking."""
+    with contextlib.suppress(FileExistsError):
+        path.hardlink_to(rotated)  # unlike a rename, this never replaces a file
+        rotated.unlink()

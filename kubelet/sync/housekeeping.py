@@ -11,12 +11,13 @@ from apimachinery.api import ObjectMeta, PodSpec
 from componentbase.clock import Clock
 from kubelet.base.supervisor import reason
 from kubelet.config.file import KubeletConfig
-from kubelet.cri.interface import Runtime
+from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.linux.driver import CgroupDriver
 from kubelet.pods.observed import RUNNING, ContainerView
 from kubelet.pods.resources import whole
 from kubelet.runtime import logs
 from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.workers import PodWorkers
 from kubelet.volumes.manager import VolumeManager
 
@@ -51,7 +52,9 @@ class Housekeeping:
         volumes: VolumeManager,
         cgroups: CgroupDriver,
         clock: Clock,
+        log_files: LogFiles,
     ) -> None:
+        self._log_files = log_files
         self._config, self._runtime, self._cache = config, runtime, cache
         self._workers, self._volumes, self._clock = workers, volumes, clock
         self._cgroups = cgroups
@@ -96,18 +99,37 @@ class Housekeeping:
             self._search_at = 0.0
 
     async def rotate_logs(self) -> None:
-        """Rotate logs that are too large, and have the runtime reopen them."""
+        """Rotate logs that are too large, and repair what a failed or interrupted step has left."""
         workers = asyncio.Semaphore(self._config.log_workers)
-        found = [each for uid in self._cache.uids() for each in self._cache.view(uid).containers]
-        living = [each for each in found if each.state == RUNNING and each.log_path]
-        await asyncio.gather(*(self._rotate(container, workers) for container in living))
 
-    async def _rotate(self, container: ContainerView, workers: asyncio.Semaphore) -> None:
-        path, config = Path(container.log_path), self._config
-        async with workers:
-            try:
-                if await asyncio.to_thread(logs.oversized, path, whole(config.log_max_size)):
-                    await asyncio.to_thread(logs.rotate, path, config.log_max_files)
-                    await self._runtime.reopen_log(container.id)
-            except Exception as error:
-                log.warning("log not rotated: %s", reason(error), extra={"log": container.log_path})
+        async def check(uid: str, container: ContainerView) -> None:
+            async with workers:
+                try:
+                    await self._check_log(uid, container)
+                except Exception as error:
+                    log.warning("log not rotated: %s", reason(error), extra={"log": container.log_path})
+
+        found = [(uid, each) for uid in self._cache.uids() for each in self._cache.view(uid).containers]
+        await asyncio.gather(
+            *(check(uid, each) for uid, each in found if each.state == RUNNING and each.log_path)
+        )
+
+    async def _check_log(self, uid: str, container: ContainerView) -> None:
+        path = Path(container.log_path)
+        size = await asyncio.to_thread(logs.size_of, path)
+        if size is None:
+            # The runtime still writes to a file that was renamed or deleted.
+            await self._runtime.reopen_log(container.id)
+            return
+        if pod := self._workers.find_pod(uid):
+            # A kubelet may have stopped between the container's start and its link.
+            await self._log_files.link(pod, container.name, container.id, container.attempt)
+        if size <= whole(self._config.log_max_size):
+            return
+        rotated = await asyncio.to_thread(logs.rotate, path, self._config.log_max_files)
+        try:
+            await self._runtime.reopen_log(container.id)
+        except RuntimeFailure:
+            # The container may have exited just now. Then no later pass would bring its log back.
+            await asyncio.to_thread(logs.undo_rotation, path, rotated)
+            raise

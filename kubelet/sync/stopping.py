@@ -116,9 +116,10 @@ class Stopper:
 
     async def remove_pod(self, pod: Pod, view: PodView) -> None:
         """Remove the containers, sandboxes and logs of a stopped pod. What is gone already is no error."""
+        # Logs go first. After an interruption, only what is left in the runtime leads to another attempt.
+        await self._logs.remove_pod(pod)
         await wait_for_all(self._runtime.remove_container(container.id) for container in view.containers)
         await wait_for_all(self._runtime.remove_sandbox(sandbox.id) for sandbox in view.sandboxes)
-        await self._logs.remove_pod(pod)
 
     async def remove_old_containers(self, pod: Pod, view: PodView) -> None:
         """Remove what restarts have left behind, so that a crash loop does not fill the disk."""
@@ -129,8 +130,8 @@ class Stopper:
             if container.alive or count_by_name[container.name] <= KEPT_CONTAINERS:
                 sandboxes_in_use.add(container.sandbox_id)
                 continue
-            await self._runtime.remove_container(container.id)
             await self._logs.remove_container(pod, container)
+            await self._runtime.remove_container(container.id)
         # The newest sandbox stays, because the next one gets its number from it. Removing a sandbox also
         # removes its containers.
         for sandbox in view.sandboxes[1:]:

@@ -85,11 +85,11 @@ def test_following_goes_on_through_a_rotation_until_the_container_exits(path: Pa
 def test_rotation_keeps_no_more_files_than_allowed(path: Path) -> None:
     for number in range(5):
         path.with_name(f"0.log.2020010{number}-000000").write_bytes(b"old")
-    assert logs.oversized(path, 10)
+    assert logs.size_of(path) > 10
     logs.rotate(path, 3)
     left = sorted(entry.name for entry in path.parent.iterdir())
     assert len(left) == 2  # with the file that the runtime opens next: three
-    assert not logs.oversized(path, 10)
+    assert logs.size_of(path) is None
 
 
 def test_following_a_silent_container_begins_at_once(tmp_path: Path) -> None:

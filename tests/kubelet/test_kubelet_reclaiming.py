@@ -13,12 +13,13 @@ import pytest
 from prometheus_client import REGISTRY
 
 from kubelet.config.file import GROUP_VERSION, ConfigurationError, parse
-from kubelet.cri.interface import Filesystems
+from kubelet.cri.interface import Filesystems, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.node.evictionmanager import EvictionManager, configured_thresholds, empty_dirs
 from kubelet.node.imagegc import Policy
 from kubelet.node.machine import Free, Machine
 from kubelet.pods.observed import POD_UID, PodView
+from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.housekeeping import SEARCH, Housekeeping
 from tests.kubelet.builders import EXITED, container, pod, seen, view
 
@@ -188,13 +189,24 @@ def test_only_empty_dirs_on_disk_are_measured(tmp_path: Path) -> None:
     assert empty_dirs(tmp_path, pod(volumes=volumes)) == {"a": 0}
 
 
-def house(views: dict[str, PodView], *, groups: bool = True, found: bool = False) -> SimpleNamespace:
+def house(
+    views: dict[str, PodView], *, groups: bool = True, found: bool = False, links: str = ""
+) -> SimpleNamespace:
     """A node whose only worker is that of the pod `known`."""
     config = Mock(cgroups_per_qos=groups, log_workers=1, log_max_size="1", log_max_files=2)
     workers = Mock(known_uids=lambda: {"known"}, find_pod={"known": pod()}.get)
     runtime, clock = AsyncMock(), Mock(**{"monotonic.return_value": 0.0})
     cgroups = Mock(sweep=AsyncMock(return_value=found))
-    keeping = Housekeeping(config, runtime, cache_of(views), workers, AsyncMock(uids=set), cgroups, clock)
+    keeping = Housekeeping(
+        config,
+        runtime,
+        cache_of(views),
+        workers,
+        AsyncMock(uids=set),
+        cgroups,
+        clock,
+        LogFiles("/logs", links),
+    )
     return SimpleNamespace(
         keeping=keeping, workers=workers, runtime=runtime, clock=clock, sweep=cgroups.sweep
     )
@@ -231,6 +243,32 @@ def test_only_the_large_log_of_a_running_container_is_rotated(tmp_path: Path) ->
     )
     asyncio.run(node.keeping.rotate_logs())
     node.runtime.reopen_log.assert_called_once_with("large-0")
+
+
+@pytest.mark.parametrize(("reopened", "texts"), [(False, ["old"]), (True, ["", "old"])])
+def test_a_failed_rotation_loses_no_log(tmp_path: Path, reopened: bool, texts: list[str]) -> None:
+    def fail(_: str) -> None:
+        if reopened:
+            path.touch()
+        raise RuntimeFailure("no response")
+
+    path = tmp_path / "0.log"
+    path.write_text("old")
+    node = house({"known": view(replace(seen(), log_path=str(path)))})
+    node.runtime.reopen_log.side_effect = fail
+    asyncio.run(node.keeping.rotate_logs())
+    assert path.exists()
+    assert [file.read_text() for file in sorted(tmp_path.iterdir())] == texts
+
+
+def test_a_missing_log_and_its_link_come_back(tmp_path: Path) -> None:
+    path, links = tmp_path / "0.log", tmp_path / "links"
+    node = house({"known": view(replace(seen(), log_path=str(path)))}, links=str(links))
+    node.runtime.reopen_log.side_effect = lambda _: path.touch()
+    for _ in range(2):
+        asyncio.run(node.keeping.rotate_logs())
+    assert node.runtime.reopen_log.call_count == 1
+    assert [link.readlink().name for link in links.iterdir()] == ["0.log"]
 
 
 def test_an_eviction_is_counted_by_its_signal(tmp_path: Path) -> None:
