@@ -71,6 +71,8 @@ class Kubelet(Parts):
             "claims": lambda: self.claims.run(self._may_use_devices),
             "shutdown": self.shutdown.run,
         }
+        if self.plugin_manager is not None:
+            loops["plugins"] = self.plugin_manager.run
         if self.csi is not None:
             expansion = Expansion(
                 self.client, self.objects, self.volumes.growers, self.clock, self.recorder.event

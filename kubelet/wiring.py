@@ -30,6 +30,7 @@ from kubeclient.resources import PODS, SERVICES
 from kubeclient.rest import RestClient
 from kubeclient.store import Store
 from kubelet.base import metrics
+from kubelet.base.pluginmanager import PluginHandler, PluginManager
 from kubelet.config.settings import Settings
 from kubelet.cri.interface import Features, Handler, Runtime
 from kubelet.devices.manager import DeviceManager
@@ -144,6 +145,7 @@ class Parts(ABC):
         config = self.settings.config
         self.objects = self._make_objects()
         self.csi = self._make_csi()
+        self.plugin_manager = self._make_plugin_manager(self.csi) if self.csi else None
         self.volumes = self._make_volumes()
         self.images = ImagePuller(
             self.runtime, self.clock, config.parallel_pulls, config.pull_qps, config.pull_burst
@@ -331,8 +333,15 @@ class Parts(ABC):
             self.node.report,
             self._tasks,
             controller_attaches=self.settings.config.controller_attaches,
-            dra_drivers=self.claims.drivers,
         )
+
+    def _make_plugin_manager(self, csi: CsiService) -> PluginManager:
+        handlers: dict[str, PluginHandler] = {
+            "CSIPlugin": csi.drivers,
+            "DRAPlugin": self.claims.drivers,
+            "DevicePlugin": self.devices.registry,
+        }
+        return PluginManager(self.settings.root, handlers, lambda: bool(self.node.object), self.clock)
 
     def _make_volumes(self) -> VolumeManager:
         return VolumeManager(

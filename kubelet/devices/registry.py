@@ -5,6 +5,7 @@ kubelet connects back and watches its devices. Their number is the node's capaci
 number of healthy ones is allocatable.
 
 A kubelet that starts removes all sockets of that directory. That is the plugins' signal to register again.
+A plugin can also wait in `plugins_registry` until the plugin manager finds it.
 
 Upstream: cm/devicemanager/plugin/v1beta1.
 """
@@ -22,6 +23,7 @@ import grpc.aio
 
 from apimachinery.kinds.resourcenames import is_extended
 from componentbase.clock import Clock
+from componentbase.csi.pb.registration_pb2 import PluginInfo
 from componentbase.log import V2
 from componentbase.tasks import Background
 from kubelet.base import metrics, unixgrpc
@@ -60,13 +62,14 @@ class Registry:
         self._clock = clock
         self._tasks = tasks
         self._watches: dict[str, asyncio.Task[None]] = {}
+        self._watches_by_socket: dict[Path, asyncio.Task[None]] = {}  # for the plugin manager
         self.resources: dict[str, Resource] = {}
         self.changed = asyncio.Event()
 
     def expect_plugins(self, names: Iterable[str]) -> None:
         """Note the resources of an earlier kubelet. Otherwise a pod would start without its devices."""
         for name in names:
-            self.resources[name] = Resource(lost_at=self._clock.monotonic())
+            self.resources.setdefault(name, Resource(lost_at=self._clock.monotonic()))
             self.changed.set()
 
     def count_devices(self, reported: Mapping[str, str]) -> tuple[dict[str, str], dict[str, str]]:
@@ -112,6 +115,19 @@ class Registry:
             await context.abort(grpc.StatusCode.UNKNOWN, str(error))
         metrics.PLUGIN_REGISTRATIONS.labels(request.resource_name).inc()
         return pb.Empty().SerializeToString()
+
+    async def register(self, about: PluginInfo, socket: Path) -> None:
+        """Take a plugin from the plugin manager. Its name is that of its resource. Raises `DeviceError`."""
+        if API_VERSION not in about.supported_versions:
+            offered = ", ".join(about.supported_versions) or "no version"
+            raise DeviceError(f"plugin {about.name} supports {offered}, but {API_VERSION} is needed")
+        _check_resource_name(about.name)
+        await self._connect_plugin(about.name, Path(about.endpoint.removeprefix("unix://") or socket))
+        self._watches_by_socket[socket] = self._watches[about.name]
+        log.info("Registered device plugin", extra={"resourceName": about.name})
+
+    async def deregister(self, socket: Path) -> None:
+        self._watches_by_socket.pop(socket).cancel()
 
     async def _connect_plugin(self, name: str, socket: Path) -> None:
         plugin = Plugin(socket)
@@ -162,8 +178,12 @@ def _check_request(request: pb.RegisterRequest) -> None:
         raise DeviceError(
             f'requested API version "{request.version}" is not supported by kubelet. {supported}'
         )
-    if not is_extended(request.resource_name):
-        raise DeviceError(f'the ResourceName "{request.resource_name}" is invalid')
+    _check_resource_name(request.resource_name)
     endpoint = Path(request.endpoint)
     if not endpoint.name or endpoint.is_absolute() or ".." in endpoint.parts:
         raise DeviceError(f'the endpoint "{request.endpoint}" must name a socket below {DIRECTORY}')
+
+
+def _check_resource_name(name: str) -> None:
+    if not is_extended(name):
+        raise DeviceError(f'the ResourceName "{name}" is invalid')

@@ -1,4 +1,4 @@
-"""The DRA drivers of this node, and the calls to them. They register in the same way as CSI drivers.
+"""The DRA drivers of this node, and the calls to them. The plugin manager finds them.
 
 A driver publishes its ResourceSlices itself. The kubelet deletes them while the driver is away, so that the
 scheduler sends no pod that could not start.
@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from dataclasses import dataclass
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 from google.protobuf.message import Message
-from grpc.aio import AioRpcError
+from grpc import ChannelConnectivity
+from grpc.aio import AioRpcError, UsageError
 
 from componentbase.clock import Clock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
@@ -28,56 +29,82 @@ from kubelet.pb import dra_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-PLUGIN_TYPE = "DRAPlugin"
 SERVICES = ("v1.DRAPlugin", "v1beta1.DRAPlugin")  # the preferred one first
 CALL_TIMEOUT = 45.0  # seconds
 CONNECT_TIMEOUT = 2.0
 GRACE = 30.0  # seconds for which the slices outlive their driver, which may only be restarting
 
 
-@dataclass(frozen=True, slots=True)
 class Driver:
-    """Its calls can be repeated without harm, and raise `DeviceError`."""
+    """The one connection to a driver. Its calls can be repeated without harm, and raise `DeviceError`."""
 
-    name: str
-    endpoint: str
-    service: str
+    def __init__(self, name: str, endpoint: str, service: str) -> None:
+        self.name = name
+        self.endpoint = endpoint
+        self._service = service
+        self._channel = connect(endpoint)
 
-    async def prepare(self, claim: pb.Claim) -> list[pb.Device]:
-        request = pb.NodePrepareResourcesRequest(claims=[claim])
-        result = await self._call("NodePrepareResources", claim, request, pb.NodePrepareResourcesResponse)
-        return list(result.devices)
+    async def prepare(self, claims: Sequence[pb.Claim]) -> dict[str, list[pb.Device]]:
+        """Returns the devices by the uid of their claim."""
+        request = pb.NodePrepareResourcesRequest(claims=claims)
+        response = pb.NodePrepareResourcesResponse.FromString(
+            await self._call("NodePrepareResources", request)
+        )
+        _check_results("NodePrepareResources", claims, response)
+        return {uid: list(result.devices) for uid, result in response.claims.items()}
 
-    async def unprepare(self, claim: pb.Claim) -> None:
-        request = pb.NodeUnprepareResourcesRequest(claims=[claim])
-        await self._call("NodeUnprepareResources", claim, request, pb.NodeUnprepareResourcesResponse)
+    async def unprepare(self, claims: Sequence[pb.Claim]) -> None:
+        request = pb.NodeUnprepareResourcesRequest(claims=claims)
+        encoded = await self._call("NodeUnprepareResources", request)
+        _check_results(
+            "NodeUnprepareResources", claims, pb.NodeUnprepareResourcesResponse.FromString(encoded)
+        )
 
     async def is_listening(self) -> bool:
         """A driver that was killed leaves its sockets behind, and so stays registered."""
+        undecided = (ChannelConnectivity.IDLE, ChannelConnectivity.CONNECTING)
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                _, writer = await asyncio.open_unix_connection(self.endpoint.removeprefix("unix://"))
-        except OSError:
-            return False
-        writer.close()
-        return True
+                while (state := self._channel.get_state(try_to_connect=True)) in undecided:
+                    await self._channel.wait_for_state_change(state)
+        except TimeoutError:
+            return True  # it is only slow: a socket without a listener refuses at once
+        except UsageError:
+            return False  # it was deregistered meanwhile
+        return state is ChannelConnectivity.READY
 
-    async def _call(self, method: str, claim: pb.Claim, request: Message, response_type: Any) -> Any:
-        """The part of the response that is about the claim. Calls are rare, so each has its own channel."""
+    async def close(self) -> None:
+        await self._channel.close(None)
+
+    async def _call(self, method: str, request: Message) -> bytes:
         try:
-            async with connect(self.endpoint) as channel:
-                call: Any = channel.unary_unary(f"/k8s.io.kubelet.pkg.apis.dra.{self.service}/{method}")
-                encoded = await call(request.SerializeToString(), timeout=CALL_TIMEOUT)
+            call: Any = self._channel.unary_unary(f"/k8s.io.kubelet.pkg.apis.dra.{self._service}/{method}")
+            return bytes(await call(request.SerializeToString(), timeout=CALL_TIMEOUT))
         except AioRpcError as error:
             raise DeviceError(
                 f"{method}: rpc error: code = {error.code().name} desc = {error.details()}"
             ) from error
-        result = response_type.FromString(encoded).claims.get(claim.uid)
-        if result is None:
-            raise DeviceError(f"{method} skipped 1 ResourceClaims")
-        if result.error:
-            raise DeviceError(f"{method} failed for ResourceClaim {claim.name}: {result.error}")
-        return result
+        except asyncio.CancelledError as error:
+            # Closing a channel cancels its calls. That must not look as if our own task was cancelled.
+            task = asyncio.current_task()
+            if task is not None and task.cancelling():
+                raise
+            raise DeviceError(f"{method}: DRA driver {self.name} was unregistered") from error
+
+
+def _check_results(
+    method: str,
+    claims: Sequence[pb.Claim],
+    response: pb.NodePrepareResourcesResponse | pb.NodeUnprepareResourcesResponse,
+) -> None:
+    names = {claim.uid: claim.name for claim in claims}
+    for uid in response.claims:
+        if uid not in names:
+            raise DeviceError(f"{method} returned result for unknown claim UID {uid}")
+        if error := response.claims[uid].error:
+            raise DeviceError(f"{method} failed for ResourceClaim {names[uid]}: {error}")
+    if skipped := len(names) - len(response.claims):
+        raise DeviceError(f"{method} skipped {skipped} ResourceClaims")
 
 
 class Drivers:
@@ -100,7 +127,7 @@ class Drivers:
         reachable = [socket for socket in sockets if socket not in self._unreachable]
         return self._by_socket[(reachable or sockets)[-1]]
 
-    def register(self, about: PluginInfo, socket: Path) -> None:
+    async def register(self, about: PluginInfo, socket: Path) -> None:
         """Raises ValueError."""
         common = [service for service in SERVICES if service in about.supported_versions]
         if not common:
@@ -109,11 +136,12 @@ class Drivers:
         self._by_socket[socket] = Driver(about.name, about.endpoint or str(socket), common[0])
         log.info("Registered DRA plugin", extra={"driverName": about.name})
 
-    def deregister(self, socket: Path) -> None:
+    async def deregister(self, socket: Path) -> None:
         driver = self._by_socket.pop(socket)
         self._unreachable.discard(socket)
         self._left_at.setdefault(driver.name, self._clock.monotonic())
         log.info("Unregistered DRA plugin", extra={"driverName": driver.name})
+        await driver.close()
 
     async def delete_orphaned_slices(self) -> None:
         """Raises the client's errors."""

@@ -6,7 +6,9 @@ names of CDI devices (`cdi.py`), which each container gets for the claims in its
 Invariants:
 - A claim is in the checkpoint before any driver hears of it, and until all have unprepared it.
 - Pods can share a claim. It is prepared for the first, and unprepared after the last.
-- Each claim has its own lock, so a driver that hangs holds up only the pods that need it.
+- A claim waits until an earlier one of its name is unprepared. The scheduler may have given both one device.
+- A driver gets all claims of a pod in one call.
+- Each name has its own lock, so a driver that hangs holds up only its pods and those that share their claims.
 
 Upstream: cm/dra/manager.go.
 """
@@ -14,8 +16,9 @@ Upstream: cm/dra/manager.go.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from weakref import WeakValueDictionary
 
@@ -46,7 +49,7 @@ class ClaimManager:
         self.drivers = drivers
         self._client = client
         self._checkpoint = Checkpoint(root)
-        self._records: dict[str, ClaimRecord] = {}  # by the claim's uid, like the next two
+        self._records: dict[str, ClaimRecord] = {}  # by the claim's uid, like the next one
         # A reboot undoes the drivers' work. So for a new sandbox, only what this process has seen counts.
         self._prepared_since_start: set[str] = set()
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
@@ -83,21 +86,43 @@ class ClaimManager:
         """It exists for as long as somebody holds it or waits for it."""
         return self._locks.setdefault(key, asyncio.Lock())
 
+    @contextlib.asynccontextmanager
+    async def _locked(self, records: Iterable[ClaimRecord]) -> AsyncIterator[None]:
+        async with contextlib.AsyncExitStack() as stack:
+            # All take the locks in the same order, so two pods never wait for each other.
+            for key in sorted({_key_of(record) for record in records}):
+                await stack.enter_async_context(self._lock_of(key))
+            yield
+
     # -- before the pod starts -------------------------------------------------------------------------------
 
     async def prepare_pod(self, pod: Pod) -> None:
         """Prepare all claims of the pod, also those that no container names, such as for a network."""
         # All are checked first, so that nothing is prepared for a pod that cannot start.
         wanted = [await self._fetch_claim(pod, reference) for reference in resourceclaims.references(pod)]
-        for fetched in wanted:
-            await self._restore_once()
-            async with self._lock_of(fetched.uid):
+        if not wanted:
+            return
+        await self._restore_once()
+        async with self._locked(wanted):
+            for fetched in wanted:
+                self._check_for_predecessor(fetched)
+            unprepared = {}
+            for fetched in wanted:
                 record = self._records.setdefault(fetched.uid, fetched)
                 if o.uid(pod) not in record.pod_uids:
                     record.pod_uids.append(o.uid(pod))
-                await self._checkpoint.write(self._records.values())
                 if record.uid not in self._prepared_since_start:
-                    await self._prepare_claim(record)
+                    unprepared[record.uid] = record
+            await self._checkpoint.write(self._records.values())
+            await self._prepare_claims(list(unprepared.values()))
+
+    def _check_for_predecessor(self, claim: ClaimRecord) -> None:
+        for old in self._records.values():
+            if _key_of(old) == _key_of(claim) and old.uid != claim.uid:
+                raise DeviceError(
+                    f"old ResourceClaim with same name {old.name} and different UID {old.uid} still exists: "
+                    "its pod may have been deleted by force"
+                )
 
     async def _fetch_claim(self, pod: Pod, reference: Reference) -> ClaimRecord:
         """A new record for a claim that the pod may use, and whose drivers are here."""
@@ -117,20 +142,18 @@ class ClaimManager:
         drivers = {self.drivers.get(result["driver"]).name for result in results}
         return ClaimRecord(o.uid(claim), o.namespace(pod), name, sorted(drivers))
 
-    async def _prepare_claim(self, record: ClaimRecord) -> None:
-        devices = []
-        for driver in record.drivers:
-            for device in await self.drivers.get(driver).prepare(_message_of(record)):
-                # A container names a request, whichever of its subrequests was chosen.
-                requests = [name.partition("/")[0] for name in device.request_names]
-                cdi_ids = list(device.cdi_device_ids)
-                devices.append(
-                    PreparedDevice(driver, device.pool_name, device.device_name, requests, cdi_ids)
-                )
-        record.devices = devices
+    async def _prepare_claims(self, records: Sequence[ClaimRecord]) -> None:
+        devices: dict[str, list[PreparedDevice]] = {record.uid: [] for record in records}
+        for driver, claims in _batches(records).items():
+            results = await self.drivers.get(driver).prepare(claims)
+            for uid, prepared in results.items():
+                devices[uid] += [_prepared_device(driver, device) for device in prepared]
+        for record in records:
+            record.devices = devices[record.uid]
         await self._checkpoint.write(self._records.values())
-        self._prepared_since_start.add(record.uid)
-        log.log(V2, "Prepared claim", extra={"claim": f"{record.namespace}/{record.name}"})
+        for record in records:
+            self._prepared_since_start.add(record.uid)
+            log.log(V2, "Prepared claim", extra={"claim": _key_of(record)})
 
     # -- for each container ----------------------------------------------------------------------------------
 
@@ -172,22 +195,38 @@ class ClaimManager:
             await self._release_claims(o.uid(pod))
 
     async def _release_claims(self, pod_uid: str) -> None:
-        for record in self._records_of(pod_uid):
-            async with self._lock_of(record.uid):
-                if pod_uid not in record.pod_uids:
-                    continue  # the pod's worker and the clean-up have both come here
-                if record.pod_uids == [pod_uid]:
-                    await self._unprepare_claim(record)
+        async with self._locked(self._records_of(pod_uid)):
+            # They are looked up again, because the pod's worker and the clean-up can both come here.
+            records = self._records_of(pod_uid)
+            await self._unprepare_claims([record for record in records if record.pod_uids == [pod_uid]])
+            for record in records:
                 record.pod_uids.remove(pod_uid)
-                await self._checkpoint.write(self._records.values())
+            await self._checkpoint.write(self._records.values())
 
-    async def _unprepare_claim(self, record: ClaimRecord) -> None:
-        self._prepared_since_start.discard(record.uid)  # even if only some drivers succeed
+    async def _unprepare_claims(self, records: Sequence[ClaimRecord]) -> None:
+        self._prepared_since_start -= {record.uid for record in records}  # even if only some drivers succeed
+        for driver, claims in _batches(records).items():
+            await self.drivers.get(driver).unprepare(claims)
+        for record in records:
+            del self._records[record.uid]
+            log.log(V2, "Unprepared claim", extra={"claim": _key_of(record)})
+
+
+def _key_of(record: ClaimRecord) -> str:
+    return f"{record.namespace}/{record.name}"
+
+
+def _batches(records: Iterable[ClaimRecord]) -> dict[str, list[pb.Claim]]:
+    """The claims for each driver."""
+    batches: dict[str, list[pb.Claim]] = {}
+    for record in records:
+        claim = pb.Claim(namespace=record.namespace, uid=record.uid, name=record.name)
         for driver in record.drivers:
-            await self.drivers.get(driver).unprepare(_message_of(record))
-        del self._records[record.uid]
-        log.log(V2, "Unprepared claim", extra={"claim": f"{record.namespace}/{record.name}"})
+            batches.setdefault(driver, []).append(claim)
+    return batches
 
 
-def _message_of(record: ClaimRecord) -> pb.Claim:
-    return pb.Claim(namespace=record.namespace, uid=record.uid, name=record.name)
+def _prepared_device(driver: str, device: pb.Device) -> PreparedDevice:
+    # A container names a request, whichever of its subrequests was chosen.
+    requests = [name.partition("/")[0] for name in device.request_names]
+    return PreparedDevice(driver, device.pool_name, device.device_name, requests, list(device.cdi_device_ids))

@@ -34,6 +34,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.devices.plugin import DeviceError
 from kubelet.dra.manager import ClaimManager
 from kubelet.linux import capabilities
+from kubelet.objects.payload import VolumeError
 from kubelet.objects.source import Objects
 from kubelet.pods.config import NodeFacts, dns_warnings, grace_period
 from kubelet.pods.environment import ConfigError
@@ -302,7 +303,7 @@ async def _with_missing_capabilities(error: RuntimeFailure, container: Container
 
 def describe_error(error: Exception) -> str:
     """The text for an event. An error of an unexpected type is our own bug, so its traceback is logged."""
-    if isinstance(error, RuntimeFailure | ConfigError | OSError):
+    if isinstance(error, RuntimeFailure | ConfigError | DeviceError | VolumeError | OSError):
         return str(error)
     log.error("Unexpected error in the sync of a pod", exc_info=error)
     return supervisor.reason(error)

@@ -10,6 +10,8 @@ from typing import Any
 
 import grpc.aio
 
+from componentbase.csi.pb import registration_pb2 as registration
+from componentbase.csi.pb.registration_pb2_grpc import add_RegistrationServicer_to_server
 from componentbase.grpcio import connect
 from kubelet.pb import deviceplugin_pb2 as pb
 from kubelet.pb import deviceplugin_pb2_grpc as stubs
@@ -71,3 +73,33 @@ class Plugin:
     async def PreStartContainer(self, request: Any, context: Any) -> Any:
         self.calls.append(f"prestart {''.join(request.devices_ids)}")
         return pb.PreStartContainerResponse()
+
+
+class WaitingPlugin(Plugin):
+    """It waits in `plugins_registry` until a kubelet finds it."""
+
+    def __init__(self, root: Path, ids: str, **fields: Any) -> None:
+        super().__init__(root, ids)
+        self.socket = root / "plugins_registry" / self.socket.name
+        self.socket.parent.mkdir(exist_ok=True)
+        self.info = {"type": "DevicePlugin", "name": RESOURCE, "supported_versions": ["v1beta1"], **fields}
+        self.verdicts: asyncio.Queue[str] = asyncio.Queue()  # the error of each registration, or ""
+
+    @contextlib.asynccontextmanager
+    async def serving(self) -> AsyncIterator[WaitingPlugin]:
+        server = grpc.aio.server()
+        stubs.add_DevicePluginServicer_to_server(self, server)
+        add_RegistrationServicer_to_server(self, server)
+        server.add_insecure_port(f"unix:{self.socket}")
+        await server.start()
+        try:
+            yield self
+        finally:
+            await server.stop(None)
+
+    async def GetInfo(self, request: Any, context: Any) -> Any:
+        return registration.PluginInfo(**self.info)
+
+    async def NotifyRegistrationStatus(self, request: Any, context: Any) -> Any:
+        self.verdicts.put_nowait(request.error)
+        return registration.RegistrationStatusResponse()

@@ -30,6 +30,7 @@ class Driver:
         self.cdi = cdi
         self.service = service
         self.calls: list[str] = []
+        self.batch_sizes: list[int] = []
         self.error = ""
         self.further_edits: dict[str, Any] = {}
         self.verdicts: asyncio.Queue[str] = asyncio.Queue()  # the error of each registration, or ""
@@ -60,6 +61,7 @@ class Driver:
 
     async def NodePrepareResources(self, request: Any, context: Any) -> Any:
         response = pb.NodePrepareResourcesResponse()
+        self.batch_sizes.append(len(request.claims))
         for claim in request.claims:
             self.calls.append(f"prepare {claim.name}")
             await asyncio.to_thread(self._write_spec, claim)
@@ -73,6 +75,7 @@ class Driver:
 
     async def NodeUnprepareResources(self, request: Any, context: Any) -> Any:
         response = pb.NodeUnprepareResourcesResponse()
+        self.batch_sizes.append(len(request.claims))
         for claim in request.claims:
             self.calls.append(f"unprepare {claim.name}")
             await asyncio.to_thread((self.cdi / f"{claim.uid}.json").unlink, missing_ok=True)

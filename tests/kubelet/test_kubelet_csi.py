@@ -16,6 +16,7 @@ from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.mountinfo import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
+from kubelet.base import pluginmanager
 from kubelet.server.stats import summary
 from kubelet.volumes import expansion
 from kubelet.volumes.csi import attachments, model, records, registration, volumes
@@ -37,7 +38,8 @@ BY_CLAIM = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
 @pytest.fixture
 def often(play: object, monkeypatch: pytest.MonkeyPatch) -> None:
     """The kubelet polls everything without delay."""
-    monkeypatch.setattr(registration, "SCAN", 0.02)
+    monkeypatch.setattr(pluginmanager, "SCAN", 0.02)
+    monkeypatch.setattr(registration, "PERIOD", 0.02)
     monkeypatch.setattr(registration, "REVIEW", 0.02)
     monkeypatch.setattr(expansion, "INTERVAL", 0.02)
     monkeypatch.setattr(expansion, "RETRY", (0.02, 0.5))

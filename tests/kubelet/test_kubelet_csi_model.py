@@ -59,16 +59,9 @@ def test_a_driver_supports_the_types_of_volumes_that_it_names() -> None:
         model.check_lifecycle(volume(inline=True), {})
 
 
-@pytest.mark.parametrize(
-    ("kind", "versions", "why"),
-    [
-        ("DevicePlugin", ["v1beta1"], "plugins of type 'DevicePlugin' are not supported"),
-        ("CSIPlugin", ["0.3.0"], "supports CSI versions 0.3.0, but version 1 is needed"),
-    ],
-)
-def test_other_plugins_are_refused_by_name(kind: str, versions: list[str], why: str) -> None:
-    with pytest.raises(ValueError, match=why):
-        check(rpb.PluginInfo(type=kind, name="p", supported_versions=versions))
+def test_an_old_version_is_refused_by_name() -> None:
+    with pytest.raises(ValueError, match=r"supports CSI versions 0\.3\.0, but version 1 is needed"):
+        check(rpb.PluginInfo(name="p", supported_versions=["0.3.0"]))
 
 
 def info(identity: str = "i-1", **segments: str) -> pb.NodeGetInfoResponse:

@@ -12,11 +12,12 @@ import pytest
 from grpc.aio import AioRpcError
 
 from kubelet import agent
+from kubelet.base import pluginmanager
 from kubelet.devices import checkpoint, manager, registry
 from kubelet.server.podresources import resources_of
 from kubelet.sync import work
 from tests.kubelet.builders import container
-from tests.kubelet.deviceplugin import RESOURCE, Plugin
+from tests.kubelet.deviceplugin import RESOURCE, Plugin, WaitingPlugin
 from tests.kubelet.world import NODE, World
 
 
@@ -24,6 +25,7 @@ from tests.kubelet.world import NODE, World
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "RELIST", 0.02)
     monkeypatch.setattr(manager, "BETWEEN_REPORTS", 0.0)
+    monkeypatch.setattr(pluginmanager, "SCAN", 0.02)
     monkeypatch.setattr(work, "FIRST_HOLD", 0.01)
 
 
@@ -166,5 +168,36 @@ def test_a_bad_registration_is_refused_by_name(fields: dict[str, str]) -> None:
         with pytest.raises(AioRpcError, match=next(iter(fields.values()))):
             async with Plugin(world.root, "a").registered(**fields):
                 pass
+
+    play(scenario)
+
+
+def test_a_plugin_is_found_in_the_registry_and_leaves_with_its_socket() -> None:
+    async def scenario(world: World) -> None:
+        async with WaitingPlugin(world.root, "ab").serving() as plugin:
+            assert await plugin.verdicts.get() == ""
+            await until_node_has(world, 2, 2)
+            assert await run_pod(world, "p", 1) == "a"
+            await world.restart()
+            assert await plugin.verdicts.get() == ""
+            await until_node_has(world, 2, 2)
+            plugin.socket.unlink()
+            await until_node_has(world, 2, 0)
+
+    play(scenario)
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"type": "Other"}, "plugins of type 'Other' are not supported"),
+        ({"name": "cpu"}, 'the ResourceName "cpu" is invalid'),
+        ({"supported_versions": ["v1alpha"]}, "supports v1alpha, but v1beta1 is needed"),
+    ],
+)
+def test_a_plugin_in_the_registry_is_told_why_it_is_refused(fields: dict[str, Any], message: str) -> None:
+    async def scenario(world: World) -> None:
+        async with WaitingPlugin(world.root, "a", **fields).serving() as plugin:
+            assert message in await plugin.verdicts.get()
 
     play(scenario)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import socket
 import tempfile
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -14,15 +12,15 @@ from unittest import mock
 
 import pytest
 
-from componentbase import virtualtime
+from componentbase.clock import RealClock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
-from componentbase.virtualtime import VirtualClock
 from kubelet import agent
+from kubelet.base import pluginmanager
 from kubelet.cri.client import cdi_in
+from kubelet.devices.plugin import DeviceError
 from kubelet.dra import cdi, checkpoint, drivers, manager
 from kubelet.server.podresources import resources_of
 from kubelet.sync import work
-from kubelet.volumes.csi import registration
 from tests.kubelet.builders import container
 from tests.kubelet.dradriver import KIND, NAME, Driver
 from tests.kubelet.world import World
@@ -36,7 +34,7 @@ def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
         (agent, "RELIST"),
         (agent, "HOUSEKEEPING"),
         (work, "FIRST_HOLD"),
-        (registration, "SCAN"),
+        (pluginmanager, "SCAN"),
         (manager, "CLEAN_UP_PERIOD"),
     ):
         monkeypatch.setattr(module, name, 0.03)
@@ -51,13 +49,15 @@ def play(scenario: Callable[[World, Driver], Awaitable[None]], *, runtime_has_cd
             asyncio.run(world.play(lambda _: scenario(world, driver)))
 
 
-async def add_pod(world: World, name: str, restart_policy: str = "Always", **used: str) -> dict[str, Any]:
+async def add_pod(
+    world: World, name: str, restart_policy: str = "Always", claim_uid: str = "u", **used: str
+) -> dict[str, Any]:
     """Its container has its name. The claim is reserved for the pods `p` and `q`."""
     status = {
         "allocation": {"devices": {"results": [{"driver": NAME}]}},
         "reservedFor": [{"uid": "p"}, {"uid": "q"}],
     }
-    await world.api.write(CLAIM, {"metadata": {"name": "shared", "uid": "u"}, "status": status})
+    await world.api.write(CLAIM, {"metadata": {"name": "shared", "uid": claim_uid}, "status": status})
     spec = {
         "nodeName": "worker-0",
         "restartPolicy": restart_policy,
@@ -116,6 +116,59 @@ def test_a_pod_waits_for_its_reservation_and_its_driver() -> None:
             await until_refused(world, "failed for ResourceClaim shared: too hot")
             driver.error = ""
             assert await devices_of(world, "p") == ["a", "b"]
+
+    play(scenario)
+
+
+def test_a_claim_waits_for_the_old_one_of_its_name(caplog: pytest.LogCaptureFixture) -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        async with driver.serving():
+            first = await add_pod(world, "p", claim_uid="old")
+            await world.until_ready("p")
+            driver.error = "busy"
+            await world.api.write("/api/v1/namespaces/default/pods/p", first, "DELETED")
+            await world.api.until(lambda: world.api.events("FailedKillPod"))
+            await add_pod(world, "q")
+            await until_refused(world, "same name shared and different UID old still exists")
+            assert driver.calls.count("prepare shared") == 1
+            driver.error = ""
+            assert await devices_of(world, "q") == ["a", "b"]
+
+    play(scenario)
+    assert "Unexpected error" not in caplog.text
+
+
+def test_a_driver_gets_the_claims_of_a_pod_together() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        status = {"allocation": {"devices": {"results": [{"driver": NAME}]}}, "reservedFor": [{"uid": "p"}]}
+        for name in "xy":
+            await world.api.write(
+                CLAIM.replace("shared", name), {"metadata": {"name": name}, "status": status}
+            )
+        claims = [{"name": entry, "resourceClaimName": name} for entry, name in ("ax", "by", "cx")]
+        spec = {"nodeName": "worker-0", "containers": [container()], "resourceClaims": claims}
+        async with driver.serving():
+            await world.api.add_pod({"metadata": {"name": "p", "uid": "p"}, "spec": spec})
+            await world.until_ready("p")
+            await delete(world, "p")
+        assert driver.batch_sizes == [2, 2]
+
+    with mock.patch.object(drivers, "connect", wraps=drivers.connect) as connect:
+        play(scenario)
+    assert connect.call_count == 1
+
+
+def test_a_call_fails_if_its_driver_is_deregistered() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        async def hang(*_: object) -> None:
+            await client.close()
+            await asyncio.Event().wait()
+
+        driver.NodePrepareResources = hang
+        client = drivers.Driver(NAME, str(driver.socket), driver.service)
+        async with driver.serving():
+            with pytest.raises(DeviceError, match="was unregistered"):
+                await client.prepare([])
 
     play(scenario)
 
@@ -213,27 +266,36 @@ def test_an_unknown_service_is_refused_by_name() -> None:
 
 def test_slices_are_deleted_only_for_drivers_that_stay_away(monkeypatch: pytest.MonkeyPatch) -> None:
     client = mock.AsyncMock()
-    known = drivers.Drivers("n", client, VirtualClock())
+    known = drivers.Drivers("n", client, RealClock())
 
-    def deleted() -> list[str]:
+    async def deleted() -> list[str]:
         client.reset_mock()
-        virtualtime.run(known.delete_orphaned_slices())
+        await known.delete_orphaned_slices()
         return [call.kwargs["field_selector"] for call in client.delete_collection.call_args_list]
 
-    assert deleted() == ["spec.nodeName=n"]
-    with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        listeners = {}
-        for file in ("gone.1", "killed.1", "updated.1", "updated.2", "updated.3"):
-            path = folder / file
-            listeners[file] = stack.enter_context(socket.create_server(str(path), family=socket.AF_UNIX))
-            known.register(PluginInfo(name=path.stem, supported_versions=["v1beta1.DRAPlugin"]), path)
-        known.deregister(folder / "gone.1")
-        known.deregister(folder / "updated.1")
-        listeners["killed.1"].close()
-        listeners["updated.3"].close()
-        assert deleted() == []
-        assert known.get("updated").endpoint.endswith("updated.2")
-        monkeypatch.setattr(drivers, "GRACE", 0.0)
-        assert deleted() == ["spec.nodeName=n,spec.driver=gone", "spec.nodeName=n,spec.driver=killed"]
-        assert deleted() == []
+    async def scenario(world: World, driver: Driver) -> None:
+        assert await deleted() == ["spec.nodeName=n"]
+        killed = Driver(world.root / "killed", driver.cdi)
+        servers = {"gone.1": driver, "killed.1": killed, "new.1": driver, "new.2": driver, "new.3": killed}
+        async with driver.serving():
+            async with killed.serving():
+                for file, server in servers.items():
+                    about = PluginInfo(name=Path(file).stem, endpoint=str(server.socket))
+                    about.supported_versions.append("v1beta1.DRAPlugin")
+                    await known.register(about, Path(file))
+                await known.deregister(Path("gone.1"))
+                await known.deregister(Path("new.1"))
+                assert await deleted() == []
+                lost = [known.get("killed"), known.get("new")]
+            for connection in lost:
+                while await connection.is_listening():  # noqa: ASYNC110
+                    await asyncio.sleep(0.01)
+            assert await deleted() == []
+            assert known.get("new").endpoint == str(driver.socket)
+            monkeypatch.setattr(drivers, "GRACE", 0.0)
+            assert await deleted() == [f"spec.nodeName=n,spec.driver={name}" for name in ("gone", "killed")]
+            assert await deleted() == []
+        for file in ("killed.1", "new.2", "new.3"):
+            await known.deregister(Path(file))
+
+    play(scenario)

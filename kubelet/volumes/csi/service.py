@@ -10,7 +10,6 @@ from typing import Any
 from componentbase.clock import Clock
 from componentbase.tasks import Background, forever
 from kubeclient.rest import RestClient
-from kubelet.dra import drivers as dra
 from kubelet.objects.source import Objects
 from kubelet.volumes.csi.attachments import Attachments
 from kubelet.volumes.csi.records import Records
@@ -35,17 +34,16 @@ class CsiService:
         tasks: Background,
         *,
         controller_attaches: bool,
-        dra_drivers: dra.Drivers,
     ) -> None:
         self._clock = clock
-        self._drivers = Drivers(root, client, objects, clock, node, dra_drivers)
+        self.drivers = Drivers(client, objects, clock, node)
         self.attachments = Attachments(client, clock, name, report, controller_attaches)
         records = Records(root, name)
-        self.volumes = CsiVolumes(records, self._drivers, self.attachments, objects, clock, tasks)
+        self.volumes = CsiVolumes(records, self.drivers, self.attachments, objects, clock, tasks)
 
     async def run(self) -> None:
         """Run until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._drivers.run(), name="plugins")
+            group.create_task(self.drivers.run(), name="csi-node")
             sweep = forever("staged volumes", self.volumes.sweep, SWEEP, clock=self._clock)
             group.create_task(sweep, name="staged-volumes")
