@@ -169,6 +169,7 @@ class Kubelet(Parts):
         if is_mirror(pod):
             # A mirror pod only shows a static pod in the API. Running it would start that pod twice.
             self.manifests.mirror_changed(pod)
+            self.workers.wake_pod(pod["metadata"]["annotations"][CONFIG_MIRROR])
             return
         # From now on, a change of the pod's ConfigMaps and Secrets wakes its worker.
         is_new = self.workers.find_pod(pod["metadata"]["uid"]) is None

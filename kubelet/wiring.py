@@ -162,7 +162,9 @@ class Parts(ABC):
         self.statuses = self._make_statuses()
         syncer = self._make_syncer()
         self.executor = syncer.executor
-        self.workers = PodWorkers(syncer, self.statuses, self.recorder, self.clock, self._tasks)
+        self.workers = PodWorkers(
+            syncer, self.statuses, self.recorder, self.clock, self._tasks, self.handle_pod_update
+        )
         # These three end pods, so they need the workers.
         self.eviction_manager = self._make_eviction_manager()
         self.shutdown = self._make_shutdown_manager()

@@ -31,6 +31,7 @@ from kubelet.node.status import (
     node_status,
     runtime_problems,
 )
+from kubelet.objects.owners import with_present_owner
 from kubelet.runtime.cache import RuntimeCache
 
 log = logging.getLogger(__name__)
@@ -74,6 +75,7 @@ class NodeAgent:
         self._node: Object = {}
         self._lease: Object | None = None
         self._reported: Object | None = None
+        self._stored: Object = {}  # what the API made of the last report
         self._reported_at = 0.0
         self._cordoned = False
         self._lacks_network = False
@@ -227,6 +229,7 @@ class NodeAgent:
             raise
         self._log_if_not_ready(status)
         self._reported, self._reported_at = status, now
+        self._stored = o.status(self._node)
         for change in changes(before, status["conditions"]):
             self._record_event("Normal", change, f"Node {self._spec.name} status is now: {change}")
         boot, last = self._machine.boot_id, (held.get("nodeInfo") or {}).get("bootID")
@@ -249,8 +252,12 @@ class NodeAgent:
         self._cordoned = cordoned
 
     def _stands(self, status: Object) -> bool:
-        """True if the last written status equals this one and the Node's conditions still agree with it."""
+        """True if the last written status equals this one and the Node still has it."""
         if self._reported is None or essence(self._reported) != essence(status):
+            return False
+        # A restore of etcd can bring back an old capacity, or lose a volume that is in use.
+        present = o.status(self._node)
+        if any(present.get(field) != self._stored.get(field) for field in status if field != "conditions"):
             return False
         held = {
             each["type"]: each["status"] for each in (self._node.get("status") or {}).get("conditions") or ()
@@ -264,6 +271,7 @@ class NodeAgent:
         if self._lease is None:
             async with asyncio.timeout(self._heartbeat_timeout):
                 self._lease = await self._find_lease(moment)
+        self._lease = with_present_owner(self._lease, self._node) or self._lease
         spec = {"holderIdentity": name, "leaseDurationSeconds": self._lease_seconds, "renewTime": moment}
         try:
             async with asyncio.timeout(self._heartbeat_timeout):

@@ -1,8 +1,9 @@
 """API objects that pods refer to: ConfigMaps, Secrets, RuntimeClasses, volumes and service account tokens.
 
 With the strategy `Watch`, ConfigMaps and Secrets are followed by watches (`kubelet.objects.watched`). With
-the strategy `Cache`, objects are read by name and kept for `TTL` seconds; a new pod clears the objects of its
-namespace. Tokens are renewed after 80 % of their lifetime.
+the strategy `Cache`, they are read by name and kept for `TTL` seconds, like all objects without a namespace.
+A new pod uses nothing that was cached before it came, and claims are never cached: the name may have passed
+to another object. Tokens are renewed after 80 % of their lifetime.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
+from weakref import WeakValueDictionary
 
 from apimachinery import objects as o
 from apimachinery.errors import StatusError
@@ -63,7 +65,7 @@ class Token:
 
 
 def _bound(obj: Mapping[str, Any]) -> bool:
-    """True if a claim or volume is bound. Before that it is not cached."""
+    """True if a volume is bound. Before that it is not cached."""
     return (obj.get("status") or {}).get("phase") == "Bound"
 
 
@@ -79,7 +81,7 @@ class Objects:
         self._clock = clock
         self._held: dict[Key, _Held] = {}
         self._tokens: dict[tuple[str, TokenRequest], Token] = {}
-        self._locks: dict[Any, asyncio.Lock] = {}
+        self._locks: WeakValueDictionary[object, asyncio.Lock] = WeakValueDictionary()
 
     async def configmap(self, namespace: str, name: str) -> Mapping[str, Any] | None:
         return await self._get(CONFIGMAPS, namespace, name)
@@ -88,7 +90,7 @@ class Objects:
         return await self._get(SECRETS, namespace, name)
 
     async def claim(self, namespace: str, name: str) -> Mapping[str, Any] | None:
-        return await self._get(PERSISTENTVOLUMECLAIMS, namespace, name, keep=_bound)
+        return await self._get(PERSISTENTVOLUMECLAIMS, namespace, name, keep=lambda _: False)
 
     async def volume(self, name: str) -> Mapping[str, Any] | None:
         return await self._get(PERSISTENTVOLUMES, None, name, keep=_bound)
@@ -112,13 +114,9 @@ class Objects:
         """
         if self._watched is not None:
             self._watched.follow(pod)
-        elif new:
-            self.forget_namespace(pod["metadata"]["namespace"])
-
-    def forget_namespace(self, namespace: str) -> None:
-        """Drop the cached objects of a namespace, because they may be older than a new pod."""
-        for key in [key for key in self._held if key[1] == namespace]:
-            del self._held[key]
+        if new:
+            visible = ("", pod["metadata"]["namespace"])
+            self._held = {key: held for key, held in self._held.items() if key[1] not in visible}
 
     def forget_pod(self, uid: str) -> None:
         for key in [key for key in self._tokens if key[0] == uid]:
@@ -160,14 +158,14 @@ class Objects:
             # A missing object is not cached: a pod that waits for it must see it appear.
             if value is not None and keep(value):
                 self._held[key] = _Held(now + self._ttl, value)
+            else:
+                self._held.pop(key, None)
             self._sweep(now)
             return value
 
     def _sweep(self, now: float) -> None:
         for key in [key for key, held in self._held.items() if held.until + TTL < now]:
             del self._held[key]
-        if len(self._locks) > 10_000:
-            self._locks = {key: lock for key, lock in self._locks.items() if lock.locked()}
 
     async def token(self, pod: Mapping[str, Any], request: TokenRequest) -> str:
         """The text of `fresh_token`. Raises `ConfigError`."""

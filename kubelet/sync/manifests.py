@@ -122,11 +122,11 @@ class Manifests:
         """
         before, self._pods = self._pods, found
         uids = {pod["metadata"]["uid"] for pod in found.values()}
+        self._refused = {uid: passes for uid, passes in self._refused.items() if uid in uids}
         for pod in before.values():
             uid = pod["metadata"]["uid"]
             if uid in self._started and uid not in uids:
                 self._started.remove(uid)
-                self._refused.pop(uid, None)
                 self._on_gone(pod)
         for pod in found.values():
             uid = pod["metadata"]["uid"]

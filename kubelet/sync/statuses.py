@@ -7,8 +7,8 @@ A pod's status exists in up to three versions. The first that applies is the new
     watched    the status in the pod that the informer has
 
 Invariants:
-- A status is written only if it differs from the newest. Each write comes back through the watch and wakes
-  the worker, so otherwise the writes would never end.
+- A status is written only if it differs from the newest, or if the API has lost that. Each write comes back
+  through the watch and wakes the worker, so otherwise the writes would never end.
 - A pod has at most one request at a time, so an old status never overwrites a newer one.
 - A failed write is repeated until it succeeds, a newer status replaces it, or the pod is gone.
 
@@ -21,7 +21,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from apimachinery import objects as o
 from apimachinery.api import Pod, PodCondition, PodStatus
@@ -51,6 +51,7 @@ WRITERS = 8  # requests at a time, for all pods together
 OPTIONAL_FIELDS = ("reason", "message", "podIP", "podIPs", "initContainerStatuses", "observedGeneration")
 # The pod is gone, another one has its name, or the status is invalid. The same request would fail again.
 FINAL_ERRORS = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY)
+LONGEST_ECHO = 60.0  # seconds in which a written status should come back through the watch
 NOT_STORED = -1  # older than every resourceVersion
 
 
@@ -64,6 +65,7 @@ class _Queued(NamedTuple):
 class _Written(NamedTuple):
     status: PodStatus
     revision: int
+    at: float  # monotonic
 
 
 class StatusManager:
@@ -94,7 +96,7 @@ class StatusManager:
 
     def set_status(self, pod: Pod, status: PodStatus) -> None:
         """Queue `status` if it is news. It replaces a queued status that has not been sent yet."""
-        if not status_differs(self._newest_version(pod), status):
+        if not status_differs(self._newest_version(pod), status) and not self._was_undone(pod):
             return
         uid = pod["metadata"]["uid"]
         self._queued[uid] = _Queued(pod, status, tracing.current())
@@ -141,6 +143,21 @@ class StatusManager:
         # If someone else has changed the status, the next comparison finds that, and repairs it.
         return o.status(pod)
 
+    def _was_undone(self, pod: Pod) -> bool:
+        """True if the API lacks the last written status, although it should have it by now.
+
+        The node controller may have changed a mirror pod, or a restore of etcd may have lost the write.
+        """
+        uid = pod["metadata"]["uid"]
+        written = self._written.get(uid)
+        shown = self._find_api_object(pod)
+        if written is None or shown is None or uid in self._queued:
+            return False
+        is_overdue = self._clock.monotonic() - written.at >= LONGEST_ECHO
+        if o.revision_of(shown) <= written.revision and not is_overdue:
+            return False
+        return status_differs(o.status(cast(Pod, shown)), written.status)
+
     def _schedule_write(self, uid: str) -> None:
         if uid not in self._scheduled:
             self._scheduled.add(uid)
@@ -173,11 +190,20 @@ class StatusManager:
             self._recreated.discard(uid)
             with tracing.resume("updatePodStatus", queued.traceparent, pod=kobj(queued.pod)):
                 revision = await self._patch_status(api_object, queued)
-            # A success does not count if it went to a mirror pod that has been replaced since.
-            if revision is None or uid in self._recreated:
+            # A success does not count if it went to a mirror pod that has been replaced or changed since.
+            if (
+                revision is None
+                or uid in self._recreated
+                or self._has_changed(queued.pod, api_object, revision)
+            ):
                 await self._clock.sleep(backoff.next())
             else:
                 self._record_written(uid, queued, revision)
+
+    def _has_changed(self, pod: Pod, before: AnyObject, revision: int) -> bool:
+        """True if the watch has brought a later write than ours, while we waited for the response."""
+        present = self._find_api_object(pod)
+        return present is not None and present is not before and o.revision_of(present) > revision
 
     async def _patch_status(self, api_object: AnyObject, queued: _Queued) -> int | None:
         """Send one request. Returns the pod's new resourceVersion, or None if it should be tried again."""
@@ -206,7 +232,7 @@ class StatusManager:
         """During the request, the worker may have forgotten the pod, or queued a newer status."""
         if uid not in self._queued:
             return
-        self._written[uid] = _Written(sent.status, revision)
+        self._written[uid] = _Written(sent.status, revision, self._clock.monotonic())
         if self._queued[uid] is sent:
             del self._queued[uid]
 

@@ -122,6 +122,8 @@ class Work:
     failure: Failure | None = None
     max_grace: float = math.inf
     """The most seconds that the node can give the pod to stop, whatever the pod asks for."""
+    restored: Pod | None = None
+    """The pod as the API has it again, after a restore of etcd has undone its deletion."""
 
     # The loop in workers.py
     wake: asyncio.Event = field(default_factory=asyncio.Event)

@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+from collections.abc import Callable
 
 from apimachinery import objects as o
 from apimachinery.api import Pod
@@ -49,8 +50,16 @@ class PodWorkers:
     """The workers of all pods on this node. No public method waits: each only leaves word for a worker."""
 
     def __init__(
-        self, syncer: PodSyncer, statuses: StatusManager, recorder: Recorder, clock: Clock, tasks: Background
+        self,
+        syncer: PodSyncer,
+        statuses: StatusManager,
+        recorder: Recorder,
+        clock: Clock,
+        tasks: Background,
+        add_pod: Callable[[Pod], None],
     ) -> None:
+        """`add_pod` takes a pod as if it had just arrived on the node."""
+        self._add_pod = add_pod
         self._syncer = syncer
         self._statuses = statuses
         self._recorder = recorder
@@ -70,6 +79,9 @@ class PodWorkers:
             work = self._start_worker(Work(wanted=pod, pod=pod))
             # After a restart of the kubelet, a pod that is new to us may be running already.
             self._syncer.recover_state(work)
+        elif _deletion_was_undone(work, pod):
+            self._replace_worker(work, pod)
+            return
         elif o.generation(pod) != o.generation(work.wanted) and not o.is_terminating(pod):
             _log_news("SyncLoop UPDATE", pod)
 
@@ -83,6 +95,17 @@ class PodWorkers:
             work.become_deleted(Deletion.REQUESTED)
         work.wake.set()
 
+    def _replace_worker(self, work: Work, pod: Pod) -> None:
+        """A termination has no way back. So the worker ends it, and a new one starts the restored pod."""
+        log.info("Pod is back after its deletion, and will start again", extra=log_fields(pod))
+        work.restored = pod
+        # From now on the old worker neither writes a status nor deletes the object.
+        work.become_deleted(Deletion.DONE)
+        self._statuses.forget_pod(work.uid)
+        if work.state is WorkerState.TERMINATED:
+            work.interrupt_sync()
+        work.wake.set()
+
     def remove_pod(self, pod: Pod) -> None:
         """Have everything removed that is left of a pod whose API object or file is gone."""
         _log_news("SyncLoop REMOVE", pod)
@@ -93,6 +116,7 @@ class PodWorkers:
         if work.deletion is Deletion.NOT_REQUESTED:
             # Otherwise the sync is stopping the pod already, and its grace period must not begin again.
             work.interrupt_sync()
+        work.restored = None
         work.become_deleted(Deletion.DONE)
         work.wake.set()
 
@@ -161,6 +185,8 @@ class PodWorkers:
                     async with asyncio.timeout(delay):
                         await work.wake.wait()
         del self._work[work.uid]
+        if work.restored is not None:
+            self._add_pod(work.restored)
 
     async def _sync_and_report_errors(self, work: Work) -> float | None:
         """Run one sync. Returns the most seconds until the next one, or None if this was the last."""
@@ -214,6 +240,13 @@ class PodWorkers:
         # The scheduler no longer counts a pod that is gone or has a terminal phase. If the kubelet
         # still did, it would reject the pod that the scheduler sends in its place.
         return work.deletion is Deletion.DONE or self._statuses.latest_phase(work.pod) in TERMINAL_PHASES
+
+
+def _deletion_was_undone(work: Work, pod: Pod) -> bool:
+    """True if the pod is less deleted than it was. Only a restore of etcd does that."""
+    if work.deletion is Deletion.REQUESTED:
+        return not o.is_terminating(pod)
+    return work.deletion is Deletion.DONE
 
 
 def _operation_type(work: Work) -> str:

@@ -111,3 +111,15 @@ def test_a_pod_waits_for_its_claim_and_mounts_it(play: Callable[..., None]) -> N
         assert (seen["/data"].host_path, seen["/data"].readonly) == (str(directory), True)
 
     play(scenario)
+
+
+async def bind_claim(world: World, uid: str, **spec: Any) -> Path:
+    """Write the claim `data` and its volume `pv`. Returns the volume's directory."""
+    directory = world.root / uid
+    directory.mkdir()
+    volume = pv(local={"path": str(directory)}, claimRef={"uid": uid}, **spec)
+    volume |= {"metadata": {"name": "pv"}, "status": {"phase": "Bound"}}
+    await world.api.write("/api/v1/persistentvolumes/pv", volume)
+    claim = {**CLAIM, "metadata": {"name": "data", "uid": uid}}
+    await world.api.write("/api/v1/namespaces/default/persistentvolumeclaims/data", claim)
+    return directory

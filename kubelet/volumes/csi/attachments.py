@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
+from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from componentbase.clock import Clock
 from kubeclient.resources import NODES, VOLUMEATTACHMENTS
@@ -42,7 +43,6 @@ class Attachments:
         self._client, self._clock, self._node, self._report = client, clock, node, report
         self._managed = managed
         self._used: dict[Key, str] = {}
-        self._reported: set[str] = set()
 
     def in_use(self) -> list[str]:
         """The names for `status.volumesInUse`."""
@@ -63,9 +63,6 @@ class Attachments:
             )
         self._used[uid, name] = unique_name
         try:
-            if unique_name not in self._reported:
-                await self._report()
-                self._reported = set(self.in_use())
             async with asyncio.timeout(LONGEST):
                 while not await self._is_attached(unique_name):
                     if attachment and await self._is_exhausted(attachment):
@@ -96,8 +93,11 @@ class Attachments:
 
     async def _is_attached(self, unique_name: str) -> bool:
         # Not from a cache: an older Node could show the volume although it is being detached.
-        node = await self._client.get(NODES, self._node)
-        attached = (node.get("status") or {}).get("volumesAttached") or ()
+        status = o.status(await self._client.get(NODES, self._node))
+        if unique_name not in (status.get("volumesInUse") or ()):
+            await self._report()
+            status = o.status(await self._client.get(NODES, self._node))
+        attached = status.get("volumesAttached") or ()
         return any(each["name"] == unique_name for each in attached)
 
     async def _is_exhausted(self, attachment: str) -> bool:
@@ -116,7 +116,6 @@ class Attachments:
             return
         for key in gone:
             del self._used[key]
-        self._reported = set()
         try:
             await self._report()
         except Exception as error:  # the next regular report does it
