@@ -21,6 +21,10 @@ class VolumeError(Exception):
     """A volume cannot be set up. The message is used for the FailedMount event."""
 
 
+class WrongVolumeMode(VolumeError):
+    """A container mounts a raw block volume, or takes a file system for a device."""
+
+
 class AttachLimitExceeded(VolumeError):
     """The node cannot have another volume of this driver. A pod that has not started is rejected."""
 

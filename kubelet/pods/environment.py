@@ -70,6 +70,10 @@ def environment(pod: Mapping[str, Any], container: Mapping[str, Any], sources: S
         value = _value(pod, container, variable, sources, out)
         if value is not None:
             out[variable["name"]] = value
+    for name, value in out.items():
+        if "\0" in value:
+            # runc refuses it too, but quotes the value. That would bring a Secret into events and logs.
+            raise ConfigError(f'invalid environment variable "{name}": value contains nul byte (\\x00)')
     return out
 
 

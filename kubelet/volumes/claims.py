@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from apimachinery.nodeaffinity import selector_matches_node
-from kubelet.objects.payload import CONTENT_KINDS, VolumeError
+from kubelet.objects.payload import CONTENT_KINDS, VolumeError, WrongVolumeMode
 from kubelet.volumes.intree.plugins import PLUGINS
 
 Object = Mapping[str, Any]
@@ -85,6 +85,14 @@ def backing(claim: Object, volume: Object | None, name: str, labels: Mapping[str
 
 
 _NOT_SOURCES = ("capacity", "claimRef", "nodeAffinity")
+
+
+def check_volume_mode(spec: Object, name: str, *, block: bool) -> None:
+    """Raises `WrongVolumeMode`. An ephemeral container is checked at its start, so it holds up no other."""
+    mode, wrong_field = ("Block", "volumeMounts") if block else ("Filesystem", "volumeDevices")
+    for container in (*spec.get("initContainers", ()), *spec["containers"]):
+        if any(entry["name"] == name for entry in container.get(wrong_field) or ()):
+            raise WrongVolumeMode(f"volume {name} has volumeMode {mode}, but is specified in {wrong_field}")
 
 
 def reachable(spec: Object, labels: Mapping[str, str]) -> bool:

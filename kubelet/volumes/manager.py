@@ -28,6 +28,7 @@ from kubelet.objects.payload import (
     Material,
     TokenRequest,
     VolumeError,
+    WrongVolumeMode,
     files,
     needs,
 )
@@ -241,6 +242,7 @@ class VolumeManager:
         persistent = await self._objects.volume(name)
         found = claims.backing(claim, persistent, name, self._labels())
         assert persistent is not None
+        claims.check_volume_mode(pod["spec"], volume["name"], block=found.block)
         path, plugin = await self._persistent(pod, volume, persistent, found)
         if found.block:
             device, path = path, self.pod_dir(pod["metadata"]["uid"]) / DEVICES / volume["name"]
@@ -387,5 +389,7 @@ async def _for_each(
     if full := next((each for each in results if isinstance(each, AttachLimitExceeded)), None):
         raise full
     for volume, error in zip(volumes, results, strict=True):
+        if isinstance(error, WrongVolumeMode):
+            raise VolumeError(f"Unable to attach or mount volumes: {error}") from error
         if error is not None:
             raise VolumeError(f'MountVolume.SetUp failed for volume "{volume["name"]}" : {error}') from error

@@ -11,7 +11,7 @@ import pytest
 from kubelet.objects.payload import VolumeError
 from kubelet.volumes.claims import Backing, backing, bound_volume, claim_name, reachable, read_only
 from kubelet.volumes.host import check_local
-from tests.kubelet.builders import pod
+from tests.kubelet.builders import container, pod
 from tests.kubelet.world import World
 
 VOLUME = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
@@ -123,3 +123,18 @@ async def bind_claim(world: World, uid: str, **spec: Any) -> Path:
     claim = {**CLAIM, "metadata": {"name": "data", "uid": uid}}
     await world.api.write("/api/v1/namespaces/default/persistentvolumeclaims/data", claim)
     return directory
+
+
+@pytest.mark.parametrize(("mode", "field"), [("Block", "volumeMounts"), ("Filesystem", "volumeDevices")])
+def test_a_volume_of_the_wrong_mode_is_not_mounted(play: Callable[..., None], mode: str, field: str) -> None:
+    async def scenario(world: World) -> None:
+        await bind_claim(world, "c1", volumeMode=mode)
+        entry = {"name": "v", "mountPath" if field == "volumeMounts" else "devicePath": "/v"}
+        await world.pod("p", volumes=[VOLUME], containers=[container(**{field: [entry]})])
+        await world.api.until(lambda: world.api.events("FailedMount"))
+        assert world.api.events("FailedMount")[0]["message"] == (
+            f"Unable to attach or mount volumes: volume v has volumeMode {mode}, but is specified in {field}"
+        )
+        assert not await world.runtime.list_sandboxes()
+
+    play(scenario)

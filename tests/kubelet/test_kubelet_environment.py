@@ -285,3 +285,17 @@ def test_an_env_file_must_be_a_file_inside_its_volume(tmp_path: Path) -> None:
         read_in_volume(tmp_path, "link")
     with pytest.raises(ConfigError, match="no regular file"):
         read_in_volume(tmp_path, "pipe")
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"envFrom": [{"secretRef": {"name": "s"}}]},
+        {"env": [{"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "s", "key": "KEY"}}}]},
+    ],
+)
+def test_a_value_with_a_nul_is_refused_and_not_quoted(fields: dict[str, object]) -> None:
+    sources = Sources(secrets={"s": {"data": {"KEY": "b3BlbgBzZXNhbWU="}}})
+    with pytest.raises(ConfigError) as refusal:
+        environment(pod(), container(**fields), sources)
+    assert str(refusal.value) == r'invalid environment variable "KEY": value contains nul byte (\x00)'
