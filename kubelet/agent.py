@@ -34,7 +34,7 @@ from kubeclient.resources import PODS
 from kubelet.base.supervisor import supervise
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.node.evictionmanager import PERIOD
-from kubelet.pods.static import CONFIG_MIRROR, is_mirror
+from kubelet.pods.static import CONFIG_MIRROR, CONFIG_SEEN, is_mirror, with_origin
 from kubelet.runtime.pleg import Relister
 from kubelet.sync.manifests import CHECK
 from kubelet.sync.work import log_fields
@@ -172,10 +172,12 @@ class Kubelet(Parts):
             self.workers.wake_pod(pod["metadata"]["annotations"][CONFIG_MIRROR])
             return
         # From now on, a change of the pod's ConfigMaps and Secrets wakes its worker.
-        is_new = self.workers.find_pod(pod["metadata"]["uid"]) is None
-        self.objects.follow(pod, new=is_new)
+        known = self.workers.find_pod(pod["metadata"]["uid"])
+        self.objects.follow(pod, new=known is None)
+        seen = o.dig(known or {}, "metadata", "annotations", CONFIG_SEEN)
+        metadata = with_origin(pod["metadata"], seen or o.format_micro_time(self.clock.now()))
         # The items of a list have no kind, but events about the pod must name it.
-        self.workers.update_pod({"apiVersion": "v1", "kind": "Pod", **pod})
+        self.workers.update_pod({"apiVersion": "v1", "kind": "Pod", **pod, "metadata": metadata})
 
     # -- a pod leaves ----------------------------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ from kubelet.pods.facts import Facts
 from kubelet.pods.lifecycle import PREEMPTING, TERMINAL_PHASES, Failure
 from kubelet.pods.observed import PodView
 from kubelet.pods.resize import IN_PROGRESS, PENDING, ResizeProgress
-from kubelet.pods.restarts import can_restart_all, is_restarting
+from kubelet.pods.restarts import can_restart_all, init_policy, is_restarting, should_restart
 
 DISRUPTION_TARGET = "DisruptionTarget"
 BY_KUBELET = "TerminationByKubelet"  # the reason of a DisruptionTarget that the kubelet has set
@@ -44,6 +44,8 @@ def compute_conditions(pod: Pod, view: PodView, status: PodStatus, facts: Facts)
     spec = pod["spec"]
     old = conditions_by_type(o.status(pod))
     containers_ready = _containers_ready_condition(spec, status)
+    if status["phase"] in TERMINAL_PHASES and not _was_deleted_while_pending(pod, view, facts):
+        containers_ready = _ended_condition("ContainersReady", status["phase"])
     conditions: list[PodCondition] = [
         _sandbox_condition(view, status),
         _initialized_condition(spec, status),
@@ -123,8 +125,6 @@ def _incomplete_init_containers(spec: PodSpec, status: PodStatus) -> list[str]:
 
 def _containers_ready_condition(spec: PodSpec, status: PodStatus) -> PodCondition:
     """True if all that should keep running is ready: the sidecars and the regular containers."""
-    if status["phase"] in TERMINAL_PHASES:
-        return _ended_condition("ContainersReady", status["phase"])
     sidecar_names = {init["name"] for init in spec.get("initContainers", []) if is_sidecar(init)}
     sidecars = [init for init in status.get("initContainerStatuses", []) if init["name"] in sidecar_names]
     long_running = sidecars + status["containerStatuses"]
@@ -133,6 +133,19 @@ def _containers_ready_condition(spec: PodSpec, status: PodStatus) -> PodConditio
         message = f"containers with unready status: [{' '.join(unready)}]"
         return _false_condition("ContainersReady", "ContainersNotReady", message)
     return {"type": "ContainersReady", "status": "True"}
+
+
+def _was_deleted_while_pending(pod: Pod, view: PodView, facts: Facts) -> bool:
+    """True if only its deletion has failed the pod. Its conditions still say what it was waiting for."""
+    if facts.failure is not None or not o.is_terminating(pod):
+        return False
+    spec = pod["spec"]
+    policy = init_policy(spec.get("restartPolicy", "Always"))
+    for init in spec.get("initContainers", []):
+        last = view.latest(init["name"])
+        if last is not None and last.exit_code != 0 and not should_restart(init, policy, last):
+            return False
+    return any(view.latest(container["name"]) is None for container in spec["containers"])
 
 
 def _ready_condition(

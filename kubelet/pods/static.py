@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from apimachinery import errors, meta
+from apimachinery.api import ObjectMeta
 from apimachinery.kinds.pod.defaults import default_pod
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pods import KINDS
@@ -21,6 +22,7 @@ from kubelet.pods.spec import known_containers
 
 CONFIG_HASH = "kubernetes.io/config.hash"
 CONFIG_SOURCE = "kubernetes.io/config.source"
+CONFIG_SEEN = "kubernetes.io/config.seen"
 CONFIG_MIRROR = "kubernetes.io/config.mirror"
 ANYWHERE = {"effect": "NoExecute", "operator": "Exists"}
 API_VOLUMES = ("secret", "configMap", "serviceAccountToken", "persistentVolumeClaim", "ephemeral")
@@ -99,6 +101,12 @@ def mirror_of(pod: Mapping[str, Any], node: Mapping[str, Any]) -> Pod:
     owner = {"apiVersion": "v1", "kind": "Node", "name": named["name"], "uid": named["uid"]}
     metadata["ownerReferences"] = [{**owner, "controller": True}]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}
+
+
+def with_origin(metadata: ObjectMeta, seen: str) -> ObjectMeta:
+    """Add where a pod came from, and when. The downward API and the runtime get these notes, the API not."""
+    annotations = {CONFIG_SOURCE: "api", **(metadata.get("annotations") or {}), CONFIG_SEEN: seen}
+    return {**metadata, "annotations": annotations}
 
 
 def is_mirror(pod: Mapping[str, Any]) -> bool:

@@ -7,10 +7,12 @@ can reach. The runtime gets this path.
 
 from __future__ import annotations
 
+import logging
 import os
 import stat
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -20,6 +22,8 @@ from kubelet.base import safepaths
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.environment import ConfigError
 from kubelet.pods.expand import expand, references
+
+log = logging.getLogger(__name__)
 
 _PROPAGATION = {
     "": pb.PROPAGATION_PRIVATE,
@@ -87,8 +91,12 @@ def mounts(
                 f"volume {mount['name']} has volumeMode Block, but is specified in volumeMounts"
             )
         path = given.paths[mount["name"]]
+        if sub.startswith("/"):
+            raise ConfigError(f"error SubPath `{sub}` must not be an absolute path")
+        if ".." in PurePosixPath(sub).parts:
+            raise ConfigError(f"unable to provision SubPath `{sub}`: must not contain '..'")
         if sub:
-            path = bind(path, sub, f"{mount['name']}/{container['name']}/{index}")
+            path = _bind_for(container, index, partial(bind, path, sub))
         out.append(
             pb.Mount(
                 container_path=_target(mount),
@@ -100,6 +108,19 @@ def mounts(
             )
         )
     return out
+
+
+def _bind_for(container: Mapping[str, Any], index: int, bind: Callable[[str], Path]) -> Path:
+    """Bind a mount's subPath. Only the log gets the cause of a failure, which tells of the node's files."""
+    volume, name = container["volumeMounts"][index]["name"], container["name"]
+    try:
+        return bind(f"{volume}/{name}/{index}")
+    except (ConfigError, OSError) as error:
+        fields = {"containerName": name, "volumeMountName": volume, "err": error}
+        log.error("Failed to prepare subPath for volumeMount of the container", extra=fields)
+        raise ConfigError(
+            f'failed to prepare subPath for volumeMount "{volume}" of container "{name}"'
+        ) from error
 
 
 def _expanded(expression: str, env: Mapping[str, str]) -> str:

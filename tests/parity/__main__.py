@@ -14,6 +14,7 @@ import os
 import shlex
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 
 from kubeclient.resources import NODES
 from kubeclient.rest import RestClient
@@ -64,6 +65,7 @@ async def main(arguments: argparse.Namespace) -> int:
     kubelet = await describe(kubeconfig, arguments.node)
     if arguments.record:
         assert_real_kubelet(kubelet)
+        chosen = [replace(each, given={**each.given, "differs": {}}) for each in chosen]
     for batch in batches(chosen):
         await play(kubeconfig, arguments.node, batch, hardway, told)
     print(f"{len(chosen) - len(wrong)} of {len(chosen)} scenarios agree with the record")

@@ -73,7 +73,7 @@ class Player:
     """Plays one scenario. A step is a condition to wait for (`observe.holds`), or `{method: argument}`."""
 
     def __init__(self, stage: Stage, scenario: Scenario, record: Result) -> None:
-        self._awaited = set(scenario.compared(record).get("events", "").split())
+        self._awaited = set(scenario.expected(record).get("events", "").split())
         self._stage, self._scenario, self._client = stage, scenario, stage.client
         self._where = scenario.name, stage.namespace
         self._seen: Object | None = None

@@ -10,8 +10,9 @@ A table is a YAML file that maps names to scenarios. The name is also that of th
     objects  API objects to create first. `{name}` is the scenario's name, `{node}` that of the node
     offers   an extended resource, of which the node gets one unit first
     steps    what to do and wait for (`play.Player`); the default is to wait until the pod has terminated
-    ignore   parts of the result that depend on timing
-    differs  parts in which we differ on purpose, each with the reason
+    differs  parts in which we differ on purpose. Each has our exact result (`ours`, null for none) and `why`
+    varies   parts that depend on timing, each with a pattern that both results must match as a whole
+    ignore   reasons of warnings that come or not, depending on timing
     quick    true if a simulated runtime can play it
 
 The scenarios of a table `*-down` share one outage, so each has the steps `stop` and `start`.
@@ -22,6 +23,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -75,14 +77,22 @@ class Scenario:
         return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
     def compared(self, result: Result) -> Result:
-        """The result without the parts that are left out. A part of a later look has its number in front."""
-        left_out = {*self.given.get("ignore", ()), *self.given.get("differs", ())}
-        kept = {key: value for key, value in result.items() if not {key, key.partition(" ")[2]} & left_out}
+        """The result without what depends on timing."""
+        kept = dict(result)
+        for part, pattern in self.given.get("varies", {}).items():
+            if re.fullmatch(pattern, kept.get(part, "")):
+                kept[part] = pattern
         if "events" in kept:
+            ignored = tuple(f"!:{reason}" for reason in self.given.get("ignore", ()))
             kept["events"] = " ".join(
-                e for e in kept["events"].split() if e.partition(":")[2] not in left_out
+                event for event in kept["events"].split() if not event.endswith(ignored)
             )
         return kept
+
+    def expected(self, real: Result) -> Result:
+        """What our kubelet must give: the real one's result, with the stated differences."""
+        stated = {part: difference["ours"] for part, difference in self.given.get("differs", {}).items()}
+        return self.compared({part: value for part, value in (real | stated).items() if value is not None})
 
 
 def container(given: Mapping[str, Any], mounts: list[Object]) -> Object:
@@ -151,9 +161,14 @@ class _Blocks(yaml.CSafeDumper):
 
 
 def differences(scenario: Scenario, ours: Result, real: Result) -> list[str]:
-    ours, real = scenario.compared(ours), scenario.compared(real)
-    return [
-        f"{key}\n    ours: {ours.get(key)!r}\n    real: {real.get(key)!r}"
-        for key in {**real, **ours}
-        if ours.get(key) != real.get(key)
-    ]
+    """Each part of our result that is wrong, and each stated difference that is none any more."""
+    ours, expected, real = scenario.compared(ours), scenario.expected(real), scenario.compared(real)
+    stated = scenario.given.get("differs", {})
+    found = []
+    for part in {**expected, **ours, **stated}:
+        if part in stated and ours.get(part) == real.get(part):
+            found.append(f"{part}\n    agrees with the real kubelet: remove it from `differs`")
+        elif ours.get(part) != expected.get(part):
+            source = "stated" if part in stated else "real"
+            found.append(f"{part}\n    ours: {ours.get(part)!r}\n    {source}: {expected.get(part)!r}")
+    return found

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 from collections.abc import Callable
 
 import pytest
@@ -59,6 +60,24 @@ def test_every_record_is_from_the_real_kubelet() -> None:
 def test_every_scenario_has_a_record() -> None:
     assert {each.name for each in SCENARIOS} == {name for table in RECORDS.values() for name in table}
     assert len({each.name for each in SCENARIOS}) == len(SCENARIOS)
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [s for s in SCENARIOS if s.given.keys() & {"differs", "varies", "ignore"}],
+    ids=lambda s: s.name,
+)
+def test_an_excuse_is_needed_and_accepts_nothing_else(scenario: Scenario) -> None:
+    real, stated = RECORDS[scenario.table][scenario.name], scenario.given.get("differs", {})
+    ours = scenario.expected(real)
+    assert not tables.differences(scenario, ours, real)
+    assert len(tables.differences(scenario, real, real)) == len(stated)
+    assert all(difference["why"] for difference in stated.values())
+    for part in real | ours:
+        assert tables.differences(scenario, {**ours, part: "nonsense"}, real)
+    for part, pattern in scenario.given.get("varies", {}).items():
+        assert re.fullmatch(pattern, real[part])
+    assert all(re.fullmatch(r"[A-Z]\w+", reason) for reason in scenario.given.get("ignore", ()))
 
 
 def test_the_scenarios_set_every_field_of_the_schema() -> None:

@@ -4,7 +4,7 @@ kept-running:
   mount: {g: &g {hostPath: {path: "/tmp/{namespace}-gate", type: DirectoryOrCreate}}, m: {emptyDir: {medium: Memory}}, s: {secret: {secretName: secret}}, v: {configMap: {name: map}}}
   init: [{name: i, sh: exit 0}, {name: side, restartPolicy: Always}]
   steps: [ready, &stop {stop: kubelet}, &start {start: kubelet}, {logs: end}, ready]
-kept-ended: {sh: printf why > /dev/termination-log; exit 3, steps: [ended, *stop, *start, ended], differs: {has: &address we keep the address of a pod that has ended}}
+kept-ended: {sh: printf why > /dev/termination-log; exit 3, steps: [ended, *stop, *start, ended], differs: {has: &address {ours: podIP hostIP startTime observedGeneration, why: we keep the address of a pod that has ended}}}
 kept-restart-count:
   sh: trap exit TERM; [ -e /d/ran ] || { touch /d/ran; exit 1; }; sleep 3600 & wait
   pod: &always {restartPolicy: Always}
@@ -13,7 +13,10 @@ kept-restart-count:
 kept-rejected:
   pod: {nodeSelector: {disk: tape}}
   steps: [ended, *stop, *start, ended]
-  differs: {has: &same we leave the status of a rejected pod as it is, conditions: *same, c: *same}
+  differs:
+    has: {ours: startTime observedGeneration, why: &same we leave the status of a rejected pod as it is}
+    conditions: {ours: null, why: *same}
+    c: {ours: null, why: *same}
 kept-terminating:
   sh: "trap 'echo signal > /j/j' TERM; until [ -e /g/up ]; do sleep 1; done; sleep 15; echo end >> /j/j"
   mount: {g: *g, j: &j {hostPath: {path: "/var/log/parity/{namespace}/{name}", type: DirectoryOrCreate}}}
@@ -37,8 +40,7 @@ debugger-unseen: {steps: [ready, *stop, {debug: {sh: echo debugging}}, *start, c
 resized-unseen:
   c: {resources: {requests: {memory: 20Mi}, limits: {memory: 32Mi}}}
   steps: [ready, *stop, {resize: {c: {limits: {memory: 64Mi}}}}, *start, resized, {pause: 5}]
-  ignore: [ResizeCompleted]
-  differs: {ResizeStarted: "1.34 has no such event"}
+  differs: {events: {ours: "c:Created c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted", why: 1.34 has no ResizeStarted}}
 configmap-changes-unseen:
   objects: &map [{kind: ConfigMap, metadata: {name: "{name}"}, data: {k: old}}]
   sh: until [ `cat /v/k` = new ]; do sleep 1; done
@@ -48,16 +50,24 @@ configmap-deleted-unseen: {objects: *map, mount: *own, steps: [ready, *stop, {ch
 init-removed:
   init: [{name: i, sh: exit 0}]
   steps: [ready, *stop, {host: "crictl rm `crictl ps -aq --name '^i$' --label io.kubernetes.pod.name={name}`"}, *start, {pause: 5}]
-  ignore: [i.log]
+  differs: {i.log: {ours: null, why: we respond with an error}}
 container-removed:
   pod: *always
   steps: [ready, *stop, {host: "crictl rm -f `crictl ps -q --label io.kubernetes.pod.name={name}`"}, *start, container c running; 1 restarts; ready]
-  differs: &last {c.last: we keep the end of a container that was removed}
+  differs: &last
+    c.last:
+      ours: terminated 137 ContainerStatusUnknown The container could not be located when the pod was deleted.  The container used to be Running
+      why: we keep the end of a container that was removed
 pod-removed:
   pod: *always
   steps: [ready, *stop, &remove {host: "crictl rmp -f `crictl pods -q --label io.kubernetes.pod.name={name}`"}, *start, container c running; 1 restarts; ready]
   differs: *last
 pod-removed-never:
   steps: [ready, *stop, *remove, *start, ended, {pause: 5}]
-  differs: {has: *address, c: &count we count no restart that did not happen, c.last: *count}
+  differs:
+    has: *address
+    c:
+      ours: terminated 137 ContainerStatusUnknown The container could not be located when the pod was deleted.  The container used to be Running; 0 restarts; imageID containerID
+      why: &count we count no restart that did not happen
+    c.last: {ours: null, why: *count}
 created-unseen: {steps: [{pause: 0}, *stop, {begin: null}, *start, ready]}

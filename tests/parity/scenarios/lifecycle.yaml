@@ -1,6 +1,6 @@
 # Restarts, init containers, sidecars, probes, hooks and the end of pods. /d outlives containers, /j the pod.
 on-failure-fine: {sh: exit 0, pod: &failure {restartPolicy: OnFailure}, quick: true}
-on-failure-once: {sh: &once "[ -e /d/ran ] && exit 0; touch /d/ran; exit 1", pod: *failure, mount: &d {d: {emptyDir: {}}}, ignore: [c.last]}
+on-failure-once: {sh: &once "[ -e /d/ran ] && exit 0; touch /d/ran; exit 1", pod: *failure, mount: &d {d: {emptyDir: {}}}, differs: {c.last: &last {ours: terminated 1 Error, why: the real kubelet has removed the older container}}}
 always-once:
   sh: trap exit TERM; [ -e /d/ran ] || { touch /d/ran; echo first; exit 0; }; sleep 3600 & wait
   pod: &always {restartPolicy: Always}
@@ -11,27 +11,34 @@ crash-loop:
   pod: *always
   mount: *d
   steps: [container c back-off 20s, {previous: null}]
-  ignore: [c.volumeMounts]
 one-of-two-fails: {sh: exit 1, more: [{name: other}], steps: [container other running, container c terminated], quick: true}
 two-end: {sh: exit 1, more: [{name: other, sh: exit 0}], quick: true}
 own-policy-never: {sh: exit 1, c: {restartPolicy: Never}, pod: *always, quick: true}
-own-policy-on-failure: {sh: *once, c: {restartPolicy: OnFailure}, mount: *d, ignore: [c.last]}
+own-policy-on-failure: {sh: *once, c: {restartPolicy: OnFailure}, mount: *d, differs: {c.last: *last}}
 rule-matches:
   sh: *once
   mount: *d
   c: {restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: NotIn, values: [0]}}]}
-  ignore: [c.last]
+  differs: {c.last: *last}
 rule-does-not-match: {sh: exit 1, c: {restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [42]}}]}, quick: true}
 new-image: {pod: *always, steps: [ready, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, container c running; 1 restarts; ready]}
 new-image-despite-never: {steps: [ready, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, container c running; 1 restarts; ready]}
 deadline: {pod: {activeDeadlineSeconds: 1000}, steps: [ready, {patch: {spec: {activeDeadlineSeconds: 1}}}, ended]}
-deadline-before-start: {pod: {activeDeadlineSeconds: 5}, c: {image: "absent:1", imagePullPolicy: Never}, ignore: [Failed, ErrImageNeverPull, has, c]}
+deadline-before-start:
+  pod: {activeDeadlineSeconds: 5}
+  c: {image: "absent:1", imagePullPolicy: Never}
+  ignore: [Failed, ErrImageNeverPull]  # on a busy node, the deadline comes before the sandbox
+  varies: {has: "(podIP )?hostIP startTime observedGeneration"}
+  differs:
+    c:
+      ours: "terminated 137 ContainerStatusUnknown The container could not be located when the pod was terminated; 0 restarts; "
+      why: the real kubelet still reports it as waiting
 init-in-order: {sh: cat /d/f, mount: *d, init: [{name: i, sh: echo i >> /d/f}, {name: k, sh: echo k >> /d/f}]}
 init-done: {init: [{name: i, sh: exit 0}], steps: [ready], quick: true}
 init-runs: {init: [{name: i}, {name: k}], steps: [container i running], quick: true}
 init-fails: {init: [{name: i, sh: exit 2}, {name: k}], quick: true}
 init-second-fails: {init: [{name: i, sh: exit 0}, {name: k, sh: exit 2}], quick: true}
-init-fails-once: {init: [{name: i, sh: *once}], mount: *d, pod: *always, steps: [ready], ignore: [i.last]}
+init-fails-once: {init: [{name: i, sh: *once}], mount: *d, pod: *always, steps: [ready], differs: {i.last: *last}}
 init-no-image: {init: [{name: i, image: "absent:1", imagePullPolicy: Never}], steps: [container i ErrImageNeverPull], quick: true}
 sidecar-runs: {init: [&side {name: side, restartPolicy: Always}], steps: [ready], quick: true}
 sidecar-ends-with-pod: {sh: exit 0, init: [*side]}
@@ -108,7 +115,7 @@ pre-stop-http-headers:
   mount: *j
   c: {lifecycle: {preStop: {httpGet: {port: 8080, path: /stop, httpHeaders: [{name: X-One, value: "1"}]}}}}
   steps: [ready, {pause: 3}, {delete: null}, gone]
-pre-stop-longer-than-grace: {sh: *told, mount: *j, pod: {terminationGracePeriodSeconds: 1000}, c: {lifecycle: {preStop: {sleep: {seconds: 900}}}}, steps: [ready, {delete: 2}, gone], ignore: [FailedPreStopHook]}
+pre-stop-longer-than-grace: {sh: *told, mount: *j, pod: {terminationGracePeriodSeconds: 1000}, c: {lifecycle: {preStop: {sleep: {seconds: 900}}}}, steps: [ready, {delete: 2}, gone]}
 pre-stop-not-after-exit: {sh: exit 0, mount: *j, c: {lifecycle: {preStop: {exec: {command: [sh, -c, echo hook > /j/j]}}}}}
 sidecars-end-last:
   sh: "trap 'sleep 4; echo main signal >> /j/j; exit' TERM; sleep 3600 & wait"
@@ -121,10 +128,10 @@ sidecars-end-last:
 no-grace-still-signals: {sh: *told, mount: *j, pod: {terminationGracePeriodSeconds: 0}, steps: [ready, {pause: 2}, {delete: null}, {wrote: signal}, gone]}
 deleted-and-killed: {sh: sleep 3600, meta: &kept {finalizers: [example.org/kept]}, steps: [ready, {delete: 1}, ended, {look: null}, &release {patch: {metadata: {finalizers: null}}}, gone]}
 deleted-and-obeys: {sh: *obeys, pod: *always, meta: *kept, steps: [ready, {pause: 2}, {delete: null}, ended, {look: null}, *release, gone]}
-deleted-in-init: {init: [{name: i, sh: *obeys}, {name: k}], meta: *kept, steps: [container i running, {pause: 2}, {delete: null}, ended, {look: null}, *release, gone], differs: &failed {conditions: "we give PodFailed as the reason, as for every failed pod"}}
-deleted-without-image: {c: {image: "absent:1", imagePullPolicy: Never}, meta: *kept, steps: [container c ErrImageNeverPull, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
-deleted-without-volume: {mount: {v: {secret: {secretName: none}}}, meta: *kept, steps: [event FailedMount, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
-deleted-in-crash-loop: {sh: exit 1, pod: *always, meta: *kept, steps: [container c back-off 20s, {delete: null}, ended, {look: null}, *release, gone], ignore: [c.last]}
+deleted-in-init: {init: [{name: i, sh: *obeys}, {name: k}], meta: *kept, steps: [container i running, {pause: 2}, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-without-image: {c: {image: "absent:1", imagePullPolicy: Never}, meta: *kept, steps: [container c ErrImageNeverPull, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-without-volume: {mount: {v: {secret: {secretName: none}}}, meta: *kept, steps: [event FailedMount, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-in-crash-loop: {sh: exit 1, pod: *always, meta: *kept, steps: [container c back-off 20s, {delete: null}, ended, {look: null}, *release, gone], differs: {1 c.last: *last}}
 deleted-after-its-end: {sh: exit 0, steps: [ended, {delete: null}, gone]}
 debug-container: {steps: [ready, {debug: {sh: echo debugging}}, container debug terminated]}
 debug-target: {steps: [ready, {debug: {sh: grep -c 3600 /proc/1/cmdline, targetContainerName: c}}, container debug terminated]}
@@ -145,10 +152,9 @@ deleted-before-sidecar-starts:
   mount: *j
   meta: *kept
   steps: [event Unhealthy, {delete: null}, ended, {look: null}, *release, gone]
-  differs: *failed
-deleted-without-sandbox: {pod: {hostUsers: false}, meta: *kept, steps: [event FailedCreatePodSandBox, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
-deleted-without-secret: {c: {envFrom: [{secretRef: {name: none}}]}, meta: *kept, steps: [container c ConfigError, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
-deleted-in-pull-back-off: {c: {image: "localhost:1/absent:2"}, meta: *kept, steps: [event BackOff, {delete: null}, ended, {look: null}, *release, gone], differs: *failed}
+deleted-without-sandbox: {pod: {hostUsers: false}, meta: *kept, steps: [event FailedCreatePodSandBox, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-without-secret: {c: {envFrom: [{secretRef: {name: none}}]}, meta: *kept, steps: [container c ConfigError, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-in-pull-back-off: {c: {image: "localhost:1/absent:2"}, meta: *kept, steps: [event BackOff, {delete: null}, ended, {look: null}, *release, gone]}
 deleted-after-rejection: {pod: {nodeSelector: {disk: tape}}, steps: [ended, {delete: null}, gone]}
 deleted-twice:
   sh: "trap 'echo signal > /j/j' TERM; while :; do sleep 3600 & wait; done"
@@ -176,7 +182,7 @@ probe-other-host:
     readinessProbe: {tcpSocket: {host: 127.0.0.1, port: 10248}, periodSeconds: 3}
     startupProbe: {httpGet: {host: 127.0.0.1, port: 10248, path: /healthz}, periodSeconds: 3, timeoutSeconds: 9}
   steps: [ready]
-probe-https: {c: {readinessProbe: {httpGet: {scheme: HTTPS, host: 127.0.0.1, port: 10250}, timeoutSeconds: 9}}, steps: [container c running, {told: "statuscode"}], ignore: [told]}
+probe-https: {c: {readinessProbe: {httpGet: {scheme: HTTPS, host: 127.0.0.1, port: 10250}, timeoutSeconds: 9}}, steps: [container c running, {told: "statuscode"}], differs: {told: {ours: "Readiness probe failed: HTTP probe failed with statuscode: 401", why: our server authenticates before it looks at the path}}}
 hook-tcp: {sh: *obeys, c: {lifecycle: {preStop: {tcpSocket: {port: 1}}}}, steps: *deleted}
 # A server of gRPC's health check, made of ready frames of HTTP/2. The service "sick" is not serving, and "none" has no check.
 probe-grpc:

@@ -94,13 +94,16 @@ env-file:
     env:
     - {name: A, valueFrom: {fileKeyRef: {volumeName: v, path: env, key: KEY}}}
     - {name: B, valueFrom: {fileKeyRef: {volumeName: v, path: env, key: NONE, optional: true}}}
-  differs: {c.log: "since 1.35 a value is in single quotes, which are removed"}
+  differs: {c.log: {ours: "two words|unset\n", why: "since 1.35 a value is in single quotes, which are removed"}}
 env-file-no-key:
   mount: {v: {emptyDir: {}}}
   init: [{name: i, sh: "echo \"X='1'\" > /v/env"}]
   c: {env: [{name: A, valueFrom: {fileKeyRef: {volumeName: v, path: env, key: KEY}}}]}
   steps: [container c ConfigError]
-  differs: {c: "our message names the volume and the path in it, not the path on the node"}
+  differs:
+    c:
+      ours: 'waiting CreateContainerConfigError environment variable key "KEY" not found in file "env" of volume "v"; 0 restarts; '
+      why: our message names the volume and the path in it, not the path on the node
 message-file: {sh: printf 'the end' > /dev/termination-log}
 message-own-path: {sh: printf why > /tmp/why; exit 1, c: {terminationMessagePath: /tmp/why}, pod: {securityContext: {runAsUser: 1000}}}
 message-from-log: {sh: echo one; echo two; exit 1, c: {terminationMessagePolicy: FallbackToLogsOnError}}
@@ -108,7 +111,13 @@ message-not-from-log: {sh: echo fine, c: {terminationMessagePolicy: FallbackToLo
 message-too-long: {sh: "(head -c 5000 /dev/zero | tr '\\0' a | sed 's/aaaaaaaaaa/\\n/g'; head -c 4000 /dev/zero | tr '\\0' '\\n'; echo end) | tr '\\n' ' ' > /dev/termination-log"}
 image-never: {c: {image: "absent:1", imagePullPolicy: Never}, steps: [container c ErrImageNeverPull], quick: true}
 image-bad-name: {c: {image: "Not:A:Name"}, steps: [container c InvalidImageName]}
-image-no-registry: {c: {image: "localhost:1/absent:1"}, steps: [event BackOff], ignore: [c]}
+image-no-registry:
+  c: {image: "localhost:1/absent:1"}
+  steps: [event BackOff]
+  varies:  # the two reasons take turns, and the scheme depends on containerd's version
+    c: 'waiting (ErrImagePull|ImagePullBackOff Back-off pulling image "localhost:1/absent:1": ErrImagePull:)
+      failed to pull and unpack image "localhost:1/absent:1": failed to resolve reference "localhost:1/absent:1":
+      failed to do request: Head "https?://localhost:1/v2/absent/manifests/1": dial tcp \S+:1: connect: connection refused; 0 restarts; '
 image-empty-pull-secret: {sh: exit 0, pod: {imagePullSecrets: [{name: ""}]}}
 image-no-pull-secret: {sh: exit 0, pod: {imagePullSecrets: [{name: none}]}}
 hostname-default: {sh: hostname; cat /etc/hosts}

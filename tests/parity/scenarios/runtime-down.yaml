@@ -5,7 +5,7 @@ runs-without-runtime:
   sh: trap exit TERM; echo before; until [ -e /g/up ]; do sleep 1; done; sleep 10; echo after; sleep 3600 & wait
   mount: &g {g: {hostPath: {path: "/tmp/{namespace}-gate", type: DirectoryOrCreate}}}
   steps: [{logs: before}, &stop {stop: containerd}, &start {start: containerd}, {logs: after}, ready]
-  ignore: &tries [FailedSync, FailedKillPod, Killing, NetworkNotReady]
+  ignore: &tries [FailedSync]
 probed-without-runtime:
   pod: &always {restartPolicy: Always}
   c: {livenessProbe: &probe {exec: {command: ["true"]}, periodSeconds: 4, failureThreshold: 1, timeoutSeconds: 30}, readinessProbe: *probe}
@@ -24,12 +24,12 @@ init-ends-without-runtime:
   mount: *g
   steps: [container i running, *stop, *start, ready]
   ignore: *tries
-  differs: {i.last: we keep the end of a container that was removed}
+  differs: {i.last: {ours: terminated 255 Unknown, why: the real kubelet has removed the older container}}
 deleted-without-runtime:
   sh: "trap 'echo signal >> /j/j; exit' TERM; sleep 3600 & wait"
   mount: {j: {hostPath: {path: "/var/log/parity/{namespace}/{name}", type: DirectoryOrCreate}}}
   steps: [ready, *stop, {delete: null}, {pause: 3}, *start, gone]
-  ignore: *tries
+  ignore: [FailedSync, FailedKillPod]
 new-image-without-runtime:
   pod: *always
   steps: [ready, *stop, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, {pause: 3}, *start, container c running; 1 restarts; ready]

@@ -10,7 +10,10 @@ empty-dir-shared: {sh: cat /v/f, mount: {v: {emptyDir: {}}}, init: [{name: i, sh
 empty-dir-over-limit:
   sh: trap exit TERM; head -c 3000000 /dev/zero > /v/f; sleep 3600 & wait
   mount: {v: {emptyDir: {sizeLimit: 1Mi}}}
-  ignore: [c, c.last, c.volumeMounts, c.log, has, ExceededGracePeriod]
+  ignore: [ExceededGracePeriod]
+  differs:
+    c: {ours: terminated 143 Error; 0 restarts; imageID containerID, why: &unread the real kubelet removes the container before it has reported the exit}
+    c.last: {ours: null, why: *unread}
 configmap: {sh: &tree "cd /v; stat -Lc '%n %a %u:%g %s' . ..data * */* 2>/dev/null; stat -c %N *; [ $(stat -fc %T .) = tmpfs ] && echo in memory; touch x 2>&1; true", mount: {v: {configMap: {name: map}}}}
 configmap-items: {sh: *tree, mount: {v: {configMap: {name: map, defaultMode: 320, items: [{key: a, path: d/a}, {key: a, path: again, mode: 0}, {key: x, path: ./x}]}}}}
 configmap-group: {sh: *tree, mount: {v: {configMap: {name: map, defaultMode: 256, items: [{key: a, path: d/a}]}}}, pod: *group}
@@ -34,7 +37,7 @@ configmap-deleted:
   pod: {restartPolicy: OnFailure}
   mount: {v: {configMap: {name: "{name}"}}, d: {emptyDir: {}}}
   steps: [ready, {change: {configmaps: null}}, event FailedMount, {touch: /d/go}, ended]
-  ignore: [c.last]
+  differs: {c.last: {ours: terminated 1 Error, why: the real kubelet has removed the older container}}
 secret: {sh: *tree, mount: {v: {secret: {secretName: secret}}}}
 secret-group: {sh: *tree, mount: {v: {secret: {secretName: secret, defaultMode: 256, items: [{key: user, path: d/u}]}}}, pod: *group}
 secret-optional: {sh: ls /v, mount: {v: {secret: {secretName: none, optional: true}}}}
@@ -60,7 +63,6 @@ downward:
 downward-source:
   sh: grep -o '^kubernetes.io/config.[a-z]*' /v/notes; true
   mount: {v: {downwardAPI: {items: [{path: notes, fieldRef: {fieldPath: metadata.annotations}}]}}}
-  differs: {c.log: "the real kubelet adds two notes of its own to the annotations"}
 downward-changes:
   sh: until grep -q new /v/labels; do sleep 1; done; cat /v/labels
   meta: {labels: {a: old}}
@@ -139,14 +141,12 @@ sub-path-absolute:
   mount: {v: {emptyDir: {}}}
   c: {env: [{name: A, value: /etc}], volumeMounts: [{name: v, mountPath: /sub, subPathExpr: $(A)}]}
   steps: [container c ConfigError]
-  differs: &cause {c: "our message names the subPath and the cause"}
 sub-path-link-outside:
   mount: {v: {emptyDir: {}}}
   init: [{name: i, sh: ln -s /etc /v/link}]
   c: {volumeMounts: [{name: v, mountPath: /sub, subPath: link}]}
   steps: [container c ConfigError]
-  differs: *cause
-claim-absent: {mount: {v: {persistentVolumeClaim: {claimName: none}}}, steps: [{pause: 20}], differs: {FailedMount: "we say at once why the pod waits"}}
+claim-absent: {mount: {v: {persistentVolumeClaim: {claimName: none}}}, steps: [{pause: 20}]}
 claim-local:
   objects:
   - kind: PersistentVolume
