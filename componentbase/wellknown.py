@@ -19,3 +19,13 @@ KUBELET_ROOT = "/var/lib/kubelet"
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
 FLEX_VOLUME_PLUGINS = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec/"
 OTLP_PORT = 4317
+
+KUBELET_SYSCTLS = {
+    "vm/overcommit_memory": "1",
+    "vm/panic_on_oom": "0",
+    "kernel/panic": "10",
+    "kernel/panic_on_oops": "1",
+    "kernel/keys/root_maxkeys": "1000000",
+    "kernel/keys/root_maxbytes": "25000000",
+}
+"""The values below /proc/sys that the real kubelet sets, and that `protectKernelDefaults` requires."""

@@ -15,17 +15,15 @@ import uuid
 from pathlib import Path
 
 from componentbase import linux
+from deploy.hosts import sysctls
 from deploy.system import cgroups
 
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
 READ_ONLY = ("sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "mtrr")  # below /proc
-COPIES = Path("/run/kernel-settings")
-# A host has copies of these settings, which have no effect. The real kubelet and kube-proxy exit unless they
-# can write theirs, and guides raise the others.
+# A host has copies of these settings, beside the kubelet's. They have no effect. The real kube-proxy exits
+# unless it can write its own, and guides raise the others.
 COPIED = (
-    *("/proc/sys/kernel/panic", "/proc/sys/kernel/panic_on_oops", "/proc/sys/vm/panic_on_oom"),
-    *("/proc/sys/kernel/keys/root_maxkeys", "/proc/sys/kernel/keys/root_maxbytes"),
-    *("/proc/sys/vm/overcommit_memory", "/proc/sys/vm/swappiness"),
+    "/proc/sys/vm/swappiness",
     *("/proc/sys/net/netfilter/nf_conntrack_max", "/sys/module/nf_conntrack/parameters/hashsize"),
     "/proc/sys/net/netfilter/nf_hooks_lwtunnel",  # each network namespace shows the machine's switch
 )
@@ -174,9 +172,9 @@ def _guard_settings() -> None:
             _make_read_only(place)
     linux.bind("/proc/sys/net", "/proc/sys/net")
     linux.mount("none", "/proc/sys/net", flags=linux.MS_REMOUNT | linux.MS_BIND | QUIET)
-    COPIES.mkdir()
+    sysctls.COPIES.mkdir()
     own = {"/proc/swaps": NO_SWAP, "/proc/sys/kernel/random/boot_id": f"{uuid.uuid4()}\n"}
+    own |= sysctls.KUBELET_VALUES
     for place in map(Path, (*COPIED, *own)):
         if place.exists():
-            (COPIES / place.name).write_text(own.get(str(place)) or place.read_text())
-            linux.bind(COPIES / place.name, place)
+            sysctls.cover(place, own.get(str(place)) or place.read_text())

@@ -19,7 +19,7 @@ from typing import NoReturn
 from componentbase import installed, linux, mountinfo
 from deploy import systemd
 from deploy.access.control import Control, HostDown
-from deploy.hosts import files, network, programs, shares, started, storage
+from deploy.hosts import files, network, programs, shares, started, storage, sysctls
 from deploy.hosts.staticpods import MANIFESTS
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
@@ -121,7 +121,7 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
 
 
 def _make_node_paths() -> None:
-    """Provide the paths that pod networks and proxies expect on a node.
+    """Provide the paths that the kubelet, pod networks and proxies expect on a node.
 
     The machine's /sys may have a BPF file system. Programs that are pinned there would outlive the host.
     """
@@ -129,6 +129,8 @@ def _make_node_paths() -> None:
         Path("/lib/modules").mkdir(exist_ok=True)
     with contextlib.suppress(OSError):
         linux.mount("bpf", "/sys/fs/bpf", "bpf", linux.MS_NOSUID | linux.MS_NODEV, "mode=700")
+    with contextlib.suppress(OSError):
+        sysctls.cover_for_kubelet()
 
 
 def _hide_unified(groups: cgroups.Hierarchies) -> None:

@@ -7,21 +7,12 @@ import resource
 from collections.abc import Callable
 from pathlib import Path
 
+from componentbase import wellknown
 from kubelet.base import defaults
 from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.linux import cgroups
 
 log = logging.getLogger(__name__)
-
-KERNEL = {
-    "vm/overcommit_memory": "1",
-    "vm/panic_on_oom": "0",
-    "kernel/panic": "10",
-    "kernel/panic_on_oops": "1",
-    "kernel/keys/root_maxkeys": "1000000",
-    "kernel/keys/root_maxbytes": "25000000",
-}
-"""The values below /proc/sys that `protectKernelDefaults` requires."""
 
 
 def check(config: KubeletConfig, proc: Path = Path("/proc"), mount: Path = cgroups.MOUNT) -> None:
@@ -36,7 +27,7 @@ def check(config: KubeletConfig, proc: Path = Path("/proc"), mount: Path = cgrou
         raise ConfigurationError(
             "running with swap on is not supported, please disable swap or set failSwapOn: false"
         )
-    for name, wanted in KERNEL.items() if config.protect_kernel_defaults else ():
+    for name, wanted in wellknown.KUBELET_SYSCTLS.items() if config.protect_kernel_defaults else ():
         found = _read(proc / "sys" / name)
         if found != wanted:
             flag = name.replace("/", ".")

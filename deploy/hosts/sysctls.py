@@ -1,0 +1,33 @@
+"""Gives a node its own copies of the sysctls that a kubelet sets. The copies have no effect.
+
+These settings belong to the machine's kernel, so no host may change them. The copies have the values that
+a real node has after its kubelet's first start. So `protectKernelDefaults` finds what it would find there.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from componentbase import linux, wellknown
+
+COPIES = Path("/run/kernel-settings")
+KUBELET_VALUES = {f"/proc/sys/{name}": f"{value}\n" for name, value in wellknown.KUBELET_SYSCTLS.items()}
+
+
+def cover(place: Path, text: str) -> None:
+    """Mount a file with this text over one of the kernel. Raises OSError."""
+    (COPIES / place.name).write_text(text)
+    linux.bind(COPIES / place.name, place)
+
+
+def cover_for_kubelet() -> None:
+    """The caller is in the host's own tree. Raises OSError."""
+    # A pod in a user namespace may mount /proc only if the host has one of which nothing is covered.
+    # That one is hidden below the copies, so that a search through /run does not enter it.
+    flags = linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC
+    (COPIES / "proc").mkdir(parents=True)
+    linux.mount("proc", COPIES / "proc", "proc", flags)
+    linux.mount("tmpfs", COPIES, "tmpfs", flags, "mode=755")
+    for place, text in KUBELET_VALUES.items():
+        if Path(place).exists():
+            cover(Path(place), text)
