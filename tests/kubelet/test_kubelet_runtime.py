@@ -213,7 +213,7 @@ def test_a_command_that_takes_too_long_times_out(play: Play, tmp_path: Path) -> 
         outcome = await act(
             runtime, {"name": "c"}, container_id, "", {"exec": {"command": ["sleep", "30"]}}, 1.0
         )
-        assert outcome == Outcome(False, 'command timed out: "sleep 30" timed out after 1s')
+        assert outcome == Outcome(False, 'command timed out: "sleep 30" timed out after 1s', timed_out=True)
 
     play(scenario)
 

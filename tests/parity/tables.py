@@ -165,7 +165,7 @@ def differences(scenario: Scenario, ours: Result, real: Result) -> list[str]:
     ours, expected, real = scenario.compared(ours), scenario.expected(real), scenario.compared(real)
     stated = scenario.given.get("differs", {})
     found = []
-    for part in {**expected, **ours, **stated}:
+    for part in dict.fromkeys([*expected, *ours, *stated]):
         if part in stated and ours.get(part) == real.get(part):
             found.append(f"{part}\n    agrees with the real kubelet: remove it from `differs`")
         elif ours.get(part) != expected.get(part):
