@@ -68,7 +68,7 @@ class Shrinker:
 
     def _drop_in_halves(self, groups: list[Numbers]) -> None:
         """Try to drop halves of the groups, then quarters, and so on."""
-        size = len(groups)
+        size = max(2, len(groups))
         while size > 1:
             groups = [group for group in groups if group & self.kept]
             size = max(1, (min(size, len(groups)) + 1) // 2)
@@ -85,8 +85,9 @@ class Shrinker:
             if not candidates:
                 return
             self._runs_left -= len(candidates)
-            self._tried.update(candidates)
             failing = self._first_failing(candidates)
             if failing is not None:
                 self.kept = failing
-                chunks = chunks[candidates.index(failing) + 1 :]
+                del candidates[candidates.index(failing) + 1 :]  # their results are not known
+            self._tried.update(candidates)
+            chunks = chunks[len(candidates) :]
