@@ -162,7 +162,9 @@ class SimulatedCluster:
         return self.network.addresses[host]
 
     def data_dir(self, host: str) -> Path:
-        """The folder of an etcd member. It may be changed after `stop`."""
+        """The folder of an etcd member. Call this after `stop`, if you will change its files."""
+        if not self.is_running(host, "etcdlite"):
+            self.disk(host).sync_all()  # or a later power loss would undo old changes in the new files
         installation = self._hosts[host]
         return installation.path(installation.units["etcdlite"].flags["data-dir"])
 
@@ -204,11 +206,9 @@ class SimulatedCluster:
         self._units[host, unit].terminate()
 
     def stop(self, host: str, unit: str) -> None:
-        """Kill a unit, and keep it down until `start`. What it has written becomes durable."""
+        """Kill a unit, and keep it down until `start`."""
         self._units[host, unit].enabled = False
         self.kill(host, unit)
-        if unit == "etcdlite":
-            self.disk(host).sync_all()
 
     def pause(self, host: str, unit: str) -> None:
         if process := self._units[host, unit].process:

@@ -1,17 +1,20 @@
 """`python -m tests.hardway.simulation.storm SEED SECONDS`: a user at work under every fault of the machine.
 
-It prints the hash of the history after each fault, so two runs show where they part.
+It prints the hash of the history after each fault, so two runs show where they part. With COLLECT_OFTEN=1,
+the garbage collector runs at other times.
 """
 
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from collections.abc import Callable
 from functools import partial
 from random import Random
 
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
+from hardway.chaos.simulation.machine import processes
 from hardway.chaos.simulation.user.generator import generate_actions
 from hardway.chaos.simulation.user.perform import perform
 
@@ -66,4 +69,6 @@ async def storm(seconds: float, cluster: SimulatedCluster) -> None:
 
 
 if __name__ == "__main__":
+    if os.environ.get("COLLECT_OFTEN"):
+        processes.TURNS_PER_COLLECTION, processes.TURNS_PER_FULL_COLLECTION = 77, 7700
     simulate(int(sys.argv[1]), partial(storm, float(sys.argv[2])))

@@ -33,7 +33,7 @@ def connected(test):
 
     async def main(machine):
         server = Echo(machine)
-        await asyncio.sleep(0.01)
+        await asyncio.sleep(0.05)
         reader, writer = await asyncio.open_connection("a", 80)
         with contextlib.closing(writer):
             await test(machine, server, reader, writer)
@@ -115,7 +115,7 @@ async def test_a_paused_server_pushes_back(machine, server, reader, writer):
     asyncio.get_running_loop().call_later(60, server.process.resume)
     for _ in range(3):
         writer.write(bytes(WINDOW))
-        await asyncio.sleep(0.01)
+        await asyncio.sleep(0.05)
         await writer.drain()
     assert round(time.monotonic()) == 60
     assert await reader.readexactly(3 * WINDOW) == bytes(3 * WINDOW)

@@ -27,7 +27,7 @@ SECTOR: Final = 512
 SYNC_SECONDS: Final = (0.0005, 0.003)
 
 # `patches.py` leads the functions of `os` here, so this file needs the originals.
-_close, _truncate, _rename, _unlink = os.close, os.ftruncate, os.rename, os.unlink
+_open, _close, _truncate, _rename, _unlink = os.open, os.close, os.ftruncate, os.rename, os.unlink
 
 
 @dataclass(slots=True)
@@ -40,7 +40,7 @@ class _Change:
 
 @dataclass(slots=True)
 class _Write(_Change):
-    descriptor: int  # our own, since the file may be closed or renamed
+    descriptor: int
     offset: int
     length: int
     old_content: bytes
@@ -67,6 +67,8 @@ class Disk:
         self._timeline = timeline
         self._chance = timeline.random(f"disk of {root.name}")
         self._changes: list[_Write | _Naming] = []
+        # A descriptor for each inode with changes. It follows a rename, and keeps the number from reuse.
+        self._descriptors: dict[int, int] = {}
         self._backups = root / "lost+found"
         self._backups.mkdir(parents=True)
         self._backup_numbers = itertools.count()
@@ -79,7 +81,9 @@ class Disk:
         if self.full and offset + length > status.st_size:
             raise os_error(errno.ENOSPC)
         old = os.pread(descriptor, length, offset)
-        own, now = os.dup(descriptor), clock.monotonic()
+        if status.st_ino not in self._descriptors:
+            self._descriptors[status.st_ino] = os.dup(descriptor)
+        own, now = self._descriptors[status.st_ino], clock.monotonic()
         self._changes.append(
             _Write(status.st_ino, clock, now, own, offset, length, old, status.st_size, atomic)
         )
@@ -87,6 +91,8 @@ class Disk:
     def before_naming(self, clock: ProcessClock, path: Path, source: Path | None = None) -> None:
         """Remember what has the name `path`, before a file is created, removed or moved there."""
         folder = path.parent.stat().st_ino
+        if folder not in self._descriptors:
+            self._descriptors[folder] = _open(path.parent, os.O_RDONLY)
         backup = None
         if path.is_file():
             backup = self._backups / str(next(self._backup_numbers))
@@ -122,11 +128,11 @@ class Disk:
         for change in self._changes:
             if change.durable_at > now:
                 pending.append(change)
-            elif isinstance(change, _Write):
-                _close(change.descriptor)
-            elif change.backup is not None and change.backup.exists():
+            elif isinstance(change, _Naming) and change.backup is not None and change.backup.exists():
                 _unlink(change.backup)
         self._changes = pending
+        for inode in self._descriptors.keys() - {change.inode for change in pending}:
+            _close(self._descriptors.pop(inode))
 
     def lose_power(self) -> None:
         now = self._timeline.now

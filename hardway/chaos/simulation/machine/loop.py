@@ -23,9 +23,11 @@ from hardway.chaos.simulation.machine.timeline import Timeline
 
 T = TypeVar("T")
 
-# The longest waits for a CPU, in seconds. Now and then another program has it.
-USUAL_LATENCY: Final = 50e-6
-RARE_LATENCY: Final = 5e-3
+TURN_SECONDS: Final = 20e-6
+# The longest waits for a CPU, in seconds. Each process gets one of the usual ones, so that some fall behind
+# others, and their caches are stale.
+USUAL_LATENCIES: Final = (50e-6, 50e-6, 1e-3, 5e-3)
+RARE_LATENCY: Final = 20e-3
 RARE_SHARE: Final = 0.005
 THREAD_LATENCY: Final = 500e-6
 _FEW_TIMERS: Final = 100
@@ -74,6 +76,7 @@ class SteppedLoop(BaseVirtualLoop):
         super().__init__(clock)
         self._timeline = timeline
         self._chance = chance
+        self._usual_latency = chance.choice(USUAL_LATENCIES)
         self._take_turn = take_turn
         self._callbacks: list[asyncio.Handle] = []
         self._timers: list[tuple[float, int, asyncio.TimerHandle]] = []
@@ -102,11 +105,11 @@ class SteppedLoop(BaseVirtualLoop):
                 break
             if not handle._cancelled:
                 handle._run()
-        self._has_turn = False
-        if self._callbacks:
+        if self._callbacks and not self.paused:
             self.turns_without_rest += 1
-            self.wake()
+            self._timeline.call_at(self.clock.monotonic() + TURN_SECONDS, self._take_turn)
         else:
+            self._has_turn = False
             self.turns_without_rest = 0
             self._set_alarm()
 
@@ -117,7 +120,7 @@ class SteppedLoop(BaseVirtualLoop):
         self._has_turn = True
         draw = self._chance.random()
         is_rare = draw < RARE_SHARE
-        latency = self._chance.random() * RARE_LATENCY if is_rare else draw * USUAL_LATENCY
+        latency = self._chance.random() * RARE_LATENCY if is_rare else draw * self._usual_latency
         self._timeline.call_at(self.clock.monotonic() + latency, self._take_turn)
 
     def _next_deadline(self) -> float:

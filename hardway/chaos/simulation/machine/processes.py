@@ -39,6 +39,7 @@ T = TypeVar("T")
 USER: Final = "user"
 """The host and the process of the simulation's main function."""
 USER_ADDRESS: Final = "192.0.2.1"
+USER_EXTRA_CHECKS: Final = 30  # the user's process checks a whole history in one turn
 MAX_TURNS_WITHOUT_REST: Final = 200_000
 TURNS_PER_COLLECTION: Final = 10_000
 TURNS_PER_FULL_COLLECTION: Final = 200_000
@@ -149,6 +150,7 @@ class Machine:
         self.after_death: list[Callable[[], None]] = []
         self.turns = 0
         self._turns_at_last_check = -1
+        self._failed_checks = 0
         self._failure: BaseException | None = None
         self.user = Process(self, self.add_host(USER, USER_ADDRESS), USER)
         self.current = self.user
@@ -232,8 +234,9 @@ class Machine:
             self._switch_to(before)
 
     def check_progress(self, frame: FrameType | None) -> None:
-        """End the run if a daemon is still in the same turn as at the last check."""
-        if self.turns == self._turns_at_last_check and self.current is not self.user:
+        """End the run if a process is still in the same turn as at the last check."""
+        self._failed_checks = self._failed_checks + 1 if self.turns == self._turns_at_last_check else 0
+        if self._failed_checks > (USER_EXTRA_CHECKS if self.current is self.user else 0):
             stack = "".join(traceback.format_stack(frame, limit=20))
             self._failure = Stuck(f"{self.current} is in an endless loop:\n{stack}")
             raise SystemExit  # neither asyncio nor a daemon catches this
