@@ -194,6 +194,10 @@ STATES = {
     "EndpointSlices that lack": ([SERVICE, POD], [SLICE]),
     "EndpointSlices that wrongly have": ([SERVICE, SLICE, terminating(POD)], [POD]),
     "outlives its Service": ([make("Endpoints", "s")], [SERVICE]),
+    "0 pods instead of 2": (
+        [scaled(SET, 2)],
+        [merged(scaled(SET, 2), spec={"template": {"spec": {"priorityClassName": "lost"}}})],
+    ),
     "former pod": ([container("p")], [POD]),
     "instead of server:1": ([POD], [container("p")]),
     "is not evicted": ([TAINTED, POD], [pod("p", None, "toleration")]),
@@ -228,7 +232,7 @@ def test_patience_begins_when_the_cluster_has_recovered():
     assert not is_garbage_overdue(verdicts, 1000)
     verdicts.end_fault(Needs.CONTROL_PLANE)
     recovered = 1000 + RECOVERY[Needs.CONTROL_PLANE]
-    assert [is_garbage_overdue(verdicts, recovered + after) for after in (-50, 0, 89, 91)] == [0, 0, 0, 1]
+    assert [is_garbage_overdue(verdicts, recovered + after) for after in (-50, 0, 39, 41)] == [0, 0, 0, 1]
 
 
 def test_a_fault_on_a_worker_does_not_excuse_the_control_plane():

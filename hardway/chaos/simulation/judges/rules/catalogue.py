@@ -128,7 +128,7 @@ AFTER_A_TIMER = 90.0
 """For what may wait for a periodic sync or a short back-off."""
 
 LIVENESS = (
-    LivenessRule("garbage collection", lifecycle.garbage_is_collected, CONTROL_PLANE, AFTER_A_TIMER),
+    LivenessRule("garbage collection", lifecycle.garbage_is_collected, CONTROL_PLANE, 2 * AT_ONCE),
     LivenessRule("garbage collection", lifecycle.deletions_finish, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("namespaces", lifecycle.namespaces_are_equipped, CONTROL_PLANE, AT_ONCE),
     LivenessRule("adoption", replicas.selectors_decide_ownership, CONTROL_PLANE, AT_ONCE),

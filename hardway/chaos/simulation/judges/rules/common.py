@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.api import Pod
@@ -60,6 +61,14 @@ def claim_names(pod: Pod) -> list[str]:
         for volume in volumes
         if "persistentVolumeClaim" in volume
     ]
+
+
+def working(kind: str, history: History) -> Iterator[Any]:
+    """The living workloads whose pods are admitted. A restore may have taken their PriorityClass away."""
+    for workload in history.living(kind):
+        priority_class = workload["spec"]["template"]["spec"].get("priorityClassName")
+        if not priority_class or history.get("PriorityClass", priority_class):
+            yield workload
 
 
 def compare_status(obj: AnyObject, **expected: int) -> Findings:

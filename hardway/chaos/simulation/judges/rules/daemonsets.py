@@ -17,6 +17,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     is_healthy,
     recent_pods,
     selects,
+    working,
 )
 from hardway.chaos.simulation.judges.rules.scheduling import pinned_node, untolerated_taints
 
@@ -64,7 +65,7 @@ def one_pod_for_each_node(change: Change, history: History) -> Iterator[str]:
 
 
 def daemon_sets_converge(history: History) -> Findings:
-    for owner in history.living("DaemonSet"):
+    for owner in working("DaemonSet", history):
         pods: list[Pod] = [pod for pod in history.controlled_by(owner) if is_active(pod)]
         wanted: list[Pod] = []
         for node in history.all("Node"):

@@ -7,7 +7,13 @@ from collections.abc import Iterator
 from apimachinery import objects as o
 from apimachinery.api import Job, Pod
 from hardway.chaos.simulation.judges.history import Change, History, describe
-from hardway.chaos.simulation.judges.rules.common import Findings, compare_status, is_active, is_finished
+from hardway.chaos.simulation.judges.rules.common import (
+    Findings,
+    compare_status,
+    is_active,
+    is_finished,
+    working,
+)
 
 TRACKING = "batch.kubernetes.io/job-tracking"
 INDEX = "batch.kubernetes.io/job-completion-index"
@@ -68,7 +74,7 @@ def jobs_converge(history: History) -> Findings:
     for pod in history.all("Pod"):
         if TRACKING in o.finalizers(pod) and (is_finished(pod) or o.controller_of(pod) is None):
             yield pod, "keeps the finalizer of its Job"
-    for job in history.living("Job"):
+    for job in working("Job", history):
         spec, pods = job["spec"], history.controlled_by(job)
         active = sum(map(is_active, pods))
         succeeded, failed = _counts(job)

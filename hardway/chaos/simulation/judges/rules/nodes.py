@@ -20,6 +20,7 @@ from hardway.chaos.simulation.judges.rules.common import (
 from hardway.chaos.simulation.judges.rules.scheduling import tolerations_of
 from hardway.chaos.simulation.user.actions import ORIGIN
 
+HEARTBEAT = 10.0  # seconds between two renewals of a node's lease
 NODE_GRACE = 50.0  # seconds without a heartbeat after which a node counts as unreachable
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NOT_READY = "node.kubernetes.io/not-ready"
@@ -144,7 +145,8 @@ def _silence(node: Node, history: History) -> float:
 def heartbeats_are_honoured(change: Change, history: History) -> Iterator[str]:
     if change.is_update and is_ready(change.old) and o.condition_status(change.new, "Ready") == "Unknown":
         silence = _silence(change.old, history)
-        if LAG < silence < NODE_GRACE - LAG:
+        # A heartbeat from before the judges' first list is older than it seems to them.
+        if LAG < silence < NODE_GRACE - HEARTBEAT - LAG:
             yield f"was given up {silence:.0f} s after its last heartbeat"
 
 
@@ -152,7 +154,7 @@ def nodes_are_ready(history: History) -> Findings:
     for node in history.all("Node"):
         if not is_ready(node):
             yield node, "is not Ready"
-        if _silence(node, history) > NODE_GRACE / 4:
+        if _silence(node, history) > HEARTBEAT + LAG:
             yield node, "does not renew its lease"
 
 

@@ -18,6 +18,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     is_healthy,
     recent_pods,
     selects,
+    working,
 )
 
 REPLICA_KINDS = ("ReplicaSet", "ReplicationController")
@@ -83,7 +84,7 @@ def selectors_decide_ownership(history: History) -> Findings:
 
 def replica_sets_converge(history: History) -> Findings:
     for kind in REPLICA_KINDS:
-        for owner in history.living(kind):
+        for owner in working(kind, history):
             pods = [pod for pod in history.controlled_by(owner) if is_active(pod)]
             if len(pods) != o.replicas(owner):
                 yield owner, f"has {len(pods)} pods instead of {o.replicas(owner)}"

@@ -17,6 +17,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     is_healthy,
     is_ready,
     recent_pods,
+    working,
 )
 
 
@@ -68,7 +69,7 @@ def order_is_kept(change: Change, history: History) -> Iterator[str]:
 
 
 def stateful_sets_converge(history: History) -> Findings:
-    for owner in history.living("StatefulSet"):
+    for owner in working("StatefulSet", history):
         pods: dict[int, Pod] = {_ordinal(pod): pod for pod in history.controlled_by(owner)}
         wanted = range(o.replicas(owner))
         if any(_is_blocked(owner, ordinal, history) for ordinal in wanted):
