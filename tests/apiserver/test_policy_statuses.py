@@ -165,3 +165,9 @@ def test_a_status_is_written_once_and_for_the_checked_generation(
         call.args[1]({"metadata": {"generation": generation}, "status": {"observedGeneration": observed}})
     )
     assert stored["status"].get("typeChecking") == ({} if written else None)
+
+
+def test_a_new_policy_does_not_get_the_status_of_its_predecessor() -> None:
+    observe(update := AsyncMock())
+    stored = asyncio.run(update.call_args.args[1]({"metadata": {"generation": 1, "uid": "another"}}))
+    assert "status" not in stored
