@@ -202,7 +202,7 @@ def _add_flow_dumps(app: FastAPI, flow: FlowControl) -> None:
 
     @app.get(f"{dumps.PATH}/dump_requests")
     async def requests(http: HttpRequest) -> HttpResponse:
-        with_details = bool(http.query_params.get("includeRequestDetails"))
+        with_details = bool(http.scope[STATE].info.first("includeRequestDetails"))
         return respond(dumps.dump_requests(flow, with_details=with_details))
 
 
