@@ -79,6 +79,7 @@ def starved(space: Cluster) -> Iterator[None]:
 
     wanted = {"memory.available": "1000Gi", "pid.available": "1G"}
     hungry = {"evictionHard": wanted, "evictionPressureTransitionPeriod": "2s"}
+    hungry["protectKernelDefaults"] = True  # the kubelet must start with it, whatever the machine's sysctls
     space.kubectl("-n", NAMESPACE, "apply", "-f", "-", stdin=pod("victim"))
     space.kubectl("-n", NAMESPACE, "wait", "--for=condition=Ready", "pod/victim", "--timeout=120s")
     put(yaml.safe_dump({**yaml.safe_load(before), **hungry}))
