@@ -81,6 +81,7 @@ class _Simulation:
             await self._judges.check_convergence()
             if not self._judges.violations:
                 self._announce("restarting all daemons")
+                self._trace.note_fault("all daemons are restarted")
                 await self._judges.check_restart()
 
     async def _act(self) -> None:

@@ -164,7 +164,7 @@ def test_the_report_shows_an_election_step_by_step(tmp_path: Path) -> None:
         page.open(Path(value(output, "Report")).as_uri())
         assert "This run was simulated" in page.text(".simulated")
         assert value(output, "history") in page.text(".simulated")
-        assert len(page.all(".election")) == 7
+        assert len(page.all(".election")) == 7 + 1  # for each fault, and for the restart of all daemons
         names = iter(page.all(".election[open] strong"))
         in_order = ("Fault", "PreVoteRequest", "PreVoteReply", "VoteRequest", "VoteReply", "AppendRequest")
         assert all(name in names for name in in_order)
