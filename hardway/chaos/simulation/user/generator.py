@@ -49,8 +49,9 @@ def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODE
     """The actions of one run, in the order of their times."""
     user = _User(random, nodes)
     activities = user.set_up()
+    is_hasty = user.chance(0.5)
     while user.now < seconds:
-        user.now += random.choice(PAUSES)
+        user.now += random.choice(PAUSES[:-1] if is_hasty else PAUSES)
         random.choice(activities)()
     for turn in range(1, int(seconds / PRUNE_INTERVAL) + 1):
         user.actions.append(Action(turn * PRUNE_INTERVAL, "prune", "Pod"))
