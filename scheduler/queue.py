@@ -96,19 +96,23 @@ class _PodHeap(Generic[Rank]):
     def push(self, rank: Rank, queued: QueuedPod) -> None:
         """Add a pod. It counts until it moves again, or is deleted."""
         heapq.heappush(self._entries, (rank, queued.ticket, queued.info.key))
+        # A standby scheduler never looks at the top, so it would keep an entry for every pod there ever was.
+        if len(self._entries) > 2 * len(self._pods_in_place):
+            self._entries = sorted(entry for entry in self._entries if self._pod_of(entry) is not None)
+
+    def _pod_of(self, entry: tuple[Rank, int, str]) -> QueuedPod | None:
+        """None if the entry is outdated."""
+        _, ticket, key = entry
+        queued = self._pods_in_place.get(key)
+        return queued if queued is not None and queued.ticket == ticket else None
 
     def first(self) -> QueuedPod | None:
         """The pod with the lowest rank, or None."""
         while self._entries:
-            _, ticket, key = self._entries[0]
-            queued = self._pods_in_place.get(key)
-            if queued is not None and queued.ticket == ticket:
+            if queued := self._pod_of(self._entries[0]):
                 return queued
             heapq.heappop(self._entries)
         return None
-
-    def clear(self) -> None:
-        self._entries.clear()
 
 
 class SchedulingQueue:
@@ -270,8 +274,6 @@ class SchedulingQueue:
             if self._backoff_end(queued) > now:
                 return
             self._move_to_active(queued, _BACKOFF_COMPLETE)
-        # Nobody is in back-off. A busy scheduler never looks at this heap, so its old entries would pile up.
-        self._backoff_by_priority.clear()
 
     def _unpark_after_timeout(self, now: float) -> None:
         """Give another attempt to the pods that no event has woken for a long time."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from dataclasses import replace
 
 import pytest
@@ -195,3 +196,19 @@ def test_each_arrival_is_reported_with_its_cause() -> None:
         "unschedulable ScheduleAttemptFailure",
         "active UnschedulableTimeout",
     ]
+
+
+def test_a_standby_that_never_pops_forgets_the_pods_that_have_left() -> None:
+    queue = SchedulingQueue(Clock())
+    queue.add(info("stays"))
+    passing = info("passes")
+    tracemalloc.start()
+    try:
+        for _ in range(5000):
+            queue.add(passing)
+            queue.delete(passing.key)
+        kept_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert kept_bytes < 100_000
+    assert [popped(queue), popped(queue)] == ["stays", None]
