@@ -134,7 +134,7 @@ class SimulatedRuntime(HollowRuntime):
         if grace > 0:  # SIGTERM has its effect, even if the caller leaves
             self._timeline.call_later(needed, self.exit_container, container_id, TERMINATED)
             await asyncio.sleep(min(needed, grace))
-        self.exit_container(container_id, KILLED)
+        self.exit_container(container_id, TERMINATED if needed < grace else KILLED)
 
     async def remove_container(self, container_id: str) -> None:
         await self._take_time()

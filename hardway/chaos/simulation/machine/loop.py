@@ -23,7 +23,8 @@ from hardway.chaos.simulation.machine.timeline import Timeline
 
 T = TypeVar("T")
 
-TURN_SECONDS: Final = 20e-6
+ITERATIONS_PER_TURN: Final = 8  # a process that keeps the CPU finds its data in the CPU's caches
+TURN_SECONDS: Final = 50e-6
 # The longest waits for a CPU, in seconds. Each process gets one of the usual ones, so that some fall behind
 # others, and their caches are stale.
 USUAL_LATENCIES: Final = (50e-6, 50e-6, 1e-3, 5e-3)
@@ -74,6 +75,7 @@ class SteppedLoop(BaseVirtualLoop):
         self, timeline: Timeline, clock: ProcessClock, chance: Random, take_turn: Callable[[], None]
     ) -> None:
         super().__init__(clock)
+        self.time = clock.monotonic  # type: ignore[method-assign]  # one call less, on the hottest path
         self._timeline = timeline
         self._chance = chance
         self._usual_latency = chance.choice(USUAL_LATENCIES)
@@ -94,6 +96,20 @@ class SteppedLoop(BaseVirtualLoop):
     # -- turns
 
     def run_turn(self) -> None:
+        """Iterate until nothing is ready, or the process blocks, or others have waited long enough."""
+        for _ in range(ITERATIONS_PER_TURN):
+            self._iterate()
+            if self.paused or not self._callbacks:
+                self._has_turn = False
+                self.turns_without_rest = 0
+                self._set_alarm()
+                return
+            if self.clock.blocked_until > self._timeline.now:
+                break
+        self.turns_without_rest += 1
+        self._timeline.call_at(self.clock.monotonic() + TURN_SECONDS, self._take_turn)
+
+    def _iterate(self) -> None:
         """Run the callbacks that are ready, and the timers that are due."""
         callbacks, self._callbacks = self._callbacks, []
         now = self._timeline.now
@@ -105,13 +121,6 @@ class SteppedLoop(BaseVirtualLoop):
                 break
             if not handle._cancelled:
                 handle._run()
-        if self._callbacks and not self.paused:
-            self.turns_without_rest += 1
-            self._timeline.call_at(self.clock.monotonic() + TURN_SECONDS, self._take_turn)
-        else:
-            self._has_turn = False
-            self.turns_without_rest = 0
-            self._set_alarm()
 
     def wake(self) -> None:
         """Ask for a turn."""

@@ -40,9 +40,9 @@ USER: Final = "user"
 """The host and the process of the simulation's main function."""
 USER_ADDRESS: Final = "192.0.2.1"
 USER_EXTRA_CHECKS: Final = 30  # the user's process checks a whole history in one turn
-MAX_TURNS_WITHOUT_REST: Final = 200_000
+MAX_TURNS_WITHOUT_REST: Final = 50_000
 TURNS_PER_COLLECTION: Final = 10_000
-TURNS_PER_FULL_COLLECTION: Final = 200_000
+TURNS_PER_FULL_COLLECTION: Final = 100_000
 
 
 class Stuck(Exception):
