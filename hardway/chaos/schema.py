@@ -74,6 +74,7 @@ class Work:
     toleration: int = 5
     pause: float = 0.08
     probe_interval: float = 0.5  # between two looks at the Deployment and the Service
+    tolerated: tuple[str, ...] = ()  # the keys of taints that do not keep its pods away
 
 
 @dataclass(frozen=True)

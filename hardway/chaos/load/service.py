@@ -128,6 +128,8 @@ class Load:
     async def prepare(self) -> None:
         """Create the Deployment and the Service."""
         wanted = deployment(self._namespace, self.replicas, self._work.toleration, liveness=self._liveness)
+        pod = wanted["spec"]["template"]["spec"]
+        pod["tolerations"] += [{"key": key, "operator": "Exists"} for key in self._work.tolerated]
         await create(self._client, DEPLOYMENTS, wanted, self._namespace)
         made = await create(self._client, SERVICES, service(self._namespace), self._namespace)
         self._address = str(made["spec"]["clusterIP"])

@@ -16,11 +16,21 @@ from hardway.chaos.simulation.options import DEFAULT_LENGTH, format_numbers
 from hardway.chaos.simulation.schedule import WORKERS, generate_faults
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import generate_actions
+from hardway.chaos.simulation.user.manifests import TAINT
 
 Event = Step | Action
 
 # The usual load would take most of the CPU time, which more seeds make better use of.
-LIGHT_WORK = Work(etcd_clients=1, etcd_keys=3, api_writers=1, replicas=1, pause=2.0, probe_interval=4.0)
+LIGHT_WORK = Work(
+    etcd_clients=1,
+    etcd_keys=3,
+    api_writers=1,
+    replicas=1,
+    pause=2.0,
+    probe_interval=4.0,
+    # The user may leave every node cordoned or tainted, and the Deployment must still recover.
+    tolerated=("node.kubernetes.io/unschedulable", TAINT),
+)
 
 
 @dataclass(frozen=True)
