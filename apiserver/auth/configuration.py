@@ -50,6 +50,8 @@ _JWT = {
 _WEBHOOK = {
     "authorizedTTL": str,
     "unauthorizedTTL": str,
+    "cacheAuthorizedRequests": bool,
+    "cacheUnauthorizedRequests": bool,
     "timeout": str,
     "subjectAccessReviewVersion": str,
     "matchConditionSubjectAccessReviewVersion": str,
@@ -275,10 +277,12 @@ def _webhook_flaws(webhook: Mapping[str, Any], path: str) -> Iterator[str]:
 def webhook_of(entry: Mapping[str, Any], connections: WebhookConnections) -> WebhookAuthorizer:
     """The authorizer for one valid entry. Raises ConfigurationError for an invalid kubeconfig."""
     webhook = entry["webhook"]
+    authorized_ttl = parse_duration(webhook.get("authorizedTTL", f"{AUTHORIZED_TTL}s"))
+    unauthorized_ttl = parse_duration(webhook.get("unauthorizedTTL", f"{UNAUTHORIZED_TTL}s"))
     settings = Settings(
         entry["name"],
-        parse_duration(str(webhook.get("authorizedTTL", f"{AUTHORIZED_TTL}s"))),
-        parse_duration(str(webhook.get("unauthorizedTTL", f"{UNAUTHORIZED_TTL}s"))),
+        authorized_ttl if webhook.get("cacheAuthorizedRequests", True) else 0.0,
+        unauthorized_ttl if webhook.get("cacheUnauthorizedRequests", True) else 0.0,
         webhook["failurePolicy"] == "Deny",
         tuple(each["expression"] for each in webhook.get("matchConditions") or ()),
     )

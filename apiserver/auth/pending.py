@@ -6,8 +6,9 @@ other server and calls the authorizer again.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-from typing import TypeVar, TypeVarTuple
+from collections.abc import Awaitable, Callable, Hashable
+from contextvars import ContextVar
+from typing import Any, TypeVar, TypeVarTuple
 
 from apimachinery import errors
 
@@ -15,6 +16,8 @@ T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 
 MOST = 100  # requests to other servers for one request
+
+_responses: ContextVar[dict[Hashable, Any]] = ContextVar("responses")
 
 
 class Pending(Exception):
@@ -25,25 +28,35 @@ class Pending(Exception):
         self.wait = wait
 
 
+def own_responses() -> dict[Hashable, Any]:
+    """A place for the responses that the running decision has waited for. It ends with that decision."""
+    return _responses.get({})
+
+
 async def decided(decide: Callable[[*Ts], T], *arguments: *Ts) -> T:
     """The result of `decide`, which is repeated after each wait for another server."""
-    for _ in range(MOST):
-        try:
-            return decide(*arguments)
-        except Pending as pending:
-            await pending.wait()
-    raise _too_many()
+
+    async def attempt() -> T:
+        return decide(*arguments)
+
+    return await settled(attempt)
 
 
 async def settled(decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
     """Like `decided`, for a request that is handled in several steps."""
-    for _ in range(MOST):
-        try:
-            return await decide(*arguments)
-        except Pending as pending:
-            await pending.wait()
-    raise _too_many()
-
-
-def _too_many() -> errors.StatusError:
-    return errors.internal_error("the request depends on too many responses of other servers")
+    try:
+        return await decide(*arguments)
+    except Pending as pending:
+        wait = pending.wait
+    # Few requests come this far, so only they pay for the context variable.
+    token = _responses.set({})
+    try:
+        for _ in range(MOST):
+            await wait()
+            try:
+                return await decide(*arguments)
+            except Pending as pending:
+                wait = pending.wait
+    finally:
+        _responses.reset(token)
+    raise errors.internal_error("the request depends on too many responses of other servers")

@@ -6,14 +6,13 @@ import logging
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import NamedTuple
 
 import orjson
 
 from apimachinery.objects import Object
 from apiserver.auth import expressions
 from apiserver.auth.authorize import Attributes, Decision, Failure
-from apiserver.auth.pending import Pending
+from apiserver.auth.reviewcache import FAILURE_TTL, ReviewCache
 from apiserver.options import AUTHORIZED_TTL, UNAUTHORIZED_TTL
 from apiserver.registry import webhookresponses
 from apiserver.registry.webhookconnections import WebhookConnections
@@ -23,8 +22,6 @@ logger = logging.getLogger("apiserver.auth")
 
 Post = Callable[[Object], Awaitable[Object]]
 
-MOMENT = 5.0  # seconds that a failure is cached, so that the waiting request can read it
-MOST = 4096  # cached responses
 MAX_RESPONSE = 1 << 20  # bytes
 
 
@@ -44,17 +41,11 @@ class Settings:
     version: str = "v1"  # of the reviews
 
 
-class Held(NamedTuple):
-    until: float
-    decision: Decision
-    reason: str
-
-
 class WebhookAuthorizer:
     def __init__(self, settings: Settings, post: Post) -> None:
         self._settings = settings
         self._post = post
-        self._held: dict[bytes, Held] = {}
+        self._cache: ReviewCache[tuple[Decision, str]] = ReviewCache(time.monotonic)
 
     def authorize(self, wanted: Attributes) -> tuple[Decision, str]:
         """Raises Pending if the server must be called first."""
@@ -69,13 +60,11 @@ class WebhookAuthorizer:
         if not matches:
             return Decision.NO_OPINION, ""
         key = orjson.dumps(spec, option=orjson.OPT_SORT_KEYS)
-        held = self._held.get(key)
-        if held is None or held.until < time.monotonic():
-            raise Pending(lambda: self._review(key, spec))
-        return held.decision, held.reason
+        return self._cache.get(key, lambda: self._review(spec))
 
-    async def _review(self, key: bytes, spec: Object) -> None:
-        version, seconds = self._settings.version, MOMENT
+    async def _review(self, spec: Object) -> tuple[tuple[Decision, str], float]:
+        """The webhook's decision with its reason, and the seconds for which it holds."""
+        version = self._settings.version
         if version == "v1beta1" and "groups" in spec:  # the only difference between the versions
             spec = {"group" if name == "groups" else name: value for name, value in spec.items()}
         review = {
@@ -87,15 +76,11 @@ class WebhookAuthorizer:
             status = (await self._post(review)).get("status") or {}
             if status.get("allowed") and status.get("denied"):
                 raise Unusable("webhook subject access review returned both allow and deny response")
-            decision, reason = _decision(status), str(status.get("reason") or "")
-            kept = status.get("allowed")
-            seconds = max(self._settings.allowed_seconds if kept else self._settings.refused_seconds, MOMENT)
         except Unusable as error:
             logger.warning("authorization webhook %s: %s", self._settings.name, error)
-            decision, reason = self._failure(str(error))
-        if len(self._held) >= MOST:
-            self._held.clear()
-        self._held[key] = Held(time.monotonic() + seconds, decision, reason)
+            return self._failure(str(error)), min(self._settings.refused_seconds, FAILURE_TTL)
+        ttl = self._settings.allowed_seconds if status.get("allowed") else self._settings.refused_seconds
+        return (_decision(status), str(status.get("reason") or "")), ttl
 
     def _failure(self, why: str) -> tuple[Decision, str]:
         return (Decision.DENY if self._settings.denies else Decision.NO_OPINION), Failure(why)

@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Sequence
 
 from apimachinery.objects import Object
-from apiserver.auth.pending import Pending
-from apiserver.auth.webhookauthorizer import MOMENT, MOST, Post, Unusable
+from apiserver.auth.reviewcache import FAILURE_TTL, ReviewCache
+from apiserver.auth.webhookauthorizer import Post, Unusable
 from apiserver.request.user import User, authenticated
 
 logger = logging.getLogger("apiserver.auth")
@@ -28,20 +28,17 @@ class WebhookTokens:
         audiences: Sequence[str] = (),
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._post, self._seconds, self._clock = post, seconds, clock
+        self._post, self._seconds = post, seconds
         self._version, self._audiences = version, list(audiences)
-        self._held: dict[str, tuple[float, User | None]] = {}
+        self._cache: ReviewCache[User | None] = ReviewCache(clock)
 
     def user(self, token: str) -> User | None:
         """The token's user, None if the server knows no such token.
         Raises Pending if it must be called first.
         """
-        until, user = self._held.get(token, (float("-inf"), None))
-        if until < self._clock():
-            raise Pending(lambda: self._review(token))
-        return user
+        return self._cache.get(token, lambda: self._review(token))
 
-    async def _review(self, token: str) -> None:
+    async def _review(self, token: str) -> tuple[User | None, float]:
         spec: Object = {"token": token}
         if self._audiences:
             spec["audiences"] = self._audiences
@@ -50,15 +47,12 @@ class WebhookTokens:
             "apiVersion": f"authentication.k8s.io/{self._version}",
             "spec": spec,
         }
-        user, seconds = None, max(self._seconds, MOMENT)
         try:
-            user = self._user_in((await self._post(review)).get("status") or {})
+            status = (await self._post(review)).get("status") or {}
         except Unusable as error:
             logger.warning("the webhook for tokens: %s", error)
-            seconds = MOMENT
-        if len(self._held) >= MOST:
-            self._held.clear()
-        self._held[token] = (self._clock() + seconds, user)
+            return None, min(self._seconds, FAILURE_TTL)
+        return self._user_in(status), self._seconds
 
     def _user_in(self, status: Object) -> User | None:
         meant = status.get("audiences") or self._audiences

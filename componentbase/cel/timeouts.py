@@ -10,7 +10,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from typing import TypeVar
 
 from componentbase.pacing import SLICE
@@ -58,7 +58,8 @@ async def with_timeout(work: Callable[[], T]) -> T:
         found = _within(work, ON_LOOP)
     except _Postponed:
         loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(_thread, _within, work, IN_THREAD, loop)
+        context = copy_context()  # the work is still a part of its request
+        return await loop.run_in_executor(_thread, context.run, _within, work, IN_THREAD, loop)
     if time.perf_counter() - started > SLICE:
         await asyncio.sleep(0)
     return found

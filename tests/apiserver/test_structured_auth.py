@@ -219,6 +219,24 @@ def test_what_the_responses_of_a_webhook_mean(
     assert calls == [{"resourceAttributes": attributes, "user": "u", "groups": ["g"]}]
 
 
+@pytest.mark.parametrize(("ttl", "second"), [(0, Decision.NO_OPINION), (300, Decision.ALLOW)])
+def test_a_withdrawn_permission_lasts_no_longer_than_its_ttl(ttl: float, second: Decision) -> None:
+    responses = iter([True, False])
+
+    async def post(review: Object) -> Object:
+        return {"status": {"allowed": next(responses)}}
+
+    webhook = WebhookAuthorizer(Settings("w", allowed_seconds=ttl, refused_seconds=ttl), post)
+
+    async def attempt() -> Decision:
+        return webhook.authorize(Attributes(User("u", ()), "get", resource="pods"))[0]
+
+    async def two_requests() -> list[Decision]:
+        return [await settled(attempt), await settled(attempt)]
+
+    assert asyncio.run(two_requests()) == [Decision.ALLOW, second]
+
+
 @contextlib.asynccontextmanager
 async def deciding() -> AsyncIterator[str]:
     """Run an authorization webhook on loopback that allows reading ConfigMaps. Gives its URL."""

@@ -51,7 +51,7 @@ def metrics(port: int, tls: ssl.SSLContext, headers: dict[str, str]) -> int:
         ("users", "bob", {}, 403),
         ("users", "bob", {"X-Remote-User": "alice"}, 403),
         ("proxies", "front", {"X-Remote-User": "alice"}, 200),
-        ("proxies", "alice", {}, 403),
+        ("proxies", "alice", {}, 401),  # a refused certificate does not make its client anonymous
     ],
 )
 def test_who_may_read_metrics(
