@@ -1,42 +1,33 @@
-"""The index: the revisions at which each key changed. Pure; the backend holds the values.
+"""The index: all keys in order, each with its history (`keyindex`). Pure.
 
-The life of a key is a generation: a put creates it, puts change it, and a delete (tombstone) ends it. An
-example, with one column per revision:
+The database is sorted by revision, which suits watches. But reads ask by key, so they take two steps:
 
-    revision      2      3      4        5      6      7
-    foo          put    put   delete                  put
-    generation   ---- first --------                 second...
+    "/pods/a" at revision 6  --index-->  the put of revision 3  --database-->  its value
 
-    get(at=1)       none
-    get(at=2)       modified 2, version 1
-    get(at=3)       modified 3, version 2
-    get(at=4 to 6)  none
-    get(at=7)       modified 7, created 7, version 1
+The index has no values, so it fits into memory. It is not stored: each start builds it from the database.
 
-    compact(2)      changes nothing: reads at 2 need revision 2
-    compact(3)      drops revision 2
-    compact(4)      keeps only the tombstone, because a watch may start at the compacted revision itself
-    compact(5)      drops the generation
+A range is a half-open interval of keys. All keys with the prefix "/pods/" are ["/pods/", "/pods0"), because
+"0" is the byte after "/". That is how the API server lists objects.
+
+Invariants:
+
+* A deleted key stays until its tombstone is compacted, because a read of the past still finds it.
+* `_deleted` has exactly the keys whose last change is a tombstone.
+
+Upstream: `treeIndex` in server/storage/mvcc/index.go.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from sortedcontainers import SortedDict, SortedSet
 
-from etcdlite.mvcc.revision import Revision, last_of, main_of
+from etcdlite.mvcc.keyindex import Found, KeyIndex
+from etcdlite.mvcc.revision import Revision, main_of
 
-
-class Found(NamedTuple):
-    """A key as it was at some revision."""
-
-    key: bytes
-    modified: Revision
-    created: int  # main revision of the put that created it
-    version: int
+_NO_UPPER_BOUND: Final = b"\0"  # as the end of a range
 
 
 class KeyVersion(NamedTuple):
@@ -44,106 +35,6 @@ class KeyVersion(NamedTuple):
 
     created: int
     version: int
-
-
-class Generation:
-    """One life of a key, from its creation to its deletion.
-
-    `revisions` is ascending and never empty. `version` counts all changes of this life, compacted ones
-    included. So the version at `revisions[i]` is `version` minus the number of revisions after it.
-    """
-
-    __slots__ = ("created", "ended", "revisions", "version")
-
-    def __init__(self, created: int, version: int, first: Revision) -> None:
-        self.created = created
-        self.version = version
-        self.revisions = [first]
-        self.ended = False
-
-
-class KeyIndex:
-    """The generations of one key, oldest first. All but the last have ended."""
-
-    __slots__ = ("generations", "key")
-
-    def __init__(self, key: bytes) -> None:
-        self.key = key
-        self.generations: list[Generation] = []
-
-    def put(self, at: Revision) -> tuple[int, int]:
-        """Record a put. Returns the key's create revision and its new version."""
-        if not self.generations or self.generations[-1].ended:
-            self.generations.append(Generation(main_of(at), 1, at))
-            return main_of(at), 1
-        generation = self.generations[-1]
-        generation.revisions.append(at)
-        generation.version += 1
-        return generation.created, generation.version
-
-    def restore(self, at: Revision, created: int, version: int) -> None:
-        """Record a put from the database. Earlier revisions of the key may be compacted."""
-        if not self.generations or self.generations[-1].ended:
-            self.generations.append(Generation(created, version, at))
-            return
-        self.put(at)
-
-    def tombstone(self, at: Revision) -> None:
-        """Close the key's generation. If the rest of it is compacted, the tombstone stands alone."""
-        if not self.generations or self.generations[-1].ended:
-            self.generations.append(Generation(main_of(at), 0, at))
-        else:
-            self.generations[-1].revisions.append(at)
-        self.generations[-1].version += 1
-        self.generations[-1].ended = True
-
-    def undo(self) -> None:
-        """Forget the last revision, which has just been recorded."""
-        generation = self.generations[-1]
-        generation.revisions.pop()
-        generation.version -= 1
-        generation.ended = False
-        if not generation.revisions:
-            self.generations.pop()
-
-    def get(self, at: Revision) -> Found | None:
-        """The key as of `at`; None if it did not exist then."""
-        for generation in reversed(self.generations):
-            revisions = generation.revisions
-            if revisions[0] > at:
-                continue
-            if revisions[-1] <= at:
-                if generation.ended:
-                    return None
-                return Found(self.key, revisions[-1], generation.created, generation.version)
-            position = bisect_right(revisions, at) - 1
-            version = generation.version - (len(revisions) - 1 - position)
-            return Found(self.key, revisions[position], generation.created, version)
-        return None
-
-    def compact(self, main: int) -> list[tuple[Revision, bool]]:
-        """Forget revisions that no read from `main` on can see. Returns (revision, is tombstone)."""
-        dropped: list[tuple[Revision, bool]] = []
-        bound = last_of(main)
-        while self.generations and self.generations[0].revisions[0] <= bound:
-            generation = self.generations[0]
-            revisions = generation.revisions
-            newest = bisect_right(revisions, bound) - 1
-            is_tombstone = generation.ended and newest == len(revisions) - 1
-            if is_tombstone and main_of(revisions[newest]) < main:
-                dropped += [(each, False) for each in revisions[:-1]]
-                dropped.append((revisions[-1], True))
-                del self.generations[0]
-                continue
-            dropped += [(each, False) for each in revisions[:newest]]
-            del revisions[:newest]
-            break
-        return dropped
-
-    @property
-    def empty(self) -> bool:
-        """True if no revision of the key is left."""
-        return not self.generations
 
 
 class TreeIndex:
@@ -155,7 +46,7 @@ class TreeIndex:
 
     def __init__(self) -> None:
         self._keys: SortedDict = SortedDict()
-        self._dead: SortedSet = SortedSet()
+        self._deleted: SortedSet = SortedSet()
         self._newest = Revision(0)
 
     def __len__(self) -> int:
@@ -163,67 +54,68 @@ class TreeIndex:
 
     def find(self, key: bytes) -> KeyIndex | None:
         """The index of one key; None if the key never existed or is completely compacted."""
-        found: KeyIndex | None = self._keys.get(key)
-        return found
+        history: KeyIndex | None = self._keys.get(key)
+        return history
 
-    def _touch(self, key: bytes, at: Revision) -> KeyIndex:
+    def _history_to_change(self, key: bytes, at: Revision) -> KeyIndex:
+        """The history that gets the change `at`. A new key begins with an empty one."""
         self._newest = at
-        found: KeyIndex | None = self._keys.get(key)
-        if found is None:
-            found = self._keys[key] = KeyIndex(key)
-        return found
+        history: KeyIndex | None = self._keys.get(key)
+        if history is None:
+            history = self._keys[key] = KeyIndex(key)
+        return history
 
     def put(self, key: bytes, at: Revision) -> tuple[int, int]:
         """Record a put. Returns the key's create revision and its new version. Revisions must ascend."""
-        found = self._touch(key, at)
-        if found.generations and found.generations[-1].ended:
-            self._dead.discard(key)
-        return found.put(at)
+        history = self._history_to_change(key, at)
+        if history.generations and history.generations[-1].ended:
+            self._deleted.discard(key)
+        return history.put(at)
 
     def restore(self, changes: Iterable[tuple[Revision, bytes, KeyVersion | None]]) -> None:
-        """Fill an empty index with ascending revisions, their keys, and the life of each put.
+        """Fill an empty index with ascending revisions, their keys, and versions (None for a delete).
 
         Sorting all keys once at the end costs a third of inserting each one in order.
         """
-        known: dict[bytes, KeyIndex] = {}
-        for at, key, life in changes:
-            found = known.get(key)
-            if found is None:
-                found = known[key] = KeyIndex(key)
-            if life is None:
-                found.tombstone(at)
+        histories: dict[bytes, KeyIndex] = {}
+        for at, key, stored_version in changes:
+            history = histories.get(key)
+            if history is None:
+                history = histories[key] = KeyIndex(key)
+            if stored_version is None:
+                history.tombstone(at)
             else:
-                found.restore(at, *life)
+                history.restore(at, *stored_version)
             self._newest = at
-        self._keys = SortedDict(known)
-        self._dead = SortedSet(key for key, found in known.items() if found.generations[-1].ended)
+        self._keys = SortedDict(histories)
+        self._deleted = SortedSet(key for key, history in histories.items() if history.generations[-1].ended)
 
     def tombstone(self, key: bytes, at: Revision) -> None:
         """Record a delete."""
-        self._dead.add(key)
-        self._touch(key, at).tombstone(at)
+        self._deleted.add(key)
+        self._history_to_change(key, at).tombstone(at)
 
     def undo(self, key: bytes) -> None:
         """Forget a key's last change, which has just been recorded."""
-        found: KeyIndex = self._keys[key]
-        found.undo()
-        self._dead.discard(key)
-        if found.empty:
+        history: KeyIndex = self._keys[key]
+        history.undo()
+        self._deleted.discard(key)
+        if history.empty:
             del self._keys[key]
-        elif found.generations[-1].ended:
-            self._dead.add(key)
+        elif history.generations[-1].ended:
+            self._deleted.add(key)
 
     def get(self, key: bytes, at: Revision) -> Found | None:
         """One key as of `at`; None if it did not exist then."""
-        found: KeyIndex | None = self._keys.get(key)
-        return None if found is None else found.get(at)
+        history: KeyIndex | None = self._keys.get(key)
+        return None if history is None else history.get(at)
 
     def modified(self, key: bytes) -> int:
         """The main revision of a key's last put; 0 if the key does not exist now."""
-        found: KeyIndex | None = self._keys.get(key)
-        if found is None or found.generations[-1].ended:
+        history: KeyIndex | None = self._keys.get(key)
+        if history is None or history.generations[-1].ended:
             return 0
-        return main_of(found.generations[-1].revisions[-1])
+        return main_of(history.generations[-1].revisions[-1])
 
     def scan(self, key: bytes, range_end: bytes, at: Revision) -> Iterator[Found]:
         """The keys of a range that existed at `at`, in order. `in_range` explains `range_end`."""
@@ -232,29 +124,32 @@ class TreeIndex:
             if found is not None:
                 yield found
             return
-        stop = None if range_end == b"\0" else range_end
-        if stop is not None and stop <= key:
-            return
-        keys = self._keys
-        for each in keys.irange(key, stop, inclusive=(True, False)):
-            found = keys[each].get(at)
+        for history in self._histories_in_range(key, range_end):
+            found = history.get(at)
             if found is not None:
                 yield found
+
+    def _histories_in_range(self, key: bytes, range_end: bytes) -> Iterator[KeyIndex]:
+        stop = None if range_end == _NO_UPPER_BOUND else range_end
+        keys = self._keys.irange(key, stop, inclusive=(True, False))
+        return map(self._keys.__getitem__, keys)
 
     def count(self, key: bytes, range_end: bytes, at: Revision) -> int:
         """Number of keys in a range that existed at `at`."""
         if not range_end:
             return int(self.get(key, at) is not None)
-        stop = None if range_end == b"\0" else range_end
-        if stop is not None and stop <= key:
-            return 0
         if at >= self._newest:
-            return _span(self._keys, key, stop) - _span(self._dead, key, stop)
-        keys, count = self._keys, 0
-        for each in keys.irange(key, stop, inclusive=(True, False)):
-            known: KeyIndex = keys[each]
-            last = known.generations[-1]
-            count += not last.ended if last.revisions[-1] <= at else known.get(at) is not None
+            return _count_in_range(self._keys, key, range_end) - _count_in_range(
+                self._deleted, key, range_end
+            )
+        count = 0
+        for history in self._histories_in_range(key, range_end):
+            newest = history.generations[-1]
+            # Most keys have not changed since `at`, and need no search.
+            unchanged = newest.revisions[-1] <= at
+            existed = not newest.ended if unchanged else history.get(at) is not None
+            if existed:
+                count += 1
         return count
 
     def keys(self) -> list[bytes]:
@@ -263,19 +158,20 @@ class TreeIndex:
 
     def compact_key(self, key: bytes, main: int) -> list[tuple[Revision, bool]]:
         """Compact one key, and forget it if nothing is left. An unknown key gives an empty list."""
-        found: KeyIndex | None = self._keys.get(key)
-        if found is None:
+        history: KeyIndex | None = self._keys.get(key)
+        if history is None:
             return []
-        dropped = found.compact(main)
-        if found.empty:
+        dropped = history.compact(main)
+        if history.empty:
             del self._keys[key]
-            self._dead.discard(key)
+            self._deleted.discard(key)
         return dropped
 
 
-def _span(keys: SortedDict | SortedSet, start: bytes, stop: bytes | None) -> int:
-    end: int = len(keys) if stop is None else keys.bisect_left(stop)
-    return end - int(keys.bisect_left(start))
+def _count_in_range(keys: SortedDict | SortedSet, key: bytes, range_end: bytes) -> int:
+    start: int = keys.bisect_left(key)
+    stop: int = len(keys) if range_end == _NO_UPPER_BOUND else keys.bisect_left(range_end)
+    return max(stop - start, 0)  # a client may send an end that is below the start
 
 
 def in_range(candidate: bytes, key: bytes, range_end: bytes) -> bool:
@@ -285,4 +181,4 @@ def in_range(candidate: bytes, key: bytes, range_end: bytes) -> bool:
     """
     if not range_end:
         return candidate == key
-    return key <= candidate and (range_end == b"\0" or candidate < range_end)
+    return key <= candidate and (range_end == _NO_UPPER_BOUND or candidate < range_end)

@@ -19,7 +19,8 @@ from typing import Literal, NamedTuple, Protocol, Self
 
 from etcdlite.mvcc.backend import Backend, Batch, Meta
 from etcdlite.mvcc.errors import Compacted, DatabaseDamaged, FutureRevision
-from etcdlite.mvcc.index import Found, KeyVersion, TreeIndex
+from etcdlite.mvcc.index import KeyVersion, TreeIndex
+from etcdlite.mvcc.keyindex import Found
 from etcdlite.mvcc.revision import Revision, last_of, main_of, revision
 from etcdlite.pb import kv_pb2
 

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.errors import KeyNotFound, LeaseNotFound
-from etcdlite.mvcc.index import Found
+from etcdlite.mvcc.keyindex import Found
 from etcdlite.mvcc.revision import main_of
 from etcdlite.mvcc.store import View, Write
 from etcdlite.pb import kv_pb2

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from etcdlite.mvcc.index import Found, KeyIndex, TreeIndex, in_range
+from etcdlite.mvcc.index import TreeIndex, in_range
+from etcdlite.mvcc.keyindex import Found, KeyIndex
 from etcdlite.mvcc.revision import from_key, last_of, main_of, revision, to_key
 
 
