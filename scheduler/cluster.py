@@ -35,6 +35,7 @@ from scheduler.volumes import compile_capacity
 _CAUSE_OF_NODE_CHANGE = {
     ClusterEvent.NODE_ALLOCATABLE: "NodeUpdateNodeAllocatable",
     ClusterEvent.NODE_LABELS: "NodeUpdateNodeLabel",
+    ClusterEvent.NODE_ANNOTATIONS: "NodeUpdateNodeAnnotation",
     ClusterEvent.NODE_TAINTS: "NodeUpdateNodeTaint",
     ClusterEvent.NODE_FEATURES: "NodeUpdateNodeDeclaredFeature",
 }
@@ -52,6 +53,8 @@ def node_change(old: Node, new: Node) -> ClusterEvent:
         event |= ClusterEvent.NODE_ALLOCATABLE
     if objects.labels(old) != objects.labels(new):
         event |= ClusterEvent.NODE_LABELS
+    if objects.annotations_of(old) != objects.annotations_of(new):
+        event |= ClusterEvent.NODE_ANNOTATIONS
     if objects.spec(old).get("taints") != objects.spec(new).get("taints"):
         event |= ClusterEvent.NODE_TAINTS
     if objects.spec(old).get("unschedulable") != objects.spec(new).get("unschedulable"):

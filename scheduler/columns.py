@@ -134,6 +134,7 @@ class Columns:
     def __init__(self) -> None:
         self.names: list[str] = [""] * _FIRST_ROWS
         self.row_of: dict[str, int] = {}
+        self.sources: dict[int, Node] = {}  # the informer's objects, for plugins that judge one node
         self.top = 0
         self.shape = 0
         self.journal = Journal()
@@ -193,6 +194,7 @@ class Columns:
         is_new = row is None
         if row is None:
             row = self._take_row(name)
+        self.sources[row] = node
         spec, status = node.get("spec") or {}, node.get("status") or {}
         self.unschedulable[row] = bool(spec.get("unschedulable"))
         self.features[row] = nodefeatures.of_node(node)
@@ -230,6 +232,7 @@ class Columns:
         self.names[row] = ""
         self.unschedulable[row] = False
         del self.features[row]
+        del self.sources[row]
         self.allocatable[:, row] = 0
         self.taint_set[row] = 0
         self._set_labels(row, {})

@@ -15,7 +15,7 @@ from apimachinery.userfiles import configfile
 from componentbase import commonflags, features
 from componentbase.flags import parse_duration
 from kubeclient import leaderelection
-from scheduler import pluginargs
+from scheduler import pernode, pluginargs
 from scheduler.framework import POINTS, Plugin, Profile
 from scheduler.plugins import PLUGINS
 from scheduler.queue import INITIAL_BACKOFF, MAXIMUM_BACKOFF
@@ -266,8 +266,8 @@ def assemble(scheduler_name: str, chosen: Mapping[str, Sequence[tuple[Any, int]]
     return Profile(
         scheduler_name,
         queue_sort=plugins["queueSort"][0],
-        filters=plugins["filter"],
-        scores=tuple(chosen["score"]),
+        filters=tuple(pernode.as_filter(plugin) for plugin in plugins["filter"]),
+        scores=tuple((pernode.as_score(plugin), weight) for plugin, weight in chosen["score"]),
         pre_enqueues=plugins["preEnqueue"],
         pre_filters=plugins["preFilter"],
         post_filters=plugins["postFilter"],

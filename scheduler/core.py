@@ -32,7 +32,6 @@ from scheduler.framework import (
     FilterResult,
     Lap,
     Nominated,
-    PluginError,
     Profile,
     Refusal,
     Rng,
@@ -42,6 +41,7 @@ from scheduler.framework import (
 from scheduler.labelcolumn import Mask
 from scheduler.podinfo import PodInfo
 from scheduler.resultcache import UNFIT, ResultCache
+from scheduler.runtime import check_filter_errors, run_filter, run_score
 
 
 class RefusedNodes(NamedTuple):
@@ -66,7 +66,7 @@ def decide(
     """Choose a node for the pod. `cache` keeps results between decisions; without it nothing is reused.
 
     `lap` is told which extension point has just run, so that the caller can time each for its metrics.
-    Raises PluginError if a filter cannot judge a node.
+    Raises PluginError if a plugin cannot judge a node, or gives a score that is out of range.
     """
     refusal = _refusal_of_all_nodes(profile, pod, nodes)
     lap("PreFilter")
@@ -121,12 +121,11 @@ def _find_feasible_nodes(
     """Begin with the cached results of the local filters, and apply the checks that cannot be cached."""
     feasible: Mask = local_totals != UNFIT
     for plugin in profile.cross_node_filters:
-        result = plugin.filter(pod, nodes, nodes.every)
+        result = run_filter(plugin, pod, nodes, nodes.every)
         if result is None:
             continue
-        for row in result.errors:
-            if feasible[row]:
-                raise PluginError(f'running "{plugin.name}" filter plugin: {result.reasons(row)[0]}')
+        if result.errors:
+            check_filter_errors(plugin, result, feasible)
         feasible &= result.passes
     if nominated:
         for refused in _refuse_promised_nodes(profile, pod, nodes, nominated, feasible):
@@ -143,7 +142,7 @@ def _add_cross_node_scores(
     for plugin, weight in profile.cross_node_scores:
         if plugin.name in skipped:
             continue
-        scores = plugin.score(pod, nodes, rows)
+        scores = run_score(plugin, pod, nodes, rows)
         if isinstance(scores, np.ndarray):  # one number for all rows would not change their order
             totals = totals + weight * scores  # not `+=`: the first array may belong to the cache
     lap("Score")
@@ -220,7 +219,7 @@ def _filter_node(profile: Profile, pod: PodInfo, nodes: Columns, row: int) -> Re
     """The first refusal of one node by a filter. None if all accept it."""
     only_this_row = np.array([row], dtype=np.intp)
     for plugin in profile.filters:
-        result = plugin.filter(pod, nodes, only_this_row)
+        result = run_filter(plugin, pod, nodes, only_this_row)
         if result is not None and not result.passes[0]:
             return RefusedNodes([row], plugin.name, tuple(result.reasons(0)), result.is_final(0))
     return None
@@ -296,7 +295,7 @@ def _run_all_filters(profile: Profile, pod: PodInfo, nodes: Columns) -> Iterator
         if refusal is not None:
             yield pre_filter.name, refusal.as_filter_result(nodes)
     for plugin in profile.filters:
-        result = plugin.filter(pod, nodes, nodes.every)
+        result = run_filter(plugin, pod, nodes, nodes.every)
         if result is not None:
             yield plugin.name, result
 
@@ -334,7 +333,7 @@ def _score_and_record(
     for plugin, weight in profile.scores:
         if plugin.name in skipped:
             continue
-        scores = plugin.score(pod, nodes, rows)
+        scores = run_score(plugin, pod, nodes, rows)
         if scores is None:
             continue
         weighted = np.full(rows.size, weight * scores)  # a plugin may give one number for all rows

@@ -7,17 +7,23 @@ present state of the cluster. The response shows which of the two applies.
 
 from __future__ import annotations
 
+import logging
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apimachinery.objects import Object
+from componentbase.log import level_of
 from kubeclient.ratelimit import TokenBucket
 from scheduler.columns import Columns
 from scheduler.core import explain
-from scheduler.framework import Explanation, Nominated, Profile
+from scheduler.framework import Explanation, Nominated, PluginError, Profile
 from scheduler.podinfo import PodInfo
 
+log = logging.getLogger(__name__)
+
+_V10 = level_of(10)  # from this verbosity on, every decision is explained
+_BEST_NODES = 3
 MAX_DECISIONS = 256
 EAGER_NODES = 100
 EAGER_BURST = 50
@@ -57,8 +63,11 @@ class Archive:
         """Record the decision that is about to be made. `backlog` more pods wait for theirs."""
         record = Record(profile, info, when)
         will_stay = backlog < self._limit  # or the waiting pods push this record out
-        if nodes.node_count <= EAGER_NODES and will_stay and self._eager_budget.try_take(when):
-            record.explanation = explain(profile, info, nodes, _First(), nominated=nominated)[1]
+        is_cheap = nodes.node_count <= EAGER_NODES and will_stay and self._eager_budget.try_take(when)
+        if is_cheap or log.isEnabledFor(_V10):
+            record.explanation = _explain(record, nodes, nominated)
+            if log.isEnabledFor(logging.DEBUG):
+                _log_explanation(info, record.explanation)
         self._records[info.key] = record
         self._records.move_to_end(info.key)
         if len(self._records) > self._limit:
@@ -98,15 +107,39 @@ class Archive:
         }
 
 
+def _explain(record: Record, nodes: Columns, nominated: Nominated) -> Explanation:
+    try:
+        _, explanation = explain(record.profile, record.info, nodes, _First(), nominated=nominated)
+    except PluginError:
+        return Explanation({})  # the decision itself reports the error, if it needs that plugin
+    return explanation
+
+
+def _log_explanation(pod: PodInfo, explanation: Explanation) -> None:
+    """Log the scores: those of the best nodes at verbosity 4, and all at 10, with upstream's messages."""
+    for rank, (row, node) in enumerate(_ordered(explanation)):
+        fields = {"pod": pod.key, "node": node}
+        level = logging.DEBUG if rank < _BEST_NODES else _V10
+        if row in explanation.failed_by:
+            refusal = {"plugin": explanation.failed_by[row], "reason": ", ".join(explanation.reasons[row])}
+            log.log(level, "Plugin refused node for pod", extra=fields | refusal)
+            continue
+        for plugin, scores in explanation.scores.items():
+            share = {"plugin": plugin, "score": round(scores[row])}
+            log.log(level, "Plugin scored node for pod", extra=fields | share)
+        total = {"score": round(explanation.totals[row])}
+        log.log(level, "Calculated node's final score for pod", extra=fields | total)
+
+
 def _as_of_now(record: Record, nodes: Columns, nominated: Nominated) -> Explanation:
     """Evaluate the pod again, as if it were not placed yet."""
     placed = nodes.pods.get(record.info.key)
     if placed is None:
-        return explain(record.profile, record.info, nodes, _First(), nominated=nominated)[1]
+        return _explain(record, nodes, nominated)
     node = nodes.names[placed.row]
     nodes.remove_pod(record.info.key)
     try:
-        return explain(record.profile, record.info, nodes, _First(), nominated=nominated)[1]
+        return _explain(record, nodes, nominated)
     finally:
         nodes.add_pod(placed.info, node)
 

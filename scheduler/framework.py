@@ -7,26 +7,28 @@
 
 Each such *extension point* is a protocol below. A plugin inherits from none: it only has the methods.
 
-Upstream calls a plugin once for each node, which would be too slow in Python. Here a plugin gets all nodes as
-`Columns`, and the `rows` that it should judge. It returns a numpy array with one value for each of those.
+Upstream calls a plugin once for each node. Yours can have that form too (`pernode`), but Python makes it slow
+for thousands of nodes. So a built-in plugin gets all nodes as `Columns`, and the `rows` that it should judge.
+It returns a numpy array with one value for each of those.
 
 Invariants:
 
 * Up to PostFilter, plugins are pure. They keep only their configuration, and leave the columns as they were.
   So they can be asked again, for an explanation or to try out a preemption.
-* A *local* result depends only on one node, the pods on it, and the signature of the pod (`podinfo`). It is
-  cached until that node changes. All other results are *cross-node*, and are computed for each pod.
+* A *local* result depends only on one node, the pods on it, and what the plugin declares that it reads from
+  the pod (`Sign`). It is cached until that node changes. All other results count as *cross-node*, and are
+  computed for each pod.
 
 Upstream: k8s.io/kube-scheduler/framework/interface.go.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Flag, auto
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 import numpy as np
 from numpy.typing import NDArray
@@ -50,6 +52,7 @@ class ClusterEvent(Flag):
     NODE_LABELS = auto()
     NODE_TAINTS = auto()
     NODE_FEATURES = auto()
+    NODE_ANNOTATIONS = auto()
     POD_REMOVED = auto()  # room was freed, also by a resize or a failed binding
     POD_PLACED = auto()  # a pod was bound, or a bound one has changed
     NAMESPACE_LABELS = auto()
@@ -92,6 +95,7 @@ class FilterResult:
     kinds: Callable[[NDArray[np.intp]], NDArray[np.int64]] | None = None
     # The refused positions that the filter could not judge. One that earlier filters pass fails the attempt.
     errors: Sequence[int] = ()
+    exception: Callable[[int], Exception | None] | None = None  # behind such an error; the log shows it
 
     def is_final(self, position: int) -> bool:
         """True if preemption should skip the node at this position."""
@@ -120,6 +124,19 @@ class Plugin(Protocol):
 
     @property
     def name(self) -> str: ...
+
+
+@runtime_checkable
+class Sign(Protocol):
+    """Declares what a Filter or Score plugin reads from a pod. Without that, its results are never reused."""
+
+    def sign_pod(self, pod: PodInfo) -> Hashable:
+        """A value that two pods share only if they get the same local results (upstream: `SignPlugin`)."""
+
+
+def common_signature(plugin: object, pod: PodInfo) -> Hashable:
+    """The `sign_pod` of a plugin that reads only the fields that `PodInfo.signature` covers."""
+    return pod.signature
 
 
 class QueueSort(Plugin, Protocol):
@@ -154,7 +171,7 @@ class PreFilter(Refuser, Protocol):
 
 
 class Filter(Refuser, Protocol):
-    """A hard constraint: one refusal rules a node out. With `local_filter`, its results are cached."""
+    """A hard constraint: one refusal rules a node out. `local_filter` and `Sign` allow caching."""
 
     @property
     def local_filter(self) -> bool: ...
@@ -171,7 +188,7 @@ class PreScore(Plugin, Protocol):
 
 
 class Score(Plugin, Protocol):
-    """A preference: the node with the highest weighted sum wins. With `local_score`, results are cached.
+    """A preference: the node with the highest weighted sum wins. `local_score` and `Sign` allow caching.
 
     A score that is scaled by the best node's (upstream's NormalizeScore) is not local.
     """
@@ -233,7 +250,12 @@ class Handle(Protocol):
 
 
 class PluginError(Exception):
-    """A Filter, PreBind or Bind plugin has failed. The pod is tried again after back-off."""
+    """A plugin has failed. The pod shows the error, and is tried again after back-off."""
+
+
+def describe_error(error: Exception) -> str:
+    """An exception as a pod's status shows it. The text of a KeyError says little without its type."""
+    return str(error) if isinstance(error, PluginError) else f"{type(error).__name__}: {error}"
 
 
 class Reserve(Plugin, Protocol):
@@ -323,22 +345,32 @@ class Profile:
     @cached_property
     def local_filters(self) -> tuple[Filter, ...]:
         """The filters whose results are cached."""
-        return tuple(plugin for plugin in self.filters if plugin.local_filter)
+        return tuple(plugin for plugin in self.filters if isinstance(plugin, Sign) and plugin.local_filter)
 
     @cached_property
     def cross_node_filters(self) -> tuple[Filter, ...]:
         """The filters that run on all nodes in each decision."""
-        return tuple(plugin for plugin in self.filters if not plugin.local_filter)
+        return tuple(plugin for plugin in self.filters if plugin not in self.local_filters)
 
     @cached_property
     def local_scores(self) -> tuple[tuple[Score, int], ...]:
         """The scores whose results are cached."""
-        return tuple((plugin, weight) for plugin, weight in self.scores if plugin.local_score)
+        return tuple(
+            (plugin, weight)
+            for plugin, weight in self.scores
+            if isinstance(plugin, Sign) and plugin.local_score
+        )
 
     @cached_property
     def cross_node_scores(self) -> tuple[tuple[Score, int], ...]:
         """The scores that run on all feasible nodes in each decision."""
-        return tuple((plugin, weight) for plugin, weight in self.scores if not plugin.local_score)
+        return tuple(entry for entry in self.scores if entry not in self.local_scores)
+
+    @cached_property
+    def signers(self) -> tuple[Sign, ...]:
+        """The plugins with cached results. Two pods share those only if each plugin signs them alike."""
+        cached = (*self.local_filters, *(plugin for plugin, _ in self.local_scores))
+        return tuple(plugin for plugin in cached if isinstance(plugin, Sign))
 
     def scores_to_skip(self, pod: PodInfo, nodes: Columns) -> set[str]:
         """Run the PreScore plugins. Returns the names of those that have nothing to rate."""

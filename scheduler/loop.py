@@ -50,6 +50,7 @@ from scheduler.framework import (
     Profile,
     Refuser,
     Rng,
+    describe_error,
 )
 from scheduler.metrics import AttemptResult, Status, Stopwatch
 from scheduler.podinfo import PodInfo
@@ -136,12 +137,12 @@ class SchedulingLoop:
                 return  # it was deleted, or bound by another process, before this task began
             with tracing.resume("scheduleOne", tracing.of(pod.source), pod=pod.key):
                 result = await self._schedule_one(queued)
-        except Exception:
-            log.exception("Error scheduling pod; retrying", extra={"pod": pod.key})
-            self._cluster.forget_pod(pod)
-            self._queue.retry_after_backoff(queued)
-            self._queue_changed.set()
-            result = AttemptResult.ERROR
+        except Exception as error:
+            # Like a binding that went wrong: the pod shows the error, and is tried again after its back-off.
+            failure = BindingFailed(FailureCause.ERROR, describe_error(error))
+            bug = error.__cause__ if isinstance(error, PluginError) else error
+            self._archive.refused(pod, str(failure))
+            result = await self._handle_binding_failure(queued, failure, pod.nominated_node, bug)
         finally:
             self._handle.slots.release(pod.uid)
         metrics.record_attempt(result, pod.scheduler_name, time.perf_counter() - began)
@@ -151,12 +152,7 @@ class SchedulingLoop:
         pod = queued.info
         profile = self._profiles[pod.scheduler_name]
         log.log(V3, "Attempting to schedule pod", extra={"pod": pod.key})
-        try:
-            decision = self._choose_node(profile, pod)
-        except PluginError as error:
-            # Like a binding that went wrong: the pod shows the error, and is tried again after its back-off.
-            not_bound = BindingFailed(FailureCause.ERROR, str(error))
-            return await self._handle_binding_failure(queued, not_bound, pod.nominated_node)
+        decision = self._choose_node(profile, pod)
         if decision.node is None:
             await self._handle_no_fit(profile, queued, decision)
             return AttemptResult.UNSCHEDULABLE
@@ -194,7 +190,7 @@ class SchedulingLoop:
         return decision
 
     async def _handle_binding_failure(
-        self, queued: QueuedPod, failure: BindingFailed, nominated_node: str
+        self, queued: QueuedPod, failure: BindingFailed, nominated_node: str, bug: BaseException | None = None
     ) -> AttemptResult:
         """Free the pod's node, put the pod back into the queue, and report the failure on it."""
         pod = queued.info
@@ -211,7 +207,8 @@ class SchedulingLoop:
             reason = "Unschedulable"
             result = AttemptResult.UNSCHEDULABLE
         else:
-            log.error("Error scheduling pod; retrying", extra={"pod": pod.key, "err": str(failure)})
+            fields = {"pod": pod.key, "err": str(failure)}
+            log.error("Error scheduling pod; retrying", extra=fields, exc_info=bug)
             self._queue.retry_after_backoff(queued)
             reason = "SchedulerError"
             result = AttemptResult.ERROR
@@ -310,7 +307,7 @@ def events_that_may_help(profile: Profile, decision: Decision) -> ClusterEvent:
     refusers: tuple[Refuser, ...] = (*profile.pre_filters, *profile.filters)
     for plugin in refusers:
         if plugin.name in decision.rejected_by:
-            events |= plugin.events
+            events |= getattr(plugin, "events", ANY_EVENT)
     return events
 
 

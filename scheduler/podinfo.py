@@ -64,12 +64,13 @@ class InlineDisk(NamedTuple):
 # Nobody changes a PodInfo. It is not frozen only because that would double the cost of compiling a pod.
 @dataclass(slots=True)
 class PodInfo:
-    """One pod. A plugin with cached (*local*) results may read only the fields that the signature covers."""
+    """One pod. A plugin may read any field. To have its results cached, it says which (`framework.Sign`)."""
 
     # -- this pod's own --------------------------------------------------------------------------------------
     key: str  # namespace/name
     uid: str
     name: str
+    annotations: Mapping[str, str]
     node_name: str  # "" while it is pending
     claims: tuple[str, ...]  # the names of its PersistentVolumeClaims
     ephemeral: tuple[str, ...]  # those of the claims that are made for this pod
@@ -130,6 +131,7 @@ def compile_pod(pod: Pod) -> PodInfo:
         key=pod_key(pod),
         uid=metadata.get("uid", ""),
         name=metadata["name"],
+        annotations=metadata.get("annotations") or {},
         node_name=node_name,
         claims=claims,
         ephemeral=ephemeral,

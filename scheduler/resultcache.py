@@ -2,7 +2,7 @@
 
 Many pods in a row usually come from one template, and each decision changes one node. So filter results and
 scores that depend only on a row are cached per pod signature, and only rows in the journal since then are
-evaluated again. Plugins that compare nodes run each time.
+evaluated again. Plugins that compare nodes, or do not sign pods (`framework.Sign`), run each time.
 
 Invariant: after `refresh`, `ranked` equals the content of a new entry (`test_resultcache.py`).
 """
@@ -10,12 +10,14 @@ Invariant: after `refresh`, `ranked` equals the content of a new entry (`test_re
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Hashable
 
 import numpy as np
 
 from scheduler.columns import Columns, Rows
 from scheduler.framework import Lap, Profile, Scores, untimed
 from scheduler.podinfo import PodInfo
+from scheduler.runtime import check_filter_errors, run_filter, run_score
 
 MAX_ENTRIES = 256
 UNFIT = -1.0  # below every score: the row cannot take the pod
@@ -44,15 +46,17 @@ def evaluate(profile: Profile, pod: PodInfo, nodes: Columns, rows: Rows, lap: La
     """Evaluate the local filters and scores for these rows."""
     passes = nodes.live[rows].copy()
     for plugin in profile.local_filters:
-        result = plugin.filter(pod, nodes, rows)
+        result = run_filter(plugin, pod, nodes, rows)
         if result is not None:
+            if result.errors:
+                check_filter_errors(plugin, result, passes)
             passes &= result.passes
     lap("Filter")
     skipped = profile.scores_to_skip(pod, nodes)
     lap("PreScore")
     totals = np.zeros(passes.size)
     for scorer, weight in profile.local_scores:
-        scores = None if scorer.name in skipped else scorer.score(pod, nodes, rows)
+        scores = None if scorer.name in skipped else run_score(scorer, pod, nodes, rows, passes)
         if scores is not None:
             totals += weight * scores
     totals[~passes] = UNFIT
@@ -64,10 +68,10 @@ class ResultCache:
     """The entries of the most recently used kinds of pods."""
 
     def __init__(self) -> None:
-        self._entries: OrderedDict[tuple[str, str, bytes], CacheEntry] = OrderedDict()
+        self._entries: OrderedDict[Hashable, CacheEntry] = OrderedDict()
 
     def of(self, profile: Profile, pod: PodInfo) -> CacheEntry:
-        kind = (profile.scheduler_name, pod.node_name, pod.signature)
+        kind = (profile.scheduler_name, *[plugin.sign_pod(pod) for plugin in profile.signers])
         entry = self._entries.get(kind)
         if entry is None:
             entry = self._entries[kind] = CacheEntry()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from scheduler.columns import Columns, Rows
-from scheduler.framework import MAX_SCORE, Scores
+from scheduler.framework import MAX_SCORE, Scores, common_signature
 from scheduler.plugins.resources_fit import is_scalar
 from scheduler.podinfo import CPU, MEMORY, PodInfo
 
@@ -13,6 +13,7 @@ from scheduler.podinfo import CPU, MEMORY, PodInfo
 class BalancedAllocation:
     name = "NodeResourcesBalancedAllocation"
     local_score = True
+    sign_pod = common_signature
 
     def __init__(self, resources: tuple[str, ...] = (CPU, MEMORY)) -> None:
         self._resources = resources

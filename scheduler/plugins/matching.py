@@ -85,13 +85,13 @@ def required(pod: PodInfo, nodes: Columns, rows: Rows) -> Mask | None:
     return out
 
 
-def normalise(scores: Scores, *, reverse: bool = False) -> Scores | float:
+def normalise(scores: Scores) -> Scores | float:
     """Scale the scores so that the highest becomes MAX_SCORE (`helper.DefaultNormalizeScore`).
 
     Results are rounded down, as in kube-scheduler. Example: 1, 2 and 4 become 25, 50 and 100.
     """
     highest = scores.max(initial=0.0)
     if highest == 0:
-        return float(MAX_SCORE) if reverse else 0.0
+        return 0.0
     out: Scores = np.floor(scores * MAX_SCORE / highest)
-    return MAX_SCORE - out if reverse else out
+    return out

@@ -9,7 +9,7 @@ import numpy as np
 
 from scheduler.columns import Columns, Rows
 from scheduler.constraints import NodeTerm
-from scheduler.framework import ClusterEvent, FilterResult, Refusal, Scores
+from scheduler.framework import ClusterEvent, FilterResult, Refusal, Scores, common_signature
 from scheduler.plugins import matching
 from scheduler.podinfo import PodInfo
 
@@ -23,6 +23,7 @@ class NodeAffinity:
     events = ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS
     local_filter = True
     local_score = False  # the scores are normalised over all feasible nodes
+    sign_pod = common_signature
 
     def __init__(self, added: tuple[NodeTerm, ...] | None = None, preferred: Preferences = ()) -> None:
         self._added = added

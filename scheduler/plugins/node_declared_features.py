@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from scheduler.columns import Columns, Rows
-from scheduler.framework import ClusterEvent, FilterResult
+from scheduler.framework import ClusterEvent, FilterResult, common_signature
 from scheduler.podinfo import PodInfo
 
 _REASON = ("node(s) didn't match Pod's required features",)
@@ -15,6 +15,7 @@ class NodeDeclaredFeatures:
     name = "NodeDeclaredFeatures"
     events = ClusterEvent.NODE_ADDED | ClusterEvent.NODE_FEATURES
     local_filter = True
+    sign_pod = common_signature
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
         if not pod.features:

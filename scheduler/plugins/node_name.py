@@ -14,6 +14,9 @@ class NodeName:
     events = ClusterEvent.NODE_ADDED
     local_filter = True
 
+    def sign_pod(self, pod: PodInfo) -> str:
+        return pod.node_name
+
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
         if not pod.node_name:
             return None

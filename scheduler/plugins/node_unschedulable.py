@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from scheduler.columns import Columns, Rows
-from scheduler.framework import ClusterEvent, FilterResult
+from scheduler.framework import ClusterEvent, FilterResult, common_signature
 from scheduler.podinfo import PodInfo
 
 _TAINT = "node.kubernetes.io/unschedulable"
@@ -16,6 +16,7 @@ class NodeUnschedulable:
     name = "NodeUnschedulable"
     events = ClusterEvent.NODE_ADDED | ClusterEvent.NODE_TAINTS
     local_filter = True
+    sign_pod = common_signature
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
         cordoned = nodes.unschedulable[rows]

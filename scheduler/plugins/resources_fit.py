@@ -18,7 +18,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from scheduler.columns import SCORING_CPU, SCORING_MEMORY, Columns, Ints, Rows
-from scheduler.framework import MAX_SCORE, ClusterEvent, FilterResult, Scores
+from scheduler.framework import MAX_SCORE, ClusterEvent, FilterResult, Scores, common_signature
 from scheduler.labelcolumn import Mask
 from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, PodInfo
 
@@ -133,6 +133,7 @@ class ResourcesFit:
     events = ClusterEvent.NODE_ADDED | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.POD_REMOVED
     local_filter = True
     local_score = True
+    sign_pod = common_signature
 
     def __init__(
         self,
