@@ -21,7 +21,7 @@ from collections.abc import Sequence
 from apimachinery import errors, objects
 from apimachinery.api import DeleteOptions, Deployment, DeploymentCondition, Pod, ReplicaSet
 from componentbase.log import V2, kobj
-from controllers.deployment import revisions, rollout, status
+from controllers.deployment import proportional, revisions, rollout, status
 from controllers.podcontrol import namespace_terminating
 from controllers.pods import is_finished
 from controllers.runtime import Controller, TryAgain, controlled, ignore_not_found
@@ -92,7 +92,7 @@ class DeploymentSync:
             await self._restore_old_template(rollback)
             return None
 
-        if rollout.is_scaling_event(self.deployment, self.all_sets):
+        if proportional.is_scaling_event(self.deployment, self.all_sets):
             await self._scale_without_rolling()
             return await self._write_status(rolling_out=False)
 
@@ -131,7 +131,7 @@ class DeploymentSync:
 
     async def _scale_without_rolling(self) -> None:
         """Follow `spec.replicas`, and keep the ratio of new to old pods: the new template may be broken."""
-        await self._scale_sets(rollout.compute_scaling(self.deployment, self.new_set, self.old_sets))
+        await self._scale_sets(proportional.compute_scaling(self.deployment, self.new_set, self.old_sets))
 
     async def _restore_old_template(self, rollback: revisions.Rollback) -> None:
         """Write the earlier template into the spec. The next syncs roll it out like any other change."""

@@ -8,7 +8,7 @@ import pytest
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.deployment import revisions, rollout
+from controllers.deployment import proportional, revisions, rollout
 from controllers.deployment import status as st
 from controllers.hashing import template_hash
 from tests.controllers import make
@@ -101,24 +101,24 @@ def test_scaling_in_the_middle_of_a_rollout_is_proportional() -> None:
     d["spec"]["strategy"]["rollingUpdate"] = {"maxSurge": 0, "maxUnavailable": 1}
     marks: dict[str, Any] = {revisions.DESIRED: "10", revisions.MAXIMUM: "10"}
     new, old = rs("new", 4, 4, age=9, **marks), rs("old", 6, 6, **marks)
-    assert rollout.is_scaling_event(d, [new, old])
-    assert scales(rollout.compute_scaling(d, new, [old])) == {"old": (6, 12), "new": (4, 8)}
+    assert proportional.is_scaling_event(d, [new, old])
+    assert scales(proportional.compute_scaling(d, new, [old])) == {"old": (6, 12), "new": (4, 8)}
 
 
 def test_a_paused_deployment_without_a_set_has_nothing_to_scale() -> None:
-    assert rollout.compute_scaling(make.deployment(size=2), None, []) == []
+    assert proportional.compute_scaling(make.deployment(size=2), None, []) == []
 
 
 def test_scaling_to_zero_and_of_a_single_set() -> None:
     marks: dict[str, Any] = {revisions.DESIRED: "4", revisions.MAXIMUM: "5"}
     new, old = rs("new", 2, 2, age=9, **marks), rs("old", 2, 2, **marks)
-    assert scales(rollout.compute_scaling(make.deployment(size=0), new, [old])) == {
+    assert scales(proportional.compute_scaling(make.deployment(size=0), new, [old])) == {
         "new": (2, 0),
         "old": (2, 0),
     }
-    assert scales(rollout.compute_scaling(make.deployment(size=7), rs("new", 4, 4), [rs("old", 0, 0)])) == {
-        "new": (4, 7)
-    }
+    assert scales(
+        proportional.compute_scaling(make.deployment(size=7), rs("new", 4, 4), [rs("old", 0, 0)])
+    ) == {"new": (4, 7)}
 
 
 def test_the_new_set_is_found_by_its_template_and_hashed_stably() -> None:
@@ -212,7 +212,9 @@ def test_a_step_of_one_pod(new: tuple[int, int], old: tuple[int, int], expected:
 
 @pytest.mark.parametrize(("size", "desired", "event"), [(1, "3", True), (0, "3", False), (1, None, False)])
 def test_only_an_active_set_shows_a_change_of_size(size: int, desired: str, event: bool) -> None:
-    assert rollout.is_scaling_event(limited(4), [rs("a", size, 0, **{revisions.DESIRED: desired})]) == event
+    assert (
+        proportional.is_scaling_event(limited(4), [rs("a", size, 0, **{revisions.DESIRED: desired})]) == event
+    )
 
 
 @pytest.mark.parametrize(
@@ -237,7 +239,7 @@ def test_scaling_an_older_and_a_newer_set(
     made: Object, before: int, sizes: tuple[int, int], expected: Object
 ) -> None:
     sets = [rs("ab"[age], size, 0, age, **{revisions.MAXIMUM: str(before)}) for age, size in enumerate(sizes)]
-    assert {step.name: step.size for step in rollout.compute_scaling(made, None, sets)} == expected
+    assert {step.name: step.size for step in proportional.compute_scaling(made, None, sets)} == expected
 
 
 @pytest.mark.parametrize(
@@ -254,7 +256,7 @@ def test_old_sets_go_only_beside_a_complete_new_one(
     size: int, available: int, desired: str, old: int, scaled: str
 ) -> None:
     new = rs("new", size, available, **{revisions.DESIRED: desired})
-    assert " ".join(scales(rollout.compute_scaling(limited(4), new, [rs("old", old, 0, 9)]))) == scaled
+    assert " ".join(scales(proportional.compute_scaling(limited(4), new, [rs("old", old, 0, 9)]))) == scaled
 
 
 def test_empty_metadata_makes_no_new_template() -> None:

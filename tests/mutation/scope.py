@@ -13,7 +13,7 @@ MODULES = {
     "scheduler": "plugins/* budgets preemption",
     "controllers": """
         */plan autoscaling/behavior autoscaling/calculator deployment/revisions deployment/rollout
-        deployment/status garbage/decision garbage/graph
+        deployment/proportional deployment/status garbage/decision garbage/graph
         job/backoff job/indexes job/policy job/tracking nodelifecycle/eviction
         nodelifecycle/health statefulset/claims statefulset/identity volumes/matching volumes/model
         claims disruption endpointslices podgc pods replicaset services taints
