@@ -1,10 +1,25 @@
 """The MVCC store: an index in memory, values in the database, and changes that are not flushed yet.
 
-Writes go to a buffer and are visible at once. `flush` makes them durable in batches, in a thread. Until then
-the log keeps acknowledged writes safe: it must hold all entries above `durable_index`.
+A write is on the disk before it gets here, in Raft's log. So the store need not wait for the disk again. It
+collects many revisions in a batch, and a thread commits them to the database together:
 
-A read looks into the open buffer, then into the batch being flushed, then into the database. A batch leaves
-memory only after its commit, so every value is always in at least one of the three.
+    Write.put --> open batch --begin_flush--> flushing batch --commit, end_flush--> database
+
+For example, entries 41 to 45 of the log are applied, and the last commit ended with 42. After a crash, the
+database has exactly the state after 42. The member applies 43 to 45 again, which makes the same revisions.
+
+A read needs no lock and no copy. Its `View` is only a revision, and later changes have higher ones.
+
+Invariants:
+
+* Every revision of the index has its value in one of the two batches, or in the database. A batch leaves
+  memory only after its commit.
+* A commit holds whole revisions, and the index of the last entry that they include.
+* The log keeps all entries above `durable_index`.
+* Every revision from `compacted` to `revision` can be read.
+
+Upstream, in server/storage/mvcc: `store` in kvstore.go, `storeTxnRead` and `storeTxnWrite` in kvstore_txn.go.
+The batches are `batchTxBuffered` of the backend, and `applied_index` is the "consistent index".
 """
 
 from __future__ import annotations
@@ -95,10 +110,10 @@ class View:
         """The store at revision `main`. For 0 and below it is this view. Raises Compacted, FutureRevision."""
         if main <= 0:
             return self
-        self.check(main)
+        self._check_readable(main)
         return View(self._store, main)
 
-    def check(self, main: int) -> None:
+    def _check_readable(self, main: int) -> None:
         """Refuse a revision that cannot be read. Raises Compacted, FutureRevision."""
         if main > self._store.revision:
             raise FutureRevision
@@ -111,9 +126,10 @@ class View:
         Here a revision below 0 is taken literally (as in etcd's
         checkRequestRange). Raises Compacted, FutureRevision.
         """
-        if main < 0 and main < (self._store.compacted or -1):
+        lowest = self._store.compacted or -1  # etcd's compacted revision is -1 until the first compaction
+        if main < 0 and main < lowest:
             raise Compacted
-        self.check(main)
+        self._check_readable(main)
 
 
 class Write(View):
@@ -134,7 +150,7 @@ class Write(View):
         return self.main if self.changes else self.main - 1
 
     def put(self, key: bytes, value: bytes, lease: int) -> None:
-        """Set a key."""
+        """Add a new version of a key. It belongs only to the lease of this put; 0 means none."""
         self.record_operation("put")
         at = revision(self.main, len(self.changes))
         self._leases.release(key)
@@ -142,7 +158,7 @@ class Write(View):
         kv = kv_pb2.KeyValue()  # setting fields is faster than passing them
         kv.key, kv.value, kv.lease = key, value, lease
         kv.create_revision, kv.mod_revision, kv.version = created, self.main, version
-        self._record(Change(at, key, kv.SerializeToString(), False))
+        self._add_change(Change(at, key, kv.SerializeToString(), False))
         if lease:
             self._leases.attach(lease, key)
 
@@ -152,11 +168,11 @@ class Write(View):
         self._leases.release(found.key)
         self._store.index.tombstone(found.key, at)
         encoded = kv_pb2.KeyValue(key=found.key, mod_revision=self.main).SerializeToString()
-        self._record(Change(at, found.key, encoded, True))
+        self._add_change(Change(at, found.key, encoded, True))
 
-    def _record(self, change: Change) -> None:
+    def _add_change(self, change: Change) -> None:
         self.changes.append(change)
-        self._store.record(change)
+        self._store.buffer_change(change)
 
     def __enter__(self) -> Self:
         return self
@@ -170,19 +186,26 @@ class Write(View):
             self._store.finish(Changes(self.main, tuple(self.changes)))
 
     def _undo(self) -> None:
+        """Take back the changes, newest first. No reader and no watcher has seen them."""
         while self.changes:
             change = self.changes.pop()
             self._store.index.undo(change.key)
-            self._store.forget(change)
-            self._leases.release(change.key)
-            found = self.find(change.key)
-            lease = 0 if found is None else kv_pb2.KeyValue.FromString(self.value(found)).lease
-            if lease:
-                self._leases.attach(lease, change.key)
+            self._store.unbuffer_change(change)
+            self._restore_lease(change.key)
+
+    def _restore_lease(self, key: bytes) -> None:
+        """Attach a key to the lease that its value names."""
+        self._leases.release(key)
+        found = self.find(key)
+        if found is None:
+            return
+        lease = kv_pb2.KeyValue.FromString(self.value(found)).lease
+        if lease:
+            self._leases.attach(lease, key)
 
 
 @contextmanager
-def _no_collections() -> Iterator[None]:
+def _garbage_collector_paused() -> Iterator[None]:
     """Turn the garbage collector off: while the index is built, no object can be freed."""
     enabled = gc.isenabled()
     gc.disable()
@@ -201,7 +224,7 @@ class Compaction:
         self._keys = keys
         self._position = 0
 
-    def next(self, count: int) -> list[bytes]:
+    def next_keys(self, count: int) -> list[bytes]:
         """The next keys; empty at the end."""
         taken = self._keys[self._position : self._position + count]
         self._position += count
@@ -224,23 +247,33 @@ class Store:
     def load(self) -> None:
         """Build everything in memory from the database, which has just been opened or replaced."""
         meta = self.backend.meta()
-        self.index = TreeIndex()
-        self.revision, self.compacted = meta.revision, meta.compacted
+        self.revision = meta.revision
+        self.compacted = meta.compacted  # reads below it are refused
+        self._compacted_physically = meta.compacted_physically  # up to here, the old values are deleted too
         self.applied_index, self.applied_term = meta.applied_index, meta.applied_term
-        self.durable_index = meta.applied_index
-        self._compacted_physically = meta.compacted_physically
-        self._open, self._flushing, self._dirty, self._begun = Batch(), Batch(), False, False
-        self.pending_bytes = self._flushing_bytes = 0  # of values that are not in the database yet
-        with _no_collections():
-            self.index.restore(self._stored())
+        self.durable_index = meta.applied_index  # the last entry of the log that the database includes
+
+        self._open_batch = Batch()
+        self._flushing_batch = Batch()
+        self._dirty = False  # something has changed since the last flush began
+        self._flush_unfinished = False  # a flush is running, or has failed
+        self.pending_bytes = 0  # of the values in both batches
+        self._flushing_bytes = 0
+
+        self.index = TreeIndex()
+        with _garbage_collector_paused():
+            self.index.restore(self._restore_changes())
         self.backend.unmap()
+
         self._compaction: Compaction | None = None
         if self._compacted_physically < self.compacted:
+            # The member has stopped in the middle of a compaction. To repeat its first part does no harm.
             self._compaction = Compaction(self.compacted, self.index.keys())
 
-    def _stored(self) -> Iterator[tuple[Revision, bytes, KeyVersion | None]]:
+    def _restore_changes(self) -> Iterator[tuple[Revision, bytes, KeyVersion | None]]:
         """All changes in the database, for the index. Also attaches keys to their leases."""
-        head, leased = last_of(self.revision), set[bytes]()
+        head = last_of(self.revision)
+        leased: set[bytes] = set()
         for at, encoded, is_tombstone in self.backend.scan(0):
             if at > head:
                 raise DatabaseDamaged(f"database: revision {main_of(at)} is above its head {self.revision}")
@@ -254,7 +287,7 @@ class Store:
                 leased.add(key)
             yield at, key, None if is_tombstone else KeyVersion(kv.create_revision, kv.version)
 
-    # -- reading
+    # -- reading ---------------------------------------------------------------------------------------------
 
     def view(self) -> View:
         """The store as it is now."""
@@ -262,8 +295,8 @@ class Store:
 
     def value(self, at: Revision) -> bytes:
         """The encoded KeyValue that was put at a revision of the index."""
-        held = self._open.puts.get(at) or self._flushing.puts.get(at)
-        encoded = held[0] if held is not None else self.backend.get(at)
+        buffered = self._open_batch.puts.get(at) or self._flushing_batch.puts.get(at)
+        encoded = buffered[0] if buffered is not None else self.backend.get(at)
         if encoded is None:
             raise DatabaseDamaged(f"database: revision {main_of(at)} of the index has no value")
         return encoded
@@ -273,12 +306,13 @@ class Store:
         found: dict[int, bytes] = {}
         missing: list[Revision] = []
         for at in revisions:
-            held = self._open.puts.get(at) or self._flushing.puts.get(at)
-            if held is None:
+            buffered = self._open_batch.puts.get(at) or self._flushing_batch.puts.get(at)
+            if buffered is None:
                 missing.append(at)
             else:
-                found[at] = held[0]
-        for at, encoded in zip(missing, self.backend.get_many(missing), strict=True) if missing else ():
+                found[at] = buffered[0]
+        stored = self.backend.get_many(missing) if missing else []
+        for at, encoded in zip(missing, stored, strict=True):
             if encoded is None:
                 raise DatabaseDamaged(f"database: revision {main_of(at)} of the index has no value")
             found[at] = encoded
@@ -289,28 +323,32 @@ class Store:
 
         A revision is left out if `limit` changes come before it. `start` must not be below `compacted`.
         """
-        out: list[Changes] = []
+        revisions: list[Changes] = []
         count = 0
-        for main, group in groupby(self._scan(revision(start)), key=lambda change: main_of(change.at)):
+        for main, group in groupby(
+            self._changes_from(revision(start)), key=lambda change: main_of(change.at)
+        ):
             if count >= limit:
                 break
             changes = tuple(group)
             count += len(changes)
-            out.append(Changes(main, changes))
-        return out
+            revisions.append(Changes(main, changes))
+        return revisions
 
-    def _scan(self, start: Revision) -> Iterator[Change]:
+    def _changes_from(self, start: Revision) -> Iterator[Change]:
+        """All changes from `start` on, oldest first: those of the database, then those of the batches."""
         last: int = start - 1
         for at, encoded, is_tombstone in self.backend.scan(start):
             last = at
-            yield Change(at, kv_pb2.KeyValue.FromString(encoded).key, encoded, is_tombstone)
-        for batch in (self._flushing, self._open):
-            for buffered, (encoded, is_tombstone) in batch.puts.items():
-                if buffered > last:
-                    last = buffered
-                    yield Change(
-                        Revision(buffered), kv_pb2.KeyValue.FromString(encoded).key, encoded, is_tombstone
-                    )
+            key = kv_pb2.KeyValue.FromString(encoded).key
+            yield Change(at, key, encoded, is_tombstone)
+        for batch in (self._flushing_batch, self._open_batch):
+            for buffered_at, (encoded, is_tombstone) in batch.puts.items():
+                # Between the thread's commit and `end_flush`, a change is in the database and in its batch.
+                if buffered_at > last:
+                    last = buffered_at
+                    key = kv_pb2.KeyValue.FromString(encoded).key
+                    yield Change(Revision(buffered_at), key, encoded, is_tombstone)
 
     def previous(self, change: Change) -> bytes | None:
         """The KeyValue that a change replaced. None if there was none, or if it is compacted."""
@@ -323,31 +361,31 @@ class Store:
         self.operations["range"] += 1
         return self.value(found.modified)
 
-    # -- writing
+    # -- writing ---------------------------------------------------------------------------------------------
 
     def write(self) -> Write:
         """Begin a write transaction. The end of its `with` block makes a revision, if it has changes."""
         return Write(self)
 
-    def record(self, change: Change) -> None:
+    def buffer_change(self, change: Change) -> None:
         """Keep one change for the next flush."""
-        self._open.puts[change.at] = (change.encoded, change.is_delete)
+        self._open_batch.puts[change.at] = (change.encoded, change.is_delete)
         self.pending_bytes += len(change.encoded)
 
-    def forget(self, change: Change) -> None:
-        """Take back `record` for the last recorded change."""
-        del self._open.puts[change.at]
+    def unbuffer_change(self, change: Change) -> None:
+        """Take back `buffer_change` for the last recorded change."""
+        del self._open_batch.puts[change.at]
         self.pending_bytes -= len(change.encoded)
 
     def finish(self, changes: Changes) -> None:
-        """Complete a write transaction."""
+        """Show a write transaction to readers and watchers, all its changes at once."""
         self.revision = changes.revision
         self._dirty = True
         self._on_changes(changes)
 
     def put_row(self, table: str, row: bytes, value: bytes | None) -> None:
         """Set a row of a small table. The value None deletes it."""
-        self._open.rows[table, row] = value
+        self._open_batch.rows[table, row] = value
         self._dirty = True
 
     def applied(self, index: int, term: int) -> None:
@@ -355,7 +393,7 @@ class Store:
         self.applied_index, self.applied_term = index, term
         self._dirty = True
 
-    # -- compaction
+    # -- compaction ------------------------------------------------------------------------------------------
 
     def compact(self, main: int) -> None:
         """Refuse reads below `main` from now on. Raises Compacted, FutureRevision.
@@ -371,31 +409,36 @@ class Store:
         self._dirty = True
 
     def compact_some(self, keys: int) -> bool:
-        """Compact up to `keys` keys. True if there may be more to do."""
-        run = self._compaction
-        if run is None:
+        """Compact up to `keys` keys, so that requests can run in between. True if there may be more to do."""
+        compaction = self._compaction
+        if compaction is None:
             return False
-        taken = run.next(keys)
-        for key in taken:
-            for at, is_tombstone in self.index.compact_key(key, run.main):
-                if self._open.puts.pop(at, None) is None:
-                    self._open.deletes.append((at, is_tombstone))
-        if not taken:
-            self._compacted_physically, self._compaction = run.main, None
         self._dirty = True
-        return bool(taken)
+        next_keys = compaction.next_keys(keys)
+        if not next_keys:
+            self._compacted_physically = compaction.main
+            self._compaction = None
+            return False
+        batch = self._open_batch
+        for key in next_keys:
+            for at, is_tombstone in self.index.compact_key(key, compaction.main):
+                if at in batch.puts:
+                    del batch.puts[at]  # it has not reached the database, and now never will
+                else:
+                    batch.deletes.append((at, is_tombstone))
+        return True
 
     @property
     def compacting(self) -> bool:
         """True if `compact_some` has work to do."""
         return self._compaction is not None
 
-    # -- flushing
+    # -- flushing --------------------------------------------------------------------------------------------
 
     @property
     def pending(self) -> int:
         """Number of changes that wait for the next flush."""
-        return len(self._open.puts) + len(self._open.deletes) + len(self._open.rows)
+        return len(self._open_batch.puts) + len(self._open_batch.deletes) + len(self._open_batch.rows)
 
     def begin_flush(self) -> tuple[Batch, Meta] | None:
         """The batch for `backend.commit`; None if there is nothing new. One flush at a time.
@@ -403,12 +446,14 @@ class Store:
         If an earlier flush failed, its batch is part of this one. It is unknown whether the file has it, but
         the applied index of this batch claims that it does. Writing the same data twice is harmless.
         """
-        if not self._dirty and not self._begun:
+        if not self._dirty and not self._flush_unfinished:
             return None
-        self._flushing, self._open = self._flushing.then(self._open), Batch()
-        self._dirty, self._begun = False, True
+        self._flushing_batch = self._flushing_batch.then(self._open_batch)
+        self._open_batch = Batch()
+        self._dirty = False
+        self._flush_unfinished = True
         self._flushing_bytes = self.pending_bytes
-        return self._flushing, Meta(
+        return self._flushing_batch, Meta(
             applied_index=self.applied_index,
             applied_term=self.applied_term,
             revision=self.revision,
@@ -418,6 +463,7 @@ class Store:
 
     def end_flush(self, meta: Meta) -> None:
         """Drop the flushed batch from memory, since its commit has returned."""
-        self._flushing, self._begun = Batch(), False
+        self._flushing_batch = Batch()
+        self._flush_unfinished = False
         self.pending_bytes -= self._flushing_bytes
         self.durable_index = meta.applied_index

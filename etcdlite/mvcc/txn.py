@@ -1,20 +1,40 @@
-"""Evaluation of ranges, puts, deletes and transactions, as functions of a view. Pure.
+"""Puts, deletes and transactions, as functions of a view of the store. Pure.
+
+A transaction is one request of the form "if, then, else". The API server updates an object that it has read
+at resourceVersion 7 like this, and needs no lock:
+
+    if    mod_revision("/pods/a") == 7
+    then  put("/pods/a", new)
+    else  get("/pods/a")                  somebody else was faster
+
+A transaction takes three steps:
+
+1. `decide` evaluates the comparisons, and so chooses the operations.
+2. `check_branch` refuses the whole transaction if one of them would fail.
+3. `apply_branch` runs them. Each sees the changes of the ones before it.
+
+Invariants:
+
+* A transaction makes one revision, or none if it changes nothing. No client sees a part of it.
+* The result depends only on the request and the store, since every member computes it on its own.
 
 Results are encoded messages without their header. The server puts the header in front, since protobuf
-messages can be joined by concatenation. The rules and their order are those of etcd's server/etcdserver/txn.
+messages can be joined by concatenation.
+
+Upstream: `Txn`, `compareToPath`, `checkTxn`, `executeTxn` and `applyCompare` in server/etcdserver/txn.
 """
 
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
 from typing import Any, Protocol
 
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.errors import KeyNotFound, LeaseNotFound
 from etcdlite.mvcc.keyindex import Found
+from etcdlite.mvcc.ranges import evaluate_range
 from etcdlite.mvcc.revision import main_of
 from etcdlite.mvcc.store import View, Write
 from etcdlite.pb import kv_pb2
@@ -22,13 +42,10 @@ from etcdlite.pb import rpc_pb2 as rpc
 
 # Field numbers of the messages encoded here.
 _HEADER, _HEADER_REVISION = 1, 3
-_RANGE_KVS, _RANGE_MORE, _RANGE_COUNT = 2, 3, 4
 _PUT_PREV_KV = 2
 _DELETE_DELETED, _DELETE_PREV_KVS = 2, 3
 _TXN_SUCCEEDED, _TXN_RESPONSES = 2, 3
 _OP_RANGE, _OP_PUT, _OP_DELETE, _OP_TXN = 1, 2, 3, 4
-
-_MOST_KEYS = 1 << 62  # more than any range has; one more still fits into 64 bits
 
 
 class Leases(Protocol):
@@ -38,84 +55,7 @@ class Leases(Protocol):
         """True if keys may be attached to this lease."""
 
 
-# -- range
-
-
-def evaluate_range(view: View, request: rpc.RangeRequest) -> bytes:
-    """A RangeResponse without header. Raises Compacted, FutureRevision."""
-    view.record_operation("range")
-    view = view.at(request.revision)
-    if request.count_only:
-        return wire.number(_RANGE_COUNT, view.count(request.key, request.range_end))
-    found = view.scan(request.key, request.range_end)
-    filtered, limit = _has_filters(request), max(0, request.limit)  # a negative limit means none, like 0
-    fetch = 0 if filtered or request.sort_order != rpc.RangeRequest.NONE else min(limit, _MOST_KEYS)
-    kept = list(islice(found, fetch + 1)) if fetch else list(found)
-    count = view.count(request.key, request.range_end) if fetch else len(kept)
-    if filtered:
-        kept = [each for each in kept if _passes(each, request)]
-    kept = _sorted(view, kept, request)
-    more = 0 < limit < len(kept)
-    if more:
-        kept = kept[:limit]
-    kvs = view.values(kept)
-    if request.keys_only:
-        kvs = [_without_value(encoded) for encoded in kvs]
-    return b"".join(
-        (wire.chunks(_RANGE_KVS, kvs), wire.number(_RANGE_MORE, more), wire.number(_RANGE_COUNT, count))
-    )
-
-
-def _has_filters(request: rpc.RangeRequest) -> bool:
-    return bool(
-        request.min_mod_revision
-        or request.max_mod_revision
-        or request.min_create_revision
-        or request.max_create_revision
-    )
-
-
-def _passes(found: Found, request: rpc.RangeRequest) -> bool:
-    modified = main_of(found.modified)
-    return (
-        modified >= request.min_mod_revision
-        and (not request.max_mod_revision or modified <= request.max_mod_revision)
-        and found.created >= request.min_create_revision
-        and (not request.max_create_revision or found.created <= request.max_create_revision)
-    )
-
-
-def _sorted(view: View, found: list[Found], request: rpc.RangeRequest) -> list[Found]:
-    """Sort keys, which arrive in ascending order.
-
-    Without an order, targets other than the key sort ascending. Unknown targets do not sort.
-    """
-    target, order = request.sort_target, request.sort_order
-    descending = order == rpc.RangeRequest.DESCEND
-    if target == rpc.RangeRequest.KEY:
-        return found[::-1] if descending else found
-    if target == rpc.RangeRequest.VALUE:
-        values = {kv.key: kv.value for kv in _plain(view, found)}
-        return sorted(found, key=lambda each: values[each.key], reverse=descending)
-    by: dict[int, Callable[[Found], int]] = {
-        rpc.RangeRequest.VERSION: lambda each: each.version,
-        rpc.RangeRequest.CREATE: lambda each: each.created,
-        rpc.RangeRequest.MOD: lambda each: each.modified,
-    }
-    return sorted(found, key=by[target], reverse=descending) if target in by else found
-
-
-def _plain(view: View, found: Sequence[Found]) -> Iterable[kv_pb2.KeyValue]:
-    return (kv_pb2.KeyValue.FromString(encoded) for encoded in view.values(found))
-
-
-def _without_value(encoded: bytes) -> bytes:
-    kv = kv_pb2.KeyValue.FromString(encoded)
-    kv.ClearField("value")
-    return kv.SerializeToString()
-
-
-# -- put and delete
+# -- put and delete ------------------------------------------------------------------------------------------
 
 
 def require_key_and_lease(view: View, leases: Leases, request: rpc.PutRequest) -> None:
@@ -131,19 +71,23 @@ def require_key_and_lease(view: View, leases: Leases, request: rpc.PutRequest) -
 
 def apply_put(write: Write, request: rpc.PutRequest) -> bytes:
     """Carry out a put. Returns a PutResponse without header."""
-    value, lease, body = request.value, request.lease, b""
+    value, lease = request.value, request.lease
+    response = b""
+    # A plain put reads nothing: the index knows the key's create revision and version.
     if request.prev_kv or request.ignore_value or request.ignore_lease:
         write.record_operation("range")
         found = write.find(request.key)
         if found is not None:
             encoded = write.value(found)
+            previous = kv_pb2.KeyValue.FromString(encoded)
             if request.prev_kv:
-                body = wire.chunk(_PUT_PREV_KV, encoded)
-            before = kv_pb2.KeyValue.FromString(encoded)
-            value = before.value if request.ignore_value else value
-            lease = before.lease if request.ignore_lease else lease
+                response = wire.chunk(_PUT_PREV_KV, encoded)
+            if request.ignore_value:
+                value = previous.value
+            if request.ignore_lease:
+                lease = previous.lease
     write.put(request.key, value, lease)
-    return body
+    return response
 
 
 def apply_delete(write: Write, request: rpc.DeleteRangeRequest) -> bytes:
@@ -159,7 +103,7 @@ def apply_delete(write: Write, request: rpc.DeleteRangeRequest) -> bytes:
     return wire.number(_DELETE_DELETED, len(found)) + wire.chunks(_DELETE_PREV_KVS, previous)
 
 
-# -- transactions
+# -- transactions --------------------------------------------------------------------------------------------
 
 
 @dataclass(slots=True)
@@ -173,19 +117,24 @@ class Branch:
 
 def decide(view: View, request: rpc.TxnRequest) -> Branch:
     """Evaluate all comparisons, including nested ones, on the state before the transaction."""
-    succeeded = all(holds(view, compare) for compare in request.compare[:])
-    operations = (request.success if succeeded else request.failure)[:]  # a list is faster to walk
-    nested = [decide(view, op.request_txn) for op in operations if op.WhichOneof("request") == "request_txn"]
+    # `[:]` turns protobuf's repeated field into a list, which is faster to walk.
+    succeeded = all(comparison_holds(view, compare) for compare in request.compare[:])
+    operations = request.success[:] if succeeded else request.failure[:]
+    nested = [
+        decide(view, operation.request_txn)
+        for operation in operations
+        if operation.WhichOneof("request") == "request_txn"
+    ]
     return Branch(succeeded, operations, nested)
 
 
 def may_put(request: rpc.TxnRequest) -> bool:
     """True if any operation of either branch is a put, which could need space (the same rule as in etcd)."""
-    for op in request.success[:] + request.failure[:]:
-        match op.WhichOneof("request"):
+    for operation in request.success[:] + request.failure[:]:
+        match operation.WhichOneof("request"):
             case "request_put":
                 return True
-            case "request_txn" if may_put(op.request_txn):
+            case "request_txn" if may_put(operation.request_txn):
                 return True
     return False
 
@@ -195,52 +144,55 @@ def check_branch(view: View, leases: Leases, branch: Branch) -> None:
 
     As in etcd, puts are checked before ranges.
     """
-    taken = list(_taken(branch)) if branch.nested else branch.operations
-    for op in taken:
-        if op.WhichOneof("request") == "request_put":
-            if op.request_put.ignore_value or op.request_put.ignore_lease:
+    operations = list(_flatten_operations(branch)) if branch.nested else branch.operations
+    for operation in operations:
+        if operation.WhichOneof("request") == "request_put":
+            if operation.request_put.ignore_value or operation.request_put.ignore_lease:
                 view.record_operation("range")
-            require_key_and_lease(view, leases, op.request_put)
-    for op in taken:
-        if op.WhichOneof("request") == "request_range":
-            view.check_operation(op.request_range.revision)
+            require_key_and_lease(view, leases, operation.request_put)
+    for operation in operations:
+        if operation.WhichOneof("request") == "request_range":
+            view.check_operation(operation.request_range.revision)
 
 
-def _taken(branch: Branch) -> Iterator[rpc.RequestOp]:
+def _flatten_operations(branch: Branch) -> Iterator[rpc.RequestOp]:
     """The operations in the order in which they run."""
     nested = iter(branch.nested)
-    for op in branch.operations:
-        if op.WhichOneof("request") == "request_txn":
-            yield from _taken(next(nested))
+    for operation in branch.operations:
+        if operation.WhichOneof("request") == "request_txn":
+            yield from _flatten_operations(next(nested))
         else:
-            yield op
+            yield operation
 
 
 def apply_branch(write: Write, branch: Branch) -> bytes:
     """Run the operations in order. Returns a TxnResponse without header."""
     responses: list[bytes] = []
     nested = iter(branch.nested)
-    for op in branch.operations:
-        match op.WhichOneof("request"):
+    for operation in branch.operations:
+        match operation.WhichOneof("request"):
             case "request_range":
-                responses.append(_response(write, _OP_RANGE, evaluate_range(write, op.request_range)))
+                field, body = _OP_RANGE, evaluate_range(write, operation.request_range)
             case "request_put":
-                responses.append(_response(write, _OP_PUT, apply_put(write, op.request_put)))
+                field, body = _OP_PUT, apply_put(write, operation.request_put)
             case "request_delete_range":
-                responses.append(_response(write, _OP_DELETE, apply_delete(write, op.request_delete_range)))
+                field, body = _OP_DELETE, apply_delete(write, operation.request_delete_range)
             case "request_txn":
-                responses.append(_response(write, _OP_TXN, apply_branch(write, next(nested))))
+                field, body = _OP_TXN, apply_branch(write, next(nested))
+            case _:
+                continue
+        responses.append(_encode_response(write, field, body))
     return wire.number(_TXN_SUCCEEDED, branch.succeeded) + wire.chunks(_TXN_RESPONSES, responses)
 
 
-def _response(write: Write, field: int, body: bytes) -> bytes:
+def _encode_response(write: Write, field: int, body: bytes) -> bytes:
     """A ResponseOp. As in etcd, its header has only the revision, or nothing if it is nested."""
     revision = 0 if field == _OP_TXN else write.visible_revision
     header = wire.chunk(_HEADER, wire.number(_HEADER_REVISION, revision))
     return wire.chunk(field, header + body)
 
 
-# -- comparisons
+# -- comparisons ---------------------------------------------------------------------------------------------
 
 _COMPARISONS: dict[int, Callable[[Any, Any], bool]] = {
     rpc.Compare.EQUAL: operator.eq,
@@ -259,23 +211,21 @@ _TARGETS: dict[int, tuple[str, Callable[[View, Found], int | bytes]]] = {
 }
 
 
-def holds(view: View, compare: rpc.Compare) -> bool:
-    """True if a comparison holds for every key of its range.
-
-    If no key exists, version, revisions and lease compare as 0, and every comparison of the value is false.
-
-    Enums of proto3 are open, so any number can arrive. An unknown target compares as equal, and an unknown
-    result is true (as in etcd's apply.go).
-    """
+def comparison_holds(view: View, compare: rpc.Compare) -> bool:
+    """True if a comparison holds for every key of its range."""
     view.record_operation("range")
-    found, target = list(view.scan(compare.key, compare.range_end)), compare.target
-    if not found and target == _VALUE:
-        return False
+    keys = list(view.scan(compare.key, compare.range_end))
+    target = compare.target
+    if not keys and target == _VALUE:
+        return False  # a missing key has no value, not even an empty one
+    # Enums of proto3 are open, so any number can arrive. For unknown ones, the results are etcd's.
     relation = _COMPARISONS.get(compare.result)
-    if relation is None or target not in _TARGETS:
-        return relation is None or relation(0, 0)
-    field, read = _TARGETS[target]
-    wanted = getattr(compare, field)
-    if not found:
-        return relation(0, wanted)
-    return all(relation(read(view, each), wanted) for each in found)
+    if relation is None:
+        return True
+    if target not in _TARGETS:
+        return relation(0, 0)
+    operand_field, read_target = _TARGETS[target]
+    operand = getattr(compare, operand_field)
+    if not keys:
+        return relation(0, operand)  # so "mod_revision == 0" asks if the key is missing, as a create must
+    return all(relation(read_target(view, key), operand) for key in keys)

@@ -1,14 +1,22 @@
-"""Watches: watchers, their outboxes, and the watchers that have fallen behind. Pure: nothing here waits.
+"""Watches: how each change gets to its watchers, and how a slow one catches up. Pure: nothing here waits.
 
-A watcher is synced when it has been handed every change up to the store's revision. New changes go straight
-into the outboxes of synced watchers.
+A watcher is *synced* when it has been handed every change up to the store's revision. New changes go straight
+into its outbox. A watcher that starts in the past, or whose outbox is full, is *unsynced*. Nothing is queued
+for it: the store has the history anyway, so the watcher only remembers the next revision that it needs.
 
-A watcher that starts in the past, or whose outbox is full, is unsynced. It holds only the next revision that
-it needs. It is served from the store's history whenever its outbox has capacity. So a slow client never holds
-more than its fixed limit in memory, and never delays a write.
+    synced --a change finds its outbox full--> unsynced --`catch_up` reaches the present--> synced
 
-Each watcher gets revisions in ascending order. All events of one revision are in one delivery. Nothing
-between `next` and the store's revision is skipped.
+For example, revision 20 finds the outbox full, and the store goes on to 25. Once the client reads again,
+`catch_up` takes 20 to 25 from the history. If 20 is compacted by then, the watch ends with an error. That is
+the "410 Gone" after which an informer lists again.
+
+Invariants:
+
+* A watcher gets revisions in ascending order, each once, and none is skipped.
+* All events of one revision are in one delivery.
+* A slow client takes a bounded amount of memory, and never delays a write.
+
+Upstream: `watchableStore`, `notify` and `syncWatchers` in server/storage/mvcc/watchable_store.go.
 """
 
 from __future__ import annotations
@@ -30,26 +38,26 @@ CATCH_UP: Final = 512  # changes read from history at a time
 class Event:
     """One change for all its watchers, encoded at most twice: with the previous value and without."""
 
-    __slots__ = ("_bare", "_full", "_store", "change")
+    __slots__ = ("_store", "_with_previous", "_without_previous", "change")
 
     def __init__(self, change: Change, store: Store) -> None:
         self.change = change
         self._store = store
-        self._bare: bytes | None = None
-        self._full: bytes | None = None
+        self._without_previous: bytes | None = None
+        self._with_previous: bytes | None = None
 
     def encoded(self, with_previous: bool) -> bytes:
         """The encoded mvccpb.Event."""
-        if self._bare is None:
-            self._bare = wire.number(_EVENT_TYPE, self.change.is_delete) + wire.chunk(
-                _EVENT_KV, self.change.encoded
-            )
+        if self._without_previous is None:
+            event_type = wire.number(_EVENT_TYPE, self.change.is_delete)
+            self._without_previous = event_type + wire.chunk(_EVENT_KV, self.change.encoded)
         if not with_previous:
-            return self._bare
-        if self._full is None:
+            return self._without_previous
+        if self._with_previous is None:
             previous = self._store.previous(self.change)
-            self._full = self._bare if previous is None else self._bare + wire.chunk(_EVENT_PREV_KV, previous)
-        return self._full
+            previous_field = b"" if previous is None else wire.chunk(_EVENT_PREV_KV, previous)
+            self._with_previous = self._without_previous + previous_field
+        return self._with_previous
 
 
 class Delivery(NamedTuple):
@@ -64,7 +72,11 @@ class Delivery(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Watcher:
-    """One watch of a stream. `next` is the lowest revision that it has not been handed."""
+    """One watch of a stream.
+
+    It wants no revision below `next`. That number moves on only while the watcher is unsynced, so a write
+    need not update the watchers of other keys.
+    """
 
     id: int
     key: bytes
@@ -82,7 +94,8 @@ class Watcher:
 
     def wants(self, change: Change) -> bool:
         """True if the watcher asked for this change."""
-        if self.no_delete if change.is_delete else self.no_put:
+        filtered_out = self.no_delete if change.is_delete else self.no_put
+        if filtered_out:
             return False
         return in_range(change.key, self.key, self.range_end)
 
@@ -128,7 +141,7 @@ class WatchHub:
     def add(self, watcher: Watcher, revision: int) -> None:
         """Add a watcher. `revision` is the store's; a watcher that starts later is synced at once."""
         if watcher.next > revision:
-            self._to_synced(watcher)
+            self._become_synced(watcher)
         else:
             self._unsynced.append(watcher)
 
@@ -137,57 +150,64 @@ class WatchHub:
         if watcher.gone:
             return
         watcher.gone = True
-        self._take_out(watcher)
+        self._leave_group(watcher)
 
-    def _take_out(self, watcher: Watcher) -> None:
+    def _leave_group(self, watcher: Watcher) -> None:
         if not watcher.synced:
             self._unsynced.remove(watcher)
         elif watcher.range_end:
             self._ranges.remove(watcher)
         else:
-            same = self._by_key[watcher.key]
-            same.remove(watcher)
-            if not same:
+            same_key = self._by_key[watcher.key]
+            same_key.remove(watcher)
+            if not same_key:
                 del self._by_key[watcher.key]
 
-    def _to_synced(self, watcher: Watcher) -> None:
+    def _become_synced(self, watcher: Watcher) -> None:
         watcher.synced = True
         if watcher.range_end:
             self._ranges.append(watcher)
         else:
             self._by_key.setdefault(watcher.key, []).append(watcher)
 
-    def _to_unsynced(self, watcher: Watcher, next: int) -> None:
-        self._take_out(watcher)
-        watcher.synced, watcher.next = False, next
+    def _become_unsynced(self, watcher: Watcher, first_missed: int) -> None:
+        self._leave_group(watcher)
+        watcher.synced = False
+        watcher.next = first_missed
         self._unsynced.append(watcher)
+
+    def _synced_watchers(self) -> list[Watcher]:
+        watchers = list(self._ranges)
+        for same_key in self._by_key.values():
+            watchers += same_key
+        return watchers
 
     def notify(self, store: Store, changes: Changes) -> bool:
         """Hand a new revision to the synced watchers that want it. True if one of them fell behind."""
         if not self._by_key and not self._ranges:
             return False
-        behind = len(self._unsynced)
-        picked: dict[Watcher, list[Event]] = {}
+        unsynced_before = len(self._unsynced)
+        events_by_watcher: dict[Watcher, list[Event]] = {}
         for change in changes.changes:
             event: Event | None = None
             for watcher in (*self._by_key.get(change.key, ()), *self._ranges):
                 if watcher.next <= changes.revision and watcher.wants(change):
                     event = event or Event(change, store)
-                    picked.setdefault(watcher, []).append(event)
-        for watcher, events in picked.items():
+                    events_by_watcher.setdefault(watcher, []).append(event)
+        for watcher, events in events_by_watcher.items():
             if watcher.outbox.full:
-                self._to_unsynced(watcher, changes.revision)
+                self._become_unsynced(watcher, changes.revision)
             else:
                 self._deliver(watcher, changes.revision, events)
-        return len(self._unsynced) > behind
+        return len(self._unsynced) > unsynced_before
 
     def restart(self, seen: int) -> None:
         """Make all watchers unsynced.
 
         The store has loaded a snapshot, so they missed the changes after revision `seen`.
         """
-        for watcher in (*self._ranges, *(each for same in self._by_key.values() for each in same)):
-            self._to_unsynced(watcher, max(watcher.next, seen + 1))
+        for watcher in self._synced_watchers():
+            self._become_unsynced(watcher, max(watcher.next, seen + 1))
 
     def _deliver(self, watcher: Watcher, revision: int, events: list[Event]) -> None:
         watcher.quiet = False
@@ -196,33 +216,39 @@ class WatchHub:
 
     def catch_up(self, store: Store) -> bool:
         """Serve each unsynced watcher that has capacity with one read of history. True if there was one."""
-        moved = False
+        served = False
         for watcher in list(self._unsynced):
             if watcher.outbox.full:
                 continue
-            moved = True
+            served = True
             self._catch_up_one(store, watcher)
-        return moved
+        return served
 
     def _catch_up_one(self, store: Store, watcher: Watcher) -> None:
         if watcher.next < store.compacted:
             self.remove(watcher)
             watcher.outbox.add(Delivery(watcher.id, store.revision, compacted=store.compacted))
             return
-        found = store.history(watcher.next, CATCH_UP)
-        for changes in found:
+        missed = store.history(watcher.next, CATCH_UP)
+        for changes in missed:
             events = [Event(change, store) for change in changes.changes if watcher.wants(change)]
             if events:
                 self._deliver(watcher, changes.revision, events)
-        # A watcher that starts in the future keeps its start: the store may be behind what its client knows.
-        watcher.next = found[-1].revision + 1 if found else max(watcher.next, store.revision + 1)
+        if missed:
+            watcher.next = missed[-1].revision + 1
+        else:
+            # A watcher that starts in the future keeps its start: this member may be behind its client.
+            watcher.next = max(watcher.next, store.revision + 1)
         if watcher.next > store.revision:
-            self._take_out(watcher)
-            self._to_synced(watcher)
+            self._leave_group(watcher)
+            self._become_synced(watcher)
 
     def notify_progress(self, revision: int) -> None:
-        """Send the revision to synced watchers that want progress and got nothing in this interval."""
-        for watcher in (*self._ranges, *(each for same in self._by_key.values() for each in same)):
+        """Send the revision to synced watchers that want progress and got nothing in this interval.
+
+        Otherwise the client of a quiet key could resume only from its last event, which may be compacted.
+        """
+        for watcher in self._synced_watchers():
             if watcher.progress_notify and watcher.next <= revision + 1:
                 if watcher.quiet and not watcher.outbox.deliveries:
                     watcher.outbox.add(Delivery(watcher.id, revision))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 from etcdlite.auth import guard
-from etcdlite.mvcc import txn, wire
+from etcdlite.mvcc import ranges, txn, wire
 from etcdlite.mvcc.errors import CorruptionAlarm, LeaseNotFound
 from etcdlite.pb import internal_pb2
 from etcdlite.pb import rpc_pb2 as rpc
@@ -32,7 +32,7 @@ class KV:
         if self._state_machine.has_alarm(rpc.CORRUPT):
             raise CorruptionAlarm
         view = self._state_machine.store.view()
-        return self._member.header(view.main) + txn.evaluate_range(view, request)
+        return self._member.header(view.main) + ranges.evaluate_range(view, request)
 
     async def put(self, request: rpc.PutRequest) -> bytes:
         """Set a key."""
