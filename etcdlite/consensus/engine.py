@@ -36,7 +36,8 @@ from etcdlite.raft.state import RaftConfig, ReadState
 from etcdlite.raft.types import NOBODY, Entry, EntryKind, Index, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import Disk
-from etcdlite.wal.log import Recovered, Wal
+from etcdlite.wal.log import Wal
+from etcdlite.wal.replay import Recovered
 from etcdlite.wal.snapshots import SnapshotStore
 
 WAL_FOLDER = "member/wal"

@@ -18,7 +18,8 @@ from etcdlite.consensus.membership import ChangeKind, MemberChange, Membership
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.raft.types import NOBODY, Entry, EntryKind, HardState, Index, NodeId, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata
-from etcdlite.wal.log import Recovered, Wal
+from etcdlite.wal.log import Wal
+from etcdlite.wal.replay import Recovered
 from etcdlite.wal.snapshots import SnapshotStore
 
 

@@ -22,8 +22,8 @@ from etcdlite.snapshot import adoption, buckets, file, founding
 from etcdlite.snapshot.adoption import ETCD_DATABASE
 from etcdlite.snapshot.founding import ADOPTED, MEMBER, RESTORED, UNFINISHED
 from etcdlite.wal import codec
-from etcdlite.wal.log import is_segment, read_only
 from etcdlite.wal.records import RecordKind
+from etcdlite.wal.segments import is_segment, read_only
 
 log = logging.getLogger(__name__)
 

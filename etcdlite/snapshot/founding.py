@@ -27,7 +27,8 @@ from etcdlite.mvcc.errors import DatabaseFull
 from etcdlite.raft.types import NOBODY, HardState, Index, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import PosixDisk
-from etcdlite.wal.log import Recovered, Wal
+from etcdlite.wal.log import Wal
+from etcdlite.wal.replay import Recovered
 
 MEMBER: Final = "member"
 UNFINISHED: Final = "member.part"

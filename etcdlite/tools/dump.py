@@ -12,8 +12,8 @@ from etcdlite.mvcc.revision import main_of
 from etcdlite.pb import internal_pb2, kv_pb2
 from etcdlite.raft.types import Entry, EntryKind
 from etcdlite.wal import codec
-from etcdlite.wal.log import is_segment, read_only
 from etcdlite.wal.records import Record, RecordKind
+from etcdlite.wal.segments import is_segment, read_only
 
 _SECRET = frozenset({"password", "hashedPassword", "token"})
 

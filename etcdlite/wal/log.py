@@ -1,17 +1,24 @@
-"""The write-ahead log: segments of chained records, synced before messages that depend on them leave.
+"""The write-ahead log (WAL): a member writes down each promise before it makes it.
 
-Durable order, and why a crash at any point is harmless:
+A vote and an acknowledged entry are promises that must outlast a crash. To change files in place would not be
+safe: a crash could leave half of a change. So the log only appends `records`, and a restart reads them from
+the beginning (`replay`). It is split into files, the `segments`, so that its old part can be removed:
 
-* A batch is one write and one sync. Nothing is acknowledged before the sync, so the next open cuts a torn
-  batch.
-* The last segment may end with zeros that are reserved for the next batches: a sync is faster if the file
-  does not grow. They read like a torn batch. They are cut off before the next segment begins.
-* A process may leave data in the page cache that it could not sync. So the last segment is synced at the next
-  start and then read from the disk. The other segments were synced before a later one began.
-* A new segment is written under a temporary name, synced and renamed, and its folder is synced. Only then
-  does it take its first batch. It repeats metadata, snapshot marker and hard state, so older segments may go.
-* Segments are removed, oldest first, only when a marker that covers them is synced.
-* The very first segment also appears by a rename, so a log exists whole or not at all.
+    0000000000000000.wal   metadata, snapshot 0, hard state | entry 1, entry 2, hard state | entry 3
+    0000000000000001.wal   metadata, snapshot 0, hard state | entry 4 | snapshot 3
+
+Each bar begins a *batch*: one write and one sync. The hard state is Raft's term, vote and commit index. The
+marker "snapshot 3" says that the state up to entry 3 is safe elsewhere, so `purge` may remove the first file.
+
+Invariants, which make a crash at any point harmless:
+
+* Nothing is acknowledged before its batch is synced. So the next start may cut off a torn batch.
+* Only the last segment can be torn. The others were synced, and end with their last record.
+* A segment appears whole or not at all, and so does a new log.
+* Each segment repeats metadata, snapshot marker and hard state, so it needs only the entries of older ones.
+* Segments are removed oldest first, and only when a marker that covers them is synced.
+
+Upstream: `Create`, `Open`, `Save`, `SaveSnapshot` and `cut` in server/storage/wal/wal.go.
 """
 
 from __future__ import annotations
@@ -19,29 +26,20 @@ from __future__ import annotations
 import contextlib
 import errno
 import time
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
-from pathlib import Path
+from collections.abc import Sequence
 
 from etcdlite import measures
-from etcdlite.raft.types import Entry, HardState, Index, SnapshotMeta
-from etcdlite.wal import codec
+from etcdlite.raft.types import Entry, HardState, SnapshotMeta
+from etcdlite.wal import codec, segments
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import Disk, File
-from etcdlite.wal.records import (
-    HEADER_BYTES,
-    SECTOR,
-    Record,
-    RecordKind,
-    WalCorrupt,
-    put_record,
-    read_records,
-)
+from etcdlite.wal.records import SECTOR, RecordKind, put_record
+from etcdlite.wal.replay import Recovered, Replay
+from etcdlite.wal.segments import Segment
 
-SUFFIX = ".wal"
 _TEMPORARY = ".tmp"
-_HEADER_BYTES = 4096  # more than the first record of a segment ever is
-_RESERVES = 512  # in a whole segment: 32 KiB each, by default
+_METADATA_BYTES = 4096  # more than the first record of a segment ever is
+_RESERVES_PER_SEGMENT = 512  # 32 KiB each, by default
 FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
@@ -49,67 +47,24 @@ class OutOfSpace(OSError):
     """The disk is full, or no file can be opened. The log is unchanged, and can take the same data later."""
 
 
-@dataclass(slots=True)
-class Recovered:
-    """Content of the log at a restart. `entries` follow `snapshot.index` without a gap."""
-
-    metadata: Metadata
-    snapshot: SnapshotMeta = field(default_factory=SnapshotMeta)
-    hard_state: HardState = field(default_factory=HardState)
-    entries: list[Entry] = field(default_factory=list)
-
-    def take_entry(self, entry: Entry) -> None:
-        """Take an entry, which replaces everything from its index on. Raises ValueError for a gap."""
-        first = self.entries[0].index if self.entries else entry.index
-        position = entry.index - first
-        if position > len(self.entries):
-            raise ValueError(
-                f"entry {entry.index} does not follow entries {first} to {self.entries[-1].index}"
-            )
-        # Negative: the entries before it were in a segment that is purged. `check` verifies the result.
-        del self.entries[max(position, 0) :]
-        self.entries.append(entry)
-
-    def take_snapshot(self, meta: SnapshotMeta) -> None:
-        """Take a marker. It drops the entries it covers, or the whole log if its entry is missing."""
-        if meta.index <= self.snapshot.index:
-            return  # repeated at the header of a segment
-        self.snapshot = meta
-        position = meta.index - self.entries[0].index if self.entries else -1
-        if position >= 0:
-            same = position < len(self.entries) and self.entries[position].term == meta.term
-            del self.entries[: position + 1 if same else len(self.entries)]
-
-    def check(self) -> None:
-        """Raises ValueError if the parts contradict each other."""
-        if self.entries and self.entries[0].index <= self.snapshot.index:
-            del self.entries[: self.snapshot.index + 1 - self.entries[0].index]
-        if self.entries and self.entries[0].index != self.snapshot.index + 1:
-            raise ValueError(f"entries {self.snapshot.index + 1} to {self.entries[0].index - 1} are missing")
-        last = self.snapshot.index + len(self.entries)
-        if self.hard_state.commit > last:
-            raise ValueError(f"commit index {self.hard_state.commit} is beyond the last entry {last}")
-
-
-@dataclass(slots=True)
-class _Segment:
-    """One segment file. `last_index` is the greatest index of any entry in it."""
-
-    path: str
-    last_index: int = 0
-
-
 class Wal:
     """The log, open for appending. One thread at a time; every method blocks on the disk."""
 
     def __init__(self, disk: Disk, folder: str, recovered: Recovered, segment_bytes: int) -> None:
-        self._disk, self._folder, self._segment_bytes = disk, folder, segment_bytes
+        self._disk = disk
+        self._folder = folder
+        self._segment_bytes = segment_bytes
+        self._segments: list[Segment] = []
+        self._next_sequence = 0
+        # The next segment repeats these three.
         self._metadata = recovered.metadata
-        self._snapshot, self._hard_state = recovered.snapshot, recovered.hard_state
-        self._segments: list[_Segment] = []
+        self._snapshot = recovered.snapshot
+        self._hard_state = recovered.hard_state
+        # The end of the last segment.
         self._file: File | None = None
-        self._size = self._chain = self._sequence = 0
-        self._reserved = 0  # zeros after the last record
+        self._size = 0  # the offset after the last record
+        self._chain = 0  # that record's checksum, which the next one continues
+        self._reserved = 0  # the number of zeros after it
 
     # -- opening ---------------------------------------------------------------------------------------------
 
@@ -117,21 +72,16 @@ class Wal:
     def exists(disk: Disk, folder: str) -> bool:
         """True if there is a log in `folder`. Creates the folder if it is missing."""
         disk.make_folder(folder)
-        return any(map(is_segment, disk.list(folder)))
+        return bool(segments.list_paths(disk, folder))
 
     @staticmethod
     def owner(disk: Disk, folder: str) -> Metadata | None:
         """Ids of the log's owner, from its first segment. None without a log. Raises WalCorrupt."""
         if not Wal.exists(disk, folder):
             return None
-        path = f"{folder}/{next(filter(is_segment, disk.list(folder)))}"
-        chunks = disk.read_chunks(path, _HEADER_BYTES)
-        header = next(chunks, b"")
-        length = int.from_bytes(header[:4], "little")
-        try:
-            return codec.decode_metadata(header[HEADER_BYTES : HEADER_BYTES + length])[0]
-        except (codec.DecodeError, ValueError) as reason:
-            raise WalCorrupt(path, 0, f"unreadable header: {reason}") from reason
+        oldest = segments.list_paths(disk, folder)[0]
+        beginning = next(disk.read_chunks(oldest, _METADATA_BYTES), b"")
+        return segments.peek_header(oldest, beginning).metadata
 
     @classmethod
     def create(
@@ -139,32 +89,27 @@ class Wal:
     ) -> None:
         """Create a log that holds `first`. It appears whole or not at all. `open` opens it."""
         wal = cls(disk, folder, Recovered(metadata, first.snapshot, first.hard_state), segment_bytes)
-        wal._cut(first.entries)
+        wal._begin_segment(first.entries)
         wal.close()
 
     @classmethod
     def open(cls, disk: Disk, folder: str, *, segment_bytes: int) -> tuple[Wal, Recovered]:
         """Read all segments, cut a torn end off the last one, and append after it. Raises WalCorrupt."""
-        names = disk.list(folder)
-        for name in names:
+        for name in disk.list(folder):
             if name.endswith(_TEMPORARY):
-                disk.remove(f"{folder}/{name}")
-        paths = [f"{folder}/{name}" for name in names if is_segment(name)]
-        numbers = [_sequence_of(path) for path in paths]
-        for path, number, expected in zip(
-            paths, numbers, range(numbers[0], numbers[0] + len(numbers)), strict=True
-        ):
-            if number != expected:
-                raise WalCorrupt(path, 0, f"segment {expected} is missing")
-        reader = _Reader(disk)
-        for path in paths:
-            reader.read_segment(path, last=path == paths[-1])
-        recovered = reader.finish(paths[-1])
+                disk.remove(f"{folder}/{name}")  # a segment that was never finished
+        paths = segments.list_paths(disk, folder)
+        segments.check_sequence(paths)
+        replay = _read_and_repair(disk, paths)
+        recovered = replay.finish()
+
         wal = cls(disk, folder, recovered, segment_bytes)
-        wal._segments, wal._sequence = reader.segments, numbers[-1] + 1
-        wal._chain, wal._size = reader.chain, reader.size
+        wal._segments = replay.segments
+        wal._next_sequence = segments.sequence_of(paths[-1]) + 1
+        wal._chain = replay.chain
+        wal._size = replay.offset
         wal._file = disk.append_to(paths[-1])
-        disk.sync_dir(folder)
+        disk.sync_dir(folder)  # the last process may have ended between a rename and its sync
         return wal, recovered
 
     def close(self) -> None:
@@ -191,26 +136,28 @@ class Wal:
         for entry in entries:
             chain = put_record(buffer, RecordKind.ENTRY, codec.encode_entry(entry), chain)
         if hard_state is not None:
+            # It comes last: after a torn batch, the commit index must not point to entries that are lost.
             self._hard_state = hard_state
             chain = put_record(buffer, RecordKind.HARD_STATE, codec.encode_hard_state(hard_state), chain)
-        self._write(self._file, buffer)
+        self._write_batch(self._file, buffer)
         self._chain = chain
         if entries:
             segment = self._segments[-1]
             segment.last_index = max(segment.last_index, entries[-1].index)
         if self._size >= self._segment_bytes:
             with contextlib.suppress(OutOfSpace):  # the segment goes on growing until there is space
-                self._cut([])
+                self._begin_segment([])
 
-    def _write(self, file: File, batch: bytearray) -> None:
-        """Write and sync a batch. If a small one uses up the reserve, write new zeros with it."""
-        end, reserved = self._size + len(batch), self._reserved - len(batch)
-        reserve = max(self._segment_bytes // _RESERVES, SECTOR)
+    def _write_batch(self, file: File, batch: bytearray) -> None:
+        """Write and sync a batch. If the disk is full, take back the part that was written."""
+        end = self._size + len(batch)
+        reserved = self._reserved - len(batch)
+        new_zeros = self._zeros_to_reserve(len(batch)) if reserved < 0 else 0
         try:
-            if reserved < 0 and 4 * len(batch) < reserve < end // 2:
-                file.write(batch + bytes(reserve))
+            if new_zeros:
+                file.write(batch + bytes(new_zeros))
                 file.seek(end)
-                reserved = reserve
+                reserved = new_zeros
             else:
                 file.write(batch)
             began = time.perf_counter()
@@ -219,15 +166,28 @@ class Wal:
         except OSError as reason:
             if reason.errno not in FULL:
                 raise
-            self._trim()
+            self._truncate_to_records()
             file.seek(self._size)
             raise OutOfSpace(*reason.args) from reason
-        self._size, self._reserved = end, max(reserved, 0)
+        self._size = end
+        self._reserved = max(reserved, 0)
 
-    def _trim(self) -> None:
+    def _zeros_to_reserve(self, batch_bytes: int) -> int:
+        """How many zeros to write after a batch that makes the file grow. The next batches overwrite them.
+
+        A sync is faster if the file's size stays the same. After a crash, the zeros read like a torn batch.
+        """
+        reserve = max(self._segment_bytes // _RESERVES_PER_SEGMENT, SECTOR)
+        serves_several_batches = 4 * batch_bytes < reserve
+        is_small_beside_file = reserve < (self._size + batch_bytes) // 2
+        return reserve if serves_several_batches and is_small_beside_file else 0
+
+    def _truncate_to_records(self) -> None:
         """Cut off everything after the last record."""
         self._disk.truncate(self._segments[-1].path, self._size)
         self._reserved = 0
+
+    # -- segments --------------------------------------------------------------------------------------------
 
     def purge(self) -> int:
         """Remove the segments that the newest marker covers, but never the last. Returns their number."""
@@ -240,32 +200,39 @@ class Wal:
             removed += 1
         return removed
 
-    def _cut(self, entries: Sequence[Entry]) -> None:
-        """Begin a new segment."""
+    def _begin_segment(self, entries: Sequence[Entry]) -> None:
+        """Go on in a new file. It gets a segment's name only when its first records are on the disk."""
         if self._reserved:
-            self._trim()
-        path = f"{self._folder}/{self._sequence:016x}{SUFFIX}"
-        buffer = bytearray()
-        chain = put_record(
-            buffer, RecordKind.METADATA, codec.encode_metadata(self._metadata, self._chain), self._chain
-        )
-        chain = put_record(buffer, RecordKind.SNAPSHOT, codec.encode_snapshot(self._snapshot), chain)
-        for entry in entries:
-            chain = put_record(buffer, RecordKind.ENTRY, codec.encode_entry(entry), chain)
-        chain = put_record(buffer, RecordKind.HARD_STATE, codec.encode_hard_state(self._hard_state), chain)
-        file = self._write_header(path + _TEMPORARY, buffer)
+            self._truncate_to_records()  # in any segment but the last, zeros would count as damage
+        path = segments.path_of(self._folder, self._next_sequence)
+        records, chain = self._encode_first_records(entries)
+        file = self._create_synced_file(path + _TEMPORARY, records)
         try:
             self._disk.rename(path + _TEMPORARY, path)
+            # The name is part of the folder. Without this sync, a crash could lose the file and its batches.
             self._disk.sync_dir(self._folder)
         except BaseException:
             file.close()
             raise
         self.close()
-        self._file, self._chain, self._size = file, chain, len(buffer)
-        self._segments.append(_Segment(path, entries[-1].index if entries else 0))
-        self._sequence += 1
+        self._file = file
+        self._chain = chain
+        self._size = len(records)
+        self._segments.append(Segment(path, last_index=entries[-1].index if entries else 0))
+        self._next_sequence += 1
 
-    def _write_header(self, path: str, header: bytearray) -> File:
+    def _encode_first_records(self, entries: Sequence[Entry]) -> tuple[bytearray, int]:
+        """The beginning of a segment, and the checksum of its last record. Only a new log has `entries`."""
+        buffer = bytearray()
+        chain = self._chain
+        chain = put_record(buffer, RecordKind.METADATA, codec.encode_metadata(self._metadata, chain), chain)
+        chain = put_record(buffer, RecordKind.SNAPSHOT, codec.encode_snapshot(self._snapshot), chain)
+        for entry in entries:
+            chain = put_record(buffer, RecordKind.ENTRY, codec.encode_entry(entry), chain)
+        chain = put_record(buffer, RecordKind.HARD_STATE, codec.encode_hard_state(self._hard_state), chain)
+        return buffer, chain
+
+    def _create_synced_file(self, path: str, header: bytearray) -> File:
         """Create a file that begins with `header`.
 
         Raises OutOfSpace for every error, since nothing depends on the file yet.
@@ -283,108 +250,16 @@ class Wal:
         return file
 
 
-class _Reader:
-    """Reads segments in order and rebuilds the log's content."""
-
-    def __init__(self, disk: Disk) -> None:
-        self._disk = disk
-        self.recovered: Recovered | None = None
-        self.segments: list[_Segment] = []
-        self.chain = self.size = 0
-
-    def read_segment(self, path: str, *, last: bool) -> None:
-        """Read one segment. A torn end of the last segment is cut off."""
-        if last:
-            self._disk.settle(path)
-        data = self._disk.read(path)
-        first = not self.segments
-        if first:
-            self.chain = _chain_of(path, data)
-        self.segments.append(_Segment(path))
-        offset = 0
-        for record in read_records(path, data, self.chain, last=last):
-            try:
-                self._take(record, at_header=offset == 0)
-            except (codec.DecodeError, ValueError) as reason:
-                raise WalCorrupt(path, offset, str(reason)) from reason
-            offset, self.chain = record.end, record.chain
-        if offset == 0:
-            raise WalCorrupt(path, 0, "segment has no header")
-        if offset < len(data):
-            self._disk.truncate(path, offset)
-        self.size = offset
-
-    def _take(self, record: Record, *, at_header: bool) -> None:
-        if at_header != (record.kind is RecordKind.METADATA):
-            raise ValueError("metadata belongs at the header of a segment, and only there")
-        if record.kind is RecordKind.METADATA:
-            metadata, _ = codec.decode_metadata(record.payload)
-            if self.recovered is None:
-                self.recovered = Recovered(metadata)
-            elif self.recovered.metadata != metadata:
-                raise ValueError("segment belongs to another member")
-            return
-        assert self.recovered is not None
-        if record.kind is RecordKind.ENTRY:
-            entry = codec.decode_entry(record.payload)
-            self.recovered.take_entry(entry)
-            self.segments[-1].last_index = max(self.segments[-1].last_index, entry.index)
-        elif record.kind is RecordKind.HARD_STATE:
-            self.recovered.hard_state = codec.decode_hard_state(record.payload)
-        else:
-            self.recovered.take_snapshot(codec.decode_snapshot(record.payload))
-
-    def finish(self, path: str) -> Recovered:
-        """The content of all segments. Raises WalCorrupt if its parts contradict each other."""
-        assert self.recovered is not None
-        try:
-            self.recovered.check()
-        except ValueError as reason:
-            raise WalCorrupt(path, self.size, str(reason)) from reason
-        return self.recovered
-
-
-@dataclass(frozen=True, slots=True)
-class SegmentContent:
-    """A segment as `read_only` gives it."""
-
-    name: str
-    data: bytes
-    records: Iterator[Record]
-
-
-def read_only(folder: Path) -> Iterator[SegmentContent]:
-    """The segments of a log, oldest first. Unlike `Wal.open`, this repairs nothing. Raises WalCorrupt."""
-    paths = sorted(path for path in folder.glob("*") if is_segment(path.name))
+def _read_and_repair(disk: Disk, paths: Sequence[str]) -> Replay:
+    """Replay the segments, and cut off what follows the last whole record."""
+    replay = Replay()
     for path in paths:
-        data = path.read_bytes()
-        records = read_records(str(path), data, _chain_of(str(path), data), last=path == paths[-1])
-        yield SegmentContent(path.name, data, records)
-
-
-def is_segment(name: str) -> bool:
-    """True for the name of a segment. Logs in etcd's format have a `-` in theirs (see v2/etcdfiles.py)."""
-    return name.endswith(SUFFIX) and "-" not in name
-
-
-def _sequence_of(path: str) -> int:
-    with contextlib.suppress(ValueError):
-        return int(path.rsplit("/", 1)[-1].removesuffix(SUFFIX), 16)
-    raise WalCorrupt(path, 0, "not a segment's name")
-
-
-def _chain_of(path: str, data: bytes) -> int:
-    """Checksum with which the first remaining segment begins.
-
-    It is stored in the header, whose own checksum covers it.
-    """
-    length = int.from_bytes(data[:4], "little")
-    try:
-        return codec.decode_metadata(data[HEADER_BYTES : HEADER_BYTES + length])[1]
-    except (codec.DecodeError, ValueError) as reason:
-        raise WalCorrupt(path, 0, f"unreadable header: {reason}") from reason
-
-
-def last_index(recovered: Recovered) -> Index:
-    """Index of the last entry, or of the snapshot."""
-    return Index(recovered.snapshot.index + len(recovered.entries))
+        is_last = path == paths[-1]
+        if is_last:
+            # The page cache may hold data that the last process could not sync. Only the disk's data counts.
+            disk.settle(path)
+        data = disk.read(path)
+        replay.read_segment(path, data, last=is_last)
+        if replay.offset < len(data):
+            disk.truncate(path, replay.offset)
+    return replay

@@ -5,6 +5,14 @@
 `header` is the CRC32C of the five bytes before it. So a damaged length counts as damage, not as a record
 that runs past the end of the file. `body` is the CRC32C of kind and payload, continued from the `body` of the
 record before. A record that is missing, doubled or out of place breaks this chain.
+
+A bad record has one of two causes, and they need opposite treatment:
+
+* A crash has *torn* the last write. The file ends too early, or a sector that never reached the disk reads as
+  zeros. Nobody was told of this write, so the log simply ends before the record.
+* The disk has changed the data. The record may have been acknowledged, so to drop it would break a promise.
+
+Upstream: `decodeRecord` and `isTornEntry` in server/storage/wal/decoder.go.
 """
 
 from __future__ import annotations
@@ -52,6 +60,12 @@ class Record(NamedTuple):
     end: int
 
 
+class _BadRecord(Exception):
+    def __init__(self, reason: str, *, looks_torn: bool) -> None:
+        super().__init__(reason)
+        self.looks_torn = looks_torn
+
+
 def put_record(buffer: bytearray, kind: RecordKind, payload: bytes, chain: int) -> int:
     """Append one record. Returns the chain after it."""
     header = _HEADER.pack(len(payload), kind)
@@ -70,56 +84,49 @@ def read_records(path: str, data: bytes, chain: int, *, last: bool) -> Iterator[
     """
     offset = 0
     while offset < len(data):
-        record = _read_record(path, data, offset, chain, last=last)
-        if record is None:
-            return
+        try:
+            record = _read_record(data, offset, chain)
+        except _BadRecord as bad:
+            if last and bad.looks_torn:
+                return
+            raise WalCorrupt(path, offset, str(bad)) from None
         yield record
         offset, chain = record.end, record.chain
 
 
-def _read_record(path: str, data: bytes, offset: int, chain: int, *, last: bool) -> Record | None:
-    if offset + HEADER_BYTES > len(data):
-        return _torn(path, offset, "header runs past the end", torn=last)
+def _read_record(data: bytes, offset: int, chain: int) -> Record:
+    """Verify the record at `offset`: first its header, since only then can the length be trusted."""
+    payload_start = offset + HEADER_BYTES
+    if payload_start > len(data):
+        raise _BadRecord("header runs past the end", looks_torn=True)
     header = data[offset : offset + _HEADER.size]
     header_sum, body_sum = _SUMS.unpack_from(data, offset + _HEADER.size)
     if _value(header) != header_sum:
-        torn = last and _has_zero_sector(data, offset, offset + HEADER_BYTES)
-        return _torn(path, offset, "bad header checksum", torn=torn)
+        raise _BadRecord("bad header checksum", looks_torn=_has_zero_sector(data, offset, payload_start))
+
     length, kind = _HEADER.unpack(header)
-    start = offset + HEADER_BYTES
-    end = start + length
+    end = payload_start + length
     if end > len(data):
-        return _torn(path, offset, "record runs past the end", torn=last)
-    payload = data[start:end]
-    found = _extend(_extend(chain, bytes([kind])), payload)
-    if found != body_sum:
-        torn = last and _has_zero_sector(data, start, end)
-        return _torn(path, offset, "bad checksum", torn=torn)
+        raise _BadRecord("record runs past the end", looks_torn=True)
+    payload = data[payload_start:end]
+    chain = _extend(_extend(chain, bytes([kind])), payload)
+    if chain != body_sum:
+        raise _BadRecord("bad checksum", looks_torn=_has_zero_sector(data, payload_start, end))
     try:
-        return Record(RecordKind(kind), payload, found, end)
+        return Record(RecordKind(kind), payload, chain, end)
     except ValueError:
-        raise WalCorrupt(path, offset, f"unknown record kind {kind}") from None
-
-
-def _torn(path: str, offset: int, reason: str, *, torn: bool) -> Record | None:
-    """None if a crash explains the damage. Otherwise raises WalCorrupt."""
-    if not torn:
-        raise WalCorrupt(path, offset, reason)
-    return None
-
-
-def _zero(data: bytes, start: int, end: int) -> bool:
-    return data.count(0, start, end) == end - start
+        raise _BadRecord(f"unknown record kind {kind}", looks_torn=False) from None
 
 
 def _has_zero_sector(data: bytes, start: int, end: int) -> bool:
-    """True if a whole sector is zero.
+    """True if all bytes that [start, end) has in some sector are zero.
 
-    Such a sector never reached the disk: a write was cut short, and the data did not decay.
+    A disk writes each sector whole or not at all, but it writes the sectors in any order.
     """
     while start < end:
-        stop = min(end, (start // SECTOR + 1) * SECTOR)
-        if _zero(data, start, stop):
+        next_sector = (start // SECTOR + 1) * SECTOR
+        stop = min(end, next_sector)
+        if data.count(0, start, stop) == stop - start:
             return True
         start = stop
     return False

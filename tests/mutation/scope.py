@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 MODULES = {
-    "etcdlite": "raft/* mvcc/* wal/codec wal/log wal/records wal/snapshots",
+    "etcdlite": "raft/* mvcc/* wal/codec wal/log wal/records wal/replay wal/segments wal/snapshots",
     "apiserver": """
         storage/* admission/**/* auth/authorize auth/node auth/nodegraph auth/rbac* auth/references auth/rules
     """,

@@ -12,9 +12,10 @@ import pytest
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.raft.types import Entry, EntryKind, HardState, Index, NodeId, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata
-from etcdlite.wal.log import Recovered, Wal
+from etcdlite.wal.log import Wal
 from etcdlite.wal.memory import MemoryDisk
 from etcdlite.wal.records import WalCorrupt
+from etcdlite.wal.replay import Recovered
 from etcdlite.wal.snapshots import SnapshotStore
 from tests.etcdlite.fuzz.damage import damaged
 from tests.etcdlite.fuzz.database import everything, make, open_machine

@@ -16,9 +16,10 @@ from hypothesis import strategies as st
 from etcdlite.raft.types import Entry, EntryKind, HardState, Index, NodeId, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata, encode_metadata
 from etcdlite.wal.disk import Disk, PosixDisk, PosixFile
-from etcdlite.wal.log import OutOfSpace, Recovered, Wal
+from etcdlite.wal.log import OutOfSpace, Wal
 from etcdlite.wal.memory import Crash, MemoryDisk, MemoryFile
 from etcdlite.wal.records import RecordKind, WalCorrupt, put_record, read_records
+from etcdlite.wal.replay import Recovered
 
 FOLDER = "member/wal"
 OWNER = Metadata(11, 22)
