@@ -25,7 +25,7 @@ SUCCEEDS = "task:succeeds"
 FAILS = "task:fails"
 
 _PROGRAMS = {
-    SLOW_TO_STOP: Program(stops_after=4.0),
+    SLOW_TO_STOP: Program(stops_after=8.5),
     NEVER_READY: Program(passes_probes=False),
     CRASHES_ONCE: Program(exits_after=6.0, exit_code=1, exits_once=True),
     SUCCEEDS: Program(exits_after=3.0),

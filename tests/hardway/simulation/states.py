@@ -61,7 +61,7 @@ def workload(
 
 
 def node(name: str = "a", **spec: Any) -> Object:
-    status = {"conditions": READY, "allocatable": {"cpu": "4", "memory": "16Gi"}}
+    status = {"conditions": READY, "allocatable": {"cpu": "4", "memory": "32Gi"}}
     return make("Node", name, spec=spec, status=status)
 
 

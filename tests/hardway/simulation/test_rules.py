@@ -37,11 +37,11 @@ CRON = make("CronJob", "cron", spec={}, status={"active": [{"uid": "web", "name"
 BUDGET = workload("PodDisruptionBudget", minAvailable=1)
 TAINTED = node(taints=[{"key": manifests.TAINT, "effect": "NoExecute"}])
 ONE_GIB = {"storage": "1Gi"}
-VOLUME = make("PersistentVolume", "disk", spec={"capacity": ONE_GIB, "storageClassName": "shared"})
+VOLUME = make("PersistentVolume", "disk", spec={"capacity": ONE_GIB, "storageClassName": "standard"})
 CLAIM = make(
     "PersistentVolumeClaim",
     "files",
-    spec={"resources": {"requests": ONE_GIB}, "storageClassName": "shared"},
+    spec={"resources": {"requests": ONE_GIB}, "storageClassName": "standard"},
     status={"phase": "Pending"},
 )
 PORTS = [{"port": 80, "targetPort": "http", "protocol": "TCP"}]

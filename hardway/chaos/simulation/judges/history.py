@@ -118,7 +118,7 @@ class History:
         elif change.kind == "Pod" and (owner := o.controller_of(change.object)):
             counts = self.job_pods.get(owner["uid"], Counter())
             phases = [o.dig(pod, "status", "phase") for pod in (change.old, change.new)]
-            counts["created"] += change.old is None
+            counts["total"] += change.old is None
             counts["succeeded"] += phases[0] != "Succeeded" and phases[1] == "Succeeded"
 
     # -- the present -----------------------------------------------------------------------------------------

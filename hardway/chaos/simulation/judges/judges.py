@@ -30,10 +30,10 @@ from kubeclient.resources import CRONJOBS, PODS
 from kubeclient.rest import RestClient
 from kubeproxy.rules import RuleSet
 
-STATE_INTERVAL = 4.0  # seconds between two checks of the liveness rules
+STATE_INTERVAL = 2.0  # seconds between two checks of the liveness rules
 QUIET = 12.0  # seconds without a write; the longest back-off of the scheduler is 10
 CONVERGENCE_TIMEOUT = 400.0  # seconds; for a cluster that keeps changing, and so exhausts no rule's patience
-MAX_REPEATS = 200  # of one request in STATE_INTERVAL; more show a loop without a back-off
+MAX_REPEATS = 150  # of one request in STATE_INTERVAL; more show a loop without a back-off
 MAX_VIOLATIONS = 20
 ELECTIONS = ("kube-scheduler", "kube-controller-manager")
 EXPECTED_ERRORS = (Exit, OSError, EtcdError, *FAILURES)

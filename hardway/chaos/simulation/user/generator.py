@@ -12,7 +12,6 @@ from random import Random
 from typing import NamedTuple
 
 from apimachinery.objects import Object
-from hardway.chaos.simulation import images
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import FINALIZER, WIDGETS, Action, Verb
 
@@ -33,6 +32,7 @@ VOLUMES = 6
 PRUNE_INTERVAL = 300.0  # seconds
 # Short pauses let an action meet the effects of the one before. Long ones let the cluster finish.
 PAUSES = (0.02, 0.3, 1.0, 2.0, 4.0, 10.0)
+BUDGET_SETTLES = 5.0  # seconds
 BETWEEN_REQUESTS = 0.1  # seconds
 
 
@@ -74,7 +74,8 @@ class _User:
             # The same name and labels in two namespaces must not be confused.
             self.workloads.append(self.workloads[0]._replace(namespace="default"))
         self.services = [Target("Service", name, self.namespace) for name in ("front", "back")]
-        self.traits = random.sample(manifests.SCHEDULING_TRAITS, 2) + random.sample(manifests.OTHER_TRAITS, 2)
+        self.traits = random.sample(manifests.COMPETING_TRAITS, 2) + random.sample(manifests.OTHER_TRAITS, 2)
+        self.traits.append("readiness probe")
         self.owner_kinds = ["ConfigMap"]
 
     def set_up(self) -> list[Callable[[], None]]:
@@ -160,7 +161,7 @@ class _User:
         if workload.kind == "StatefulSet" and self.chance(0.3):
             strategy = {"rollingUpdate": {"partition": self.random.randint(0, 2)}}
             self.add("patch", workload, {"spec": {"updateStrategy": strategy}})
-        image = self.random.choice((*manifests.HEALTHY_IMAGES, images.NEVER_READY))
+        image = self.random.choice(manifests.SERVER_IMAGES)
         patch: Object = {"spec": {"containers": [{"name": "main", "image": image}]}}
         if workload.kind != "Pod":
             patch = {"spec": {"template": patch}}
@@ -217,11 +218,16 @@ class _User:
     def drain_node(self) -> None:
         budget = self.random.choice(self.workloads)._replace(kind="PodDisruptionBudget")
         if self.chance(0.7):
-            minimum = self.random.randint(1, 3)
+            minimum = self.random.randint(1, 2)
             spec = {"minAvailable": minimum, "selector": {"matchLabels": {"app": budget.name}}}
             self.add("create", budget, {"spec": spec}, comment=f"minAvailable {minimum}")
         else:
             self.add("delete", budget, {})
+        if self.chance(0.5):
+            # These evictions race for the budget, as when several nodes are drained at once.
+            for number in range(manifests.MAX_REPLICAS):
+                at = round(self.now + BUDGET_SETTLES, 2)
+                self.actions.append(Action(at, "evict", "Pod", budget.name, budget.namespace, pod=number))
         node = self.pick_node()
         self.add("drain", node, {})
         self.add(

@@ -15,21 +15,21 @@ from hardway.chaos.simulation.user.actions import ORIGIN, WIDGETS
 HOSTNAME = "kubernetes.io/hostname"
 TAINT = "maintenance"
 PRIORITY_CLASS = "urgent"
-STORAGE_CLASSES = {"shared": "Immediate", "local": "WaitForFirstConsumer"}
+STORAGE_CLASSES = {"standard": "Immediate", "local": "WaitForFirstConsumer"}
 CLAIMS = ("files", "cache")
 MAX_REPLICAS = 4
 WIDGET_VERSIONS = ("v1alpha1", "v1", "v2")
 
-HEALTHY_IMAGES = ("server:1", "server:2", images.SLOW_TO_STOP, images.CRASHES_ONCE)
-SCHEDULING_TRAITS = ("much CPU", "much memory", "node selector", "anti-affinity", "spread", "host port")
-OTHER_TRAITS = ("readiness probe", "init container", "toleration", "quick failover")
+SERVER_IMAGES = ("server:1", "server:2", images.SLOW_TO_STOP, images.CRASHES_ONCE, images.NEVER_READY)
+COMPETING_TRAITS = ("much CPU", "much memory", "anti-affinity", "host port")
+OTHER_TRAITS = ("node selector", "spread", "init container", "toleration", "quick failover")
 
 
 def pod_template(name: str, image: str, traits: Sequence[str]) -> Object:
     container: Object = {"name": "main", "image": image, "ports": [{"name": "http", "containerPort": 8080}]}
-    # A node has 8 CPUs and 32 GiB, so it has room for two large pods.
+    # A node has 8 CPUs and 32 GiB, so it has room for two pods with much CPU, or one with much memory.
     cpu = "3" if "much CPU" in traits else "100m"
-    memory = "12Gi" if "much memory" in traits else "64Mi"
+    memory = "20Gi" if "much memory" in traits else "64Mi"
     container["resources"] = {"requests": {"cpu": cpu, "memory": memory}}
     if "host port" in traits:
         container["ports"][0]["hostPort"] = 8080
@@ -67,7 +67,7 @@ def workload(random: Random, kind: str, name: str, traits: Sequence[str]) -> Obj
         return {"spec": _job_spec(random, name, traits)}
     if kind == "CronJob":
         return {"spec": _cron_job_spec(random, name, traits)}
-    template = pod_template(name, random.choice(HEALTHY_IMAGES), traits)
+    template = pod_template(name, random.choice(SERVER_IMAGES), traits)
     if kind == "Pod":
         template["spec"]["restartPolicy"] = random.choice(("Always", "OnFailure", "Never"))
         return template

@@ -122,6 +122,8 @@ SAFETY = (
     SafetyRule("nodes", nodes.taint_eviction_has_a_cause, CONTROL_PLANE, POD),
 )
 
+BEFORE_A_POD_STOPS = 5.0
+"""Traffic must leave a terminating pod while that still runs."""
 AT_ONCE = 20.0
 """For what follows from an event."""
 AFTER_A_TIMER = 90.0
@@ -139,10 +141,10 @@ LIVENESS = (
     LivenessRule("DaemonSets", daemonsets.daemon_sets_converge, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("Jobs", jobs.jobs_converge, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("CronJobs", jobs.cron_jobs_converge, CONTROL_PLANE, AFTER_A_TIMER),
-    LivenessRule("scheduling", scheduling.pods_are_scheduled, WHOLE_CLUSTER, 2 * AT_ONCE),
+    LivenessRule("scheduling", scheduling.pods_are_scheduled, WHOLE_CLUSTER, AT_ONCE),
     LivenessRule("volumes", volumes.volumes_converge, CONTROL_PLANE, AFTER_A_TIMER),
-    LivenessRule("endpoints", services.endpoints_follow_pods, CONTROL_PLANE, AT_ONCE),
-    LivenessRule("proxy rules", services.proxies_follow_endpoints, WHOLE_CLUSTER, AT_ONCE),
+    LivenessRule("endpoints", services.endpoints_follow_pods, CONTROL_PLANE, BEFORE_A_POD_STOPS),
+    LivenessRule("proxy rules", services.proxies_follow_endpoints, WHOLE_CLUSTER, BEFORE_A_POD_STOPS),
     LivenessRule("containers", nodes.containers_follow_pods, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("nodes", nodes.nodes_are_ready, WHOLE_CLUSTER, AT_ONCE),
     LivenessRule("nodes", nodes.node_failures_are_noticed, CONTROL_PLANE, 2 * AT_ONCE),

@@ -40,8 +40,8 @@ def pods_are_counted_once(change: Change, history: History) -> Iterator[str]:
     if _outcome(job) == "Complete" and succeeded < job["spec"]["completions"]:
         yield f"is Complete after {succeeded} of {job['spec']['completions']} completions"
     pods = history.job_pods.get(o.uid(job))
-    if pods is not None and (succeeded > pods["succeeded"] or succeeded + failed > pods["created"]):
-        truth = f"it had {pods['created']} pods, of which {pods['succeeded']} succeeded"
+    if pods is not None and (succeeded > pods["succeeded"] or succeeded + failed > pods["total"]):
+        truth = f"it had {pods['total']} pods, of which {pods['succeeded']} succeeded"
         yield f"counts {succeeded} succeeded and {failed} failed pods, but {truth}"
     condition = o.condition(job, "Failed")
     gave_up = condition is not None and condition.get("reason") == "BackoffLimitExceeded"
