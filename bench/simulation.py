@@ -19,6 +19,7 @@ from typing import Any
 from apimachinery.errors import StatusError
 from componentbase import tasks
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
+from kubeclient.http1.message import ConnectionFailed
 from kubeclient.resources import CONFIGMAPS, DEPLOYMENTS
 
 SEED = 1
@@ -40,7 +41,7 @@ async def _work(cluster: SimulatedCluster) -> None:
         with contextlib.suppress(StatusError):  # an earlier period has created it
             await client.create(DEPLOYMENTS, _deployment(0), "default")
         for step in itertools.count(1):
-            with contextlib.suppress(StatusError, OSError):
+            with contextlib.suppress(StatusError, ConnectionFailed):
                 await client.delete_collection(CONFIGMAPS, "default", label_selector="bench")
                 metadata = {"generateName": "map-", "labels": {"bench": ""}}
                 await client.create(CONFIGMAPS, {"metadata": metadata}, "default")

@@ -40,6 +40,7 @@ from hardway.chaos.simulation.machine.processes import Machine
 from hardway.chaos.simulation.runtime import Container
 from hardway.chaos.simulation.supervisor import Exit, Supervised
 from hardway.chaos.targets import View
+from kubeclient.http1.message import ConnectionFailed
 from kubeclient.resources import NODES, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
@@ -325,6 +326,6 @@ async def _is_ready(client: RestClient) -> bool:
 async def _wait_until(condition: Callable[[RestClient], Awaitable[bool]], client: RestClient) -> None:
     while True:
         await asyncio.sleep(BOOT_POLL)
-        with contextlib.suppress(StatusError, OSError):
+        with contextlib.suppress(StatusError, ConnectionFailed):
             if await condition(client):
                 return
