@@ -26,7 +26,7 @@ from deploy.hosts.restarts import STABLE
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES, Host, Topology, parse
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 
 API_ADDRESS = "127.0.0.1:26443"
 RESTART_TIMEOUT, RESTART_POLL = 10.0, 0.005

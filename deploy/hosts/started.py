@@ -6,10 +6,10 @@ import json
 from collections.abc import Collection
 from pathlib import Path
 
-from deploy import topologychanges
 from deploy.access.control import Control
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Host, Topology
+from deploy.topology.changes import RULES, changes, values
 
 SUFFIX = ".topology"
 
@@ -21,7 +21,7 @@ def _record(state: State, host: Host) -> Path:
 def remember(state: State, topology: Topology, host: Host) -> None:
     """Record the values with which a host starts. The router needs none: `up` restarts it for a change."""
     if host.name != ROUTER:
-        _record(state, host).write_text(json.dumps(topologychanges.values(topology, host)))
+        _record(state, host).write_text(json.dumps(values(topology, host)))
 
 
 def is_known(state: State, host: Host) -> bool:
@@ -35,11 +35,11 @@ def unapplied(state: State, topology: Topology, up: Collection[Host]) -> list[st
         str(change)
         for host in up
         if is_known(state, host)
-        for change in topologychanges.changes(json.loads(_record(state, host).read_bytes()), topology, host)
+        for change in changes(json.loads(_record(state, host).read_bytes()), topology, host)
     ]
     listed = {ROUTER, *(host.name for host in topology.hosts)}
     for name in sorted({path.stem for path in state.run.glob(f"*{SUFFIX}")} - listed):
         if Control(name, state.socket(name)).is_up():
-            needs = topologychanges.RULES["hosts[].name"].needs.value
+            needs = RULES["hosts[].name"].needs.value
             found.append(f"hosts: {name} is up, and the topology has no such host: that needs {needs}")
     return list(dict.fromkeys(found))

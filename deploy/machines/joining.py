@@ -31,7 +31,7 @@ from deploy.machines import approval, facts, joined, scripts
 from deploy.machines.installer import machine
 from deploy.machines.package import Package
 from deploy.topology import Host
-from deploy.topologyfields import HOST_NAME
+from deploy.topology.fields import HOST_NAME
 
 logger = logging.getLogger(__name__)
 GROUP = "system:bootstrappers:hardway"

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import IO
 
 from deploy.topology import Host
-from deploy.topologyfields import MACHINE
+from deploy.topology.fields import MACHINE
 
 # A dead connection is noticed after 15 s. Nothing may ask for a password: many hosts are asked at once.
 OPTIONS = ("BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=5", "ServerAliveCountMax=3")

@@ -28,7 +28,7 @@ from deploy.plan.units import (
     tracing_endpoint,
 )
 from deploy.topology import Handler, Host, Topology
-from deploy.topologyfields import PROXY_MODES
+from deploy.topology.fields import PROXY_MODES
 
 PAUSE_IMAGE = "registry.k8s.io/pause:3.9"
 CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"

@@ -13,7 +13,7 @@ from typing import Any
 
 from componentbase import wellknown
 from deploy.topology import API_PORT, Host, Topology, TopologyError, UnitOverride
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 
 ETC = "/etc/kubernetes"
 PKI = f"{ETC}/pki"

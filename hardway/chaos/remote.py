@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from deploy.machines import plan
 from deploy.machines.ssh import MachineError, command_line, explain, user_of
 from deploy.topology import Host, Topology
-from deploy.topologyfields import MACHINE
+from deploy.topology.fields import MACHINE
 from hardway.chaos.catalogue import FAULTS, Entry
 
 LONGEST = 3600.0  # seconds; a machine that nobody reaches any more must not stay broken for ever

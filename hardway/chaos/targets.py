@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from random import Random
 
 from deploy.plan.units import TRACE_COLLECTOR
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 
 
 class TargetError(ValueError):

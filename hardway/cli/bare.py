@@ -19,7 +19,7 @@ from deploy.bringup import down, privileges
 from deploy.bringup.start import UpError
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
-from deploy.topologyfields import SHORT_NAME
+from deploy.topology.fields import SHORT_NAME
 from hardway.cli import hosts
 from hardway.cli.context import Context
 from hardway.cli.down import forget_context

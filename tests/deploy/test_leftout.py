@@ -29,7 +29,7 @@ from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import units_for
 from deploy.topology import Topology, TopologyError
-from deploy.topologyfields import ADDONS
+from deploy.topology.fields import ADDONS
 from tests.deploy.test_up import Up
 
 HOSTS = [

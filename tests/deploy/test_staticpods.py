@@ -29,7 +29,7 @@ from deploy.plan.state import State
 from deploy.plan.units import Unit, static_units, unit_names, units_for
 from deploy.systemd import REAL_NAMES
 from deploy.topology import TOPOLOGIES, Topology, TopologyError, UnitOverride, load
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 from kubelet.pods.static import static_pod
 from pki import layout
 from pki.ca import utc_now

@@ -20,8 +20,8 @@ from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import static_units, units_for
 from deploy.topology import Host, Topology
-from deploy.topologychanges import RULES, Needs, changes, values
-from deploy.topologyfields import TOPOLOGY
+from deploy.topology.changes import RULES, Needs, changes, values
+from deploy.topology.fields import TOPOLOGY
 from tests.deploy.test_up import Up
 
 BASE: dict[str, Any] = {

@@ -22,7 +22,7 @@ from deploy.images import stock
 from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 CONTROLLER = TOPOLOGY.by_role("controller")[0]

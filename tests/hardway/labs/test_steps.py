@@ -14,7 +14,7 @@ from deploy.plan.configs import CNI_CONF, Machine
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, StepError
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 from hardway.labs import text
 from pki.layout import Part, generate
 

@@ -16,7 +16,7 @@ from deploy.plan.units import OUTSIDE_FD_VARIABLE, units_for
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
 from deploy.topology import TOPOLOGIES, Host, load
-from deploy.topologyfields import UNITS
+from deploy.topology.fields import UNITS
 from hardway.labs import text
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")

@@ -1,6 +1,6 @@
 """The fields of a topology file, each with its type, default and meaning. Pure.
 
-`deploy.topology` reads files by this declaration, and `deploy.topologydoc` writes docs/topology.md from it.
+`reading` reads files by this declaration, and `reference` writes docs/topology.md from it.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ import json
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
-from deploy.topology import Host, Topology, UnitOverride
+from deploy.topology.model import Host, Topology, UnitOverride
 
 
 class Needs(enum.Enum):

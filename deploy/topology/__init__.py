@@ -1,0 +1,52 @@
+"""The description of a cluster, read from one YAML file.
+
+fields.py      each field's type, default and meaning
+model.py       the values that the other packages use
+reading.py     from a file to those values, with the rules between fields
+changes.py     how a changed field reaches a running cluster
+reference.py   the page docs/topology.md
+"""
+
+from deploy.topology.model import (
+    API_PORT,
+    DEFAULT_NAME,
+    ROUTER,
+    Handler,
+    Host,
+    Network,
+    Registry,
+    Share,
+    Topology,
+    TopologyError,
+    UnitOverride,
+    loopback_of,
+)
+from deploy.topology.reading import (
+    OUTSIDE_VARIABLE,
+    TOPOLOGIES,
+    closed_by,
+    load,
+    opened,
+    parse,
+)
+
+__all__ = [
+    "API_PORT",
+    "DEFAULT_NAME",
+    "OUTSIDE_VARIABLE",
+    "ROUTER",
+    "TOPOLOGIES",
+    "Handler",
+    "Host",
+    "Network",
+    "Registry",
+    "Share",
+    "Topology",
+    "TopologyError",
+    "UnitOverride",
+    "closed_by",
+    "load",
+    "loopback_of",
+    "opened",
+    "parse",
+]

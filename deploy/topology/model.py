@@ -1,0 +1,245 @@
+"""A valid topology as frozen values, and what follows from them, such as addresses and names. Pure."""
+
+from __future__ import annotations
+
+import hashlib
+import ipaddress
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from componentbase import wellknown
+from deploy.topology.fields import (
+    CONTROL_PLANES,
+    OUTSIDE,
+    POD_NETWORKS,
+    PROXY_MODES,
+    RUNTIMES,
+)
+from kubeproxy.config import USUAL_SCHEDULER
+from pki.layout import ClusterNames
+
+ROUTER = "router"
+API_PORT = wellknown.API_PORT
+DEFAULT_NAME = "lab"
+# The MTU of pods in an overlay: that of the local cluster's cables, less the headers of a tunnel.
+OVERLAY_MTU = 1500 - 50
+SERVERS = {"docker.io": "registry-1.docker.io"}  # where a server is not called as in the names of its images
+
+
+class TopologyError(ValueError):
+    """The topology is not valid; the message names the field."""
+
+
+@dataclass(frozen=True)
+class Host:
+    """One simulated machine, or with `machine` (an ssh URL) a real one.
+
+    Without `pod_cidr`, the controller-manager allocates the range of its pods.
+    """
+
+    name: str
+    role: str
+    address: str
+    pod_cidr: str | None = None
+    machine: str = ""
+    units: Mapping[str, UnitOverride] = field(default_factory=dict, hash=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Network:
+    """The address plan of the local cluster."""
+
+    router: ipaddress.IPv4Interface
+    pods: ipaddress.IPv4Network
+    node_mask_size: int
+    services: ipaddress.IPv4Network
+    cluster_dns: str
+    cluster_domain: str
+    proxy_mode: str = PROXY_MODES[0]  # KubeProxyConfiguration.mode
+    ipvs_scheduler: str = USUAL_SCHEDULER
+    pod_network: str = POD_NETWORKS[0]
+    load_balancers: ipaddress.IPv4Network | None = None  # addresses for Services of type LoadBalancer
+    # what pods and hosts can reach outside the local cluster: the same as the machine, or none
+    outside: str = OUTSIDE[0]
+    outside_allow: tuple[str, ...] = ()  # of GUARDED
+
+    @property
+    def is_open(self) -> bool:
+        """True if there is egress."""
+        return self.outside != "none"
+
+    @property
+    def lends_initiator(self) -> bool:
+        """True if hosts may use the machine's iSCSI initiator. It reaches what the machine reaches."""
+        return self.is_open and "iscsi" in self.outside_allow
+
+    @property
+    def has_pod_network(self) -> bool:
+        """False if the user installs the network of pods."""
+        return self.pod_network != "none"
+
+    @property
+    def has_proxy(self) -> bool:
+        """False if the user installs the proxy of Services. Ours then only enforces NetworkPolicies."""
+        return self.proxy_mode != "none"
+
+    @property
+    def is_overlay(self) -> bool:
+        """True if packets for pods of other nodes go through a tunnel."""
+        return self.pod_network == "overlay"
+
+    @property
+    def pod_mtu(self) -> int | None:
+        """The MTU of pods' interfaces, None for the kernel's default."""
+        return OVERLAY_MTU if self.is_overlay else None
+
+    @property
+    def service_ip(self) -> str:
+        """The address of the Service `kubernetes`: the first of the service range."""
+        return str(self.services[1])
+
+
+@dataclass(frozen=True)
+class UnitOverride:
+    """Changes to one unit: another program, and flags that are set (string) or dropped (None)."""
+
+    exec: str | None = None
+    flags: Mapping[str, str | None] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Registry:
+    """The way to one image registry. `mirrors` are URLs and are tried first.
+
+    `ca` is a file of the machine: the CA that signs for the registry and its mirrors.
+    """
+
+    name: str
+    mirrors: tuple[str, ...] = ()
+    ca: str = ""
+    plain_http: bool = False
+
+    @property
+    def server(self) -> str:
+        """The URL of the registry itself."""
+        return f"{'http' if self.plain_http else 'https'}://{SERVERS.get(self.name, self.name)}"
+
+    @property
+    def urls(self) -> tuple[str, ...]:
+        """The URLs of the mirrors, then that of the registry. Each appears once."""
+        return tuple(dict.fromkeys((*self.mirrors, self.server)))
+
+
+@dataclass(frozen=True)
+class Handler:
+    """A runtime of containerd: a `program` like runc with its `flags`, or the type of a `shim`."""
+
+    program: str = ""
+    flags: tuple[str, ...] = ()
+    shim: str = ""
+
+
+@dataclass(frozen=True)
+class Share:
+    """A folder of the machine that appears at `at` on some hosts. Without `hosts`, all get it."""
+
+    folder: Path
+    at: str
+    writable: bool = False
+    hosts: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Topology:
+    """A whole cluster."""
+
+    name: str
+    network: Network
+    hosts: tuple[Host, ...]
+    outside: tuple[str, int]
+    units: Mapping[str, UnitOverride]
+    kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
+    runtime: str = RUNTIMES[0]  # `deploy.access.runtimes` decides what `auto` means on a machine
+    handlers: Mapping[str, Handler] = field(default_factory=dict)  # by the names of their RuntimeClasses
+    registries: Mapping[str, Registry] = field(default_factory=dict)
+    shares: tuple[Share, ...] = ()
+    local_registry: int | None = None  # its port at localhost
+    control_plane: str = CONTROL_PLANES[0]  # pid 1 runs the controllers' daemons, or kubelets do
+    tracing: bool = False
+    tracing_endpoint: str = ""  # without one, each host has a collector of ours
+    left_out: frozenset[str] = frozenset()  # the fields of `addons` that are false
+    is_bare: bool = False  # it describes bare hosts (`deploy.bare`), and comes from no file
+
+    @property
+    def local_registry_name(self) -> str:
+        """The local registry in the names of images, or "" if there is none."""
+        return f"localhost:{self.local_registry}" if self.local_registry else ""
+
+    @property
+    def has_static_pods(self) -> bool:
+        """True if the daemons of the controllers are static pods."""
+        return self.control_plane == "pods"
+
+    def change_of(self, host: Host, unit: str) -> UnitOverride:
+        """The changes to a unit on this host: the host's own on top of those for all hosts."""
+        general, own = (units.get(unit, UnitOverride()) for units in (self.units, host.units))
+        return UnitOverride(own.exec or general.exec, {**general.flags, **own.flags})
+
+    def runs_pods(self, host: Host) -> bool:
+        """True if the host is a node of the cluster: a worker, and with static pods also a controller."""
+        return host.role == "worker" or (host.role == "controller" and self.has_static_pods)
+
+    @property
+    def nodes(self) -> tuple[Host, ...]:
+        """The hosts that run pods, in the order of the file."""
+        return tuple(host for host in self.hosts if self.runs_pods(host))
+
+    def by_role(self, role: str) -> tuple[Host, ...]:
+        """The hosts of one role, in the order of the file."""
+        return tuple(host for host in self.hosts if host.role == role)
+
+    def host(self, name: str) -> Host:
+        """The host called `name`. Raises TopologyError."""
+        for host in self.hosts:
+            if host.name == name:
+                return host
+        known = ", ".join(host.name for host in self.hosts)
+        raise TopologyError(f"no host {name!r} in topology {self.name!r} (there are {known})")
+
+    @property
+    def on_machines(self) -> bool:
+        """True if the hosts are machines of their own, false if they are simulated here."""
+        return any(host.machine for host in self.hosts)
+
+    @property
+    def server(self) -> str:
+        """The API's URL for the daemons: the balancer."""
+        return f"https://{self.by_role('balancer')[0].address}:{API_PORT}"
+
+    @property
+    def outside_server(self) -> str:
+        """The API's URL for the administrator, in the machine's own network."""
+        return f"https://{self.outside[0]}:{self.outside[1]}"
+
+    def cluster_names(self) -> ClusterNames:
+        """The names and addresses for the certificates."""
+        balancers = self.by_role("balancer")
+        return ClusterNames(
+            name=self.name,
+            controllers={host.name: host.address for host in self.by_role("controller")},
+            workers={host.name: host.address for host in self.nodes},
+            service_ip=self.network.service_ip,
+            server=self.server,
+            outside_server=self.outside_server,
+            domain=self.network.cluster_domain,
+            extra_names=tuple(host.name for host in balancers),
+            extra_ips=tuple(dict.fromkeys([*(host.address for host in balancers), self.outside[0]])),
+        )
+
+
+def loopback_of(name: str) -> str:
+    """The first three bytes of a cluster's addresses on the machine's loopback."""
+    digest = hashlib.sha256(name.encode()).digest()
+    return f"127.{1 + digest[0] % 239}.{digest[1]}"
