@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
-from apimachinery import errors, selectors
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import errors, objects, selectors
+from apimachinery.api import ControllerRevision, OwnerReference
+from apimachinery.objects import AnyObject, Object
 from controllers.claims import Claimer
 from controllers.hashing import template_hash
 from controllers.runtime import claimable, ignore_not_found
@@ -25,18 +25,18 @@ STATEFULSET_HASH_LABEL = "controller.kubernetes.io/hash"
 class History:
     """The changes after which exactly one revision, the newest, holds the owner's current template."""
 
-    current: Object | None  # holds the current template; None: it has to be created
+    current: ControllerRevision | None  # holds the current template; None: it has to be created
     raise_to: int | None  # new revision number for `current`; None if its number is right
     number: int  # the final revision number of the current template
-    surplus: tuple[Object, ...]  # beyond the history limit and used by no pod, oldest first
+    surplus: tuple[ControllerRevision, ...]  # beyond the history limit and used by no pod, oldest first
 
 
-def patch_of(owner: Object) -> Object:
+def patch_of(owner: AnyObject) -> Object:
     """The content of a revision: a strategic merge patch that restores this template.
 
     Its keys are sorted, as Go writes a map: clients find the current revision by comparing bytes.
     """
-    return {"spec": {"template": _sorted({**o.spec(owner)["template"], "$patch": "replace"})}}
+    return {"spec": {"template": _sorted({**objects.spec(owner)["template"], "$patch": "replace"})}}
 
 
 def _sorted(value: Any) -> Any:
@@ -48,46 +48,61 @@ def _sorted(value: Any) -> Any:
     return value
 
 
-def compute_history(owner: Object, gvr: GVR, revisions: Sequence[Object], in_use: Collection[str]) -> History:
+def compute_history(
+    owner: AnyObject, gvr: GVR, revisions: Sequence[ControllerRevision], in_use: Collection[str]
+) -> History:
     """Compare the owner's revisions, in any order, with its template.
 
     Revisions whose names are `in_use` stay. They count towards a DaemonSet's limit, but not a StatefulSet's.
     """
-    ordered = sorted(revisions, key=lambda r: (int(r.get("revision", 0)), o.created_at(r), o.name(r)))
+    ordered = sorted(revisions, key=_revision_order)
     data = patch_of(owner)
-    current = next((r for r in reversed(ordered) if r.get("data") == data), None)
-    highest = max((int(r.get("revision", 0)) for r in ordered if r is not current), default=0)
-    number = int(current["revision"]) if current and int(current["revision"]) > highest else highest + 1
-    limit = int(o.spec(owner).get("revisionHistoryLimit", 10))
-    old = [r for r in ordered if r is not current]
-    free = [r for r in old if o.name(r) not in in_use]
-    surplus = free[: max(len(free if gvr == STATEFULSETS else old) - limit, 0)]
-    raise_to = number if current is not None and int(current["revision"]) != number else None
-    return History(current, raise_to, number, tuple(surplus))
+    matching = [revision for revision in ordered if revision.get("data") == data]
+    current = matching[-1] if matching else None
+    old = [revision for revision in ordered if revision is not current]
+
+    unused = [revision for revision in old if objects.name(revision) not in in_use]
+    counted = unused if gvr == STATEFULSETS else old
+    limit = objects.spec(owner).get("revisionHistoryLimit", 10)
+    excess = max(len(counted) - limit, 0)
+    surplus = tuple(unused[:excess])
+
+    next_number = max((revision.get("revision", 0) for revision in old), default=0) + 1
+    if current is None:
+        return History(None, raise_to=None, number=next_number, surplus=surplus)
+    if current["revision"] < next_number:
+        # This is a rollback: an earlier template becomes the newest again.
+        return History(current, raise_to=next_number, number=next_number, surplus=surplus)
+    return History(current, raise_to=None, number=current["revision"], surplus=surplus)
 
 
-def hash_of(revision: Object) -> str:
+def _revision_order(revision: ControllerRevision) -> tuple[int, float, str]:
+    return revision.get("revision", 0), objects.created_at(revision), objects.name(revision)
+
+
+def hash_of(revision: AnyObject) -> str:
     """The value of the `controller-revision-hash` label on a DaemonSet's pods of this revision."""
-    return str(o.labels(revision).get(HASH_LABEL, ""))
+    return str(objects.labels(revision).get(HASH_LABEL, ""))
 
 
-def build_revision(owner: Object, gvr: GVR, number: int) -> Object:
+def build_revision(owner: AnyObject, gvr: GVR, number: int) -> ControllerRevision:
     """A new ControllerRevision of the owner's template.
 
     Its name depends only on the owner's name, the template and the collision count.
     """
     data = patch_of(owner)
-    code = template_hash(data, o.status(owner).get("collisionCount"))
+    code = template_hash(data, objects.status(owner).get("collisionCount"))
     label = STATEFULSET_HASH_LABEL if gvr == STATEFULSETS else HASH_LABEL
+    reference = cast("OwnerReference", objects.owner_reference(owner, gvr.api_version, gvr.kind))
     return {
         "apiVersion": "apps/v1",
         "kind": "ControllerRevision",
         "metadata": {
-            "name": f"{o.name(owner)}-{code}",
-            "namespace": o.namespace(owner),
-            "labels": {**o.labels(o.spec(owner)["template"]), label: code},
-            "annotations": dict(o.annotations_of(owner)),
-            "ownerReferences": [o.owner_reference(owner, gvr.api_version, gvr.kind)],
+            "name": f"{objects.name(owner)}-{code}",
+            "namespace": objects.namespace(owner),
+            "labels": {**objects.labels(objects.spec(owner)["template"]), label: code},
+            "annotations": dict(objects.annotations_of(owner)),
+            "ownerReferences": [reference],
         },
         "data": data,
         "revision": number,
@@ -98,20 +113,25 @@ class NameCollision(Exception):
     """Another revision has this name but other data: the owner's collisionCount has to grow."""
 
 
-async def claim(client: RestClient, informer: Informer, owner: Object, gvr: GVR) -> list[Object]:
+async def claim(
+    client: RestClient, informer: Informer[ControllerRevision], owner: AnyObject, gvr: GVR
+) -> list[ControllerRevision]:
     """The owner's revisions. It adopts those that a predecessor has orphaned."""
-    selector = selectors.label_selector_from(o.spec(owner).get("selector"))
-    return await Claimer(client, gvr, CONTROLLERREVISIONS).claim(
-        owner, lambda revision: selector.matches(o.labels(revision)), claimable(informer, owner)
+    selector = selectors.label_selector_from(objects.spec(owner).get("selector"))
+    claimer: Claimer[ControllerRevision] = Claimer(client, gvr, CONTROLLERREVISIONS)
+    return await claimer.claim(
+        owner, lambda revision: selector.matches(objects.labels(revision)), claimable(informer, owner)
     )
 
 
-async def ensure_current(client: RestClient, owner: Object, gvr: GVR, history: History) -> Object:
+async def ensure_current(
+    client: RestClient, owner: AnyObject, gvr: GVR, history: History
+) -> ControllerRevision:
     """Create or renumber the current revision; idempotent. Raises NameCollision.
 
     Nothing is stored for a terminating owner: it would wait for that revision's deletion, again and again.
     """
-    if o.is_terminating(owner):
+    if objects.is_terminating(owner):
         return history.current or build_revision(owner, gvr, history.number)
     if history.current is not None:
         if history.raise_to is None:
@@ -119,20 +139,24 @@ async def ensure_current(client: RestClient, owner: Object, gvr: GVR, history: H
         return await client.update(CONTROLLERREVISIONS, {**history.current, "revision": history.raise_to})
     body = build_revision(owner, gvr, history.number)
     try:
-        return await client.create(CONTROLLERREVISIONS, body, o.namespace(owner))
+        return await client.create(CONTROLLERREVISIONS, body, objects.namespace(owner))
     except errors.StatusError as error:
         if not errors.is_already_exists(error):
             raise
-    found = await client.get(CONTROLLERREVISIONS, o.name(body), o.namespace(owner))
+    found: ControllerRevision = await client.get(
+        CONTROLLERREVISIONS, objects.name(body), objects.namespace(owner)
+    )
     if found.get("data") == body["data"]:  # whoever owns it: another hash would restart all pods
         return found
-    raise NameCollision(o.name(body))
+    raise NameCollision(objects.name(body))
 
 
-async def drop_surplus(client: RestClient, owner: Object, history: History, written: Written) -> None:
+async def drop_surplus(client: RestClient, owner: AnyObject, history: History, written: Written) -> None:
     """The next sync has to wait for `written`, or it would count these again and delete too many."""
     for revision in history.surplus:
-        options = {"preconditions": {"uid": o.uid(revision)}}
-        request = client.delete(CONTROLLERREVISIONS, o.name(revision), o.namespace(revision), options=options)
+        options = {"preconditions": {"uid": objects.uid(revision)}}
+        request = client.delete(
+            CONTROLLERREVISIONS, objects.name(revision), objects.namespace(revision), options=options
+        )
         await ignore_not_found(request)
-        written.deleted(o.key(owner), revision)
+        written.deleted(objects.key(owner), revision)

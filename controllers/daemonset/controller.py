@@ -7,7 +7,8 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.objects import Object
+from apimachinery.api import ControllerRevision
+from apimachinery.objects import AnyObject, Object
 from componentbase.backoff import Backoff
 from componentbase.log import V2, kobj
 from controllers import history, pods
@@ -23,6 +24,7 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
+from kubeclient.informer import Informer
 from kubeclient.resources import CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS
 
 FAILED_POD_BACKOFF = (1.0, 900.0)  # shortest and longest seconds before a failed daemon pod is replaced
@@ -38,10 +40,10 @@ class DaemonSetController(Controller):
         super().__init__(ctx, workers=ctx.options.concurrent_daemonset_syncs)
         self.sets = self.watch(DAEMONSETS, self.enqueue)
         wake = enqueue_owner(self, DAEMONSETS.kind, self._enqueue_adopters)
-        self.pods = self.watch(PODS, wake)
+        self.pods: Informer = self.watch(PODS, wake)
         self.nodes = self.ctx.informers.informer(NODES)
         self.nodes.add_handler(self._all, self._on_node_update, self._all)
-        self.revisions = self.watch(CONTROLLERREVISIONS, wake)
+        self.revisions: Informer[ControllerRevision] = self.watch(CONTROLLERREVISIONS, wake)
         self.written = self.written_to(PODS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
         self.control = PodControl(self, DAEMONSETS, self.written)
@@ -72,7 +74,9 @@ class DaemonSetController(Controller):
         await history.drop_surplus(self.client, ds, past, self.wrote_revisions)
         return wait
 
-    async def _revision(self, ds: Object, mine: Sequence[Object]) -> tuple[Object, history.History]:
+    async def _revision(
+        self, ds: Object, mine: Sequence[Object]
+    ) -> tuple[ControllerRevision, history.History]:
         owned = await history.claim(self.client, self.revisions, ds, DAEMONSETS)
         hashes = {o.labels(pod).get(history.HASH_LABEL) for pod in mine}
         in_use = {o.name(each) for each in owned if history.hash_of(each) in hashes}
@@ -156,7 +160,7 @@ class DaemonSetController(Controller):
         if o.labels(old) != o.labels(new) or o.spec(old).get("taints") != o.spec(new).get("taints"):
             self._all(new)
 
-    def _enqueue_adopters(self, orphan: Object) -> None:
+    def _enqueue_adopters(self, orphan: AnyObject) -> None:
         if o.is_terminating(orphan):
             return
         for ds in in_namespace(self.sets, o.namespace(orphan)):

@@ -1,13 +1,34 @@
-"""The StatefulSet loop."""
+"""The StatefulSet controller keeps one pod for each ordinal, with a lasting name and lasting volumes.
+
+A ReplicaSet's pods are interchangeable, so it only counts them. Here each pod has an identity (`identity.py`)
+and its own claims (`claims.py`), and their order matters (`plan.py`). No ReplicaSet holds the earlier
+templates. They are stored as ControllerRevisions (`controllers/history.py`).
+
+Invariants:
+
+- A template is stored as a revision before any pod is made from it.
+- A pod's claims are created before the pod. They get their last owner before a scale-down deletes the pod.
+- No sync decides before the caches show the pods and claims as the last one left them.
+- The status is written even if the plan fails.
+
+Upstream: `stateful_set.go` and `stateful_pod_control.go` in `pkg/controller/statefulset`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import ClassVar
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import ClassVar, cast
 
-from apimachinery import errors, selectors
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import errors, objects, selectors
+from apimachinery.api import (
+    ControllerRevision,
+    PersistentVolumeClaim,
+    Pod,
+    PodTemplateSpec,
+    StatefulSet,
+    StatefulSetStatus,
+)
 from componentbase.log import V2, kobj
 from controllers import history, pods
 from controllers.claims import Claimer
@@ -21,217 +42,269 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
-from controllers.statefulset import claims as pvc
-from controllers.statefulset import identity
+from controllers.statefulset import claims, identity
 from controllers.statefulset.plan import Plan, View, compute_plan, compute_status, revision_for
+from kubeclient.informer import Informer
 from kubeclient.resources import CONTROLLERREVISIONS, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS
 from kubeclient.rest import ConnectionFailed
 
 BURST = 500  # pods of a Parallel set created or deleted in one sync
+# Kubernetes has the same misspelling in this event.
 CONFLICT = (
     "PersistentVolumeClaim {} has a conflicting OwnerReference that acts as a manging controller, "
     "the retention policy is ignored for this claim"
 )
 
 
+@dataclass(frozen=True, slots=True)
+class Revisions:
+    """The stored templates of one set. `current` and `update` are names, and differ during an update."""
+
+    by_name: Mapping[str, ControllerRevision]
+    current: str
+    update: str
+    history: history.History
+
+    def template_of(self, name: str) -> PodTemplateSpec:
+        """A revision holds a patch for the set. Without the patch's directive, that is the template."""
+        template = dict(objects.dig(self.by_name[name], "data", "spec", "template"))
+        template.pop("$patch", None)
+        return cast("PodTemplateSpec", template)
+
+
 class StatefulSetController(Controller):
+    """Its keys name StatefulSets."""
+
     name: ClassVar[str] = "statefulset-controller"
     queue_name: ClassVar[str] = "statefulset"
     account: ClassVar[str] = "statefulset-controller"
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_statefulset_syncs)
-        self.sets = self.watch(STATEFULSETS, self.enqueue)
+        self.sets: Informer[StatefulSet] = self.watch(STATEFULSETS, self.enqueue)
         self.pods = self.watch(PODS, enqueue_owner(self, STATEFULSETS.kind, self._enqueue_adopters))
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._enqueue_sets_of_claim)
         self.revisions = self.watch(
-            CONTROLLERREVISIONS, enqueue_owner(self, STATEFULSETS.kind, self._on_orphaned_revision)
+            CONTROLLERREVISIONS, enqueue_owner(self, STATEFULSETS.kind, self._enqueue_adopters_of_revision)
         )
         self.wrote_pods = self.written_to(PODS)
         self.wrote_claims = self.written_to(PERSISTENTVOLUMECLAIMS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
-        self.claimer = Claimer(self.client, STATEFULSETS, PODS)
+        self.claimer: Claimer[Pod] = Claimer(self.client, STATEFULSETS, PODS)
 
     async def sync(self, key: str) -> float | None:
-        sts = self.sets.store.get(key)
-        writes = self.wrote_pods, self.wrote_claims, self.wrote_revisions
-        if sts is None:
-            for each in writes:
-                each.forget(key)
+        """Claim the pods, store the template, take one step, and report it (`UpdateStatefulSet`)."""
+        stateful_set = self.sets.store.get(key)
+        all_written = (self.wrote_pods, self.wrote_claims, self.wrote_revisions)
+        if stateful_set is None:
+            # It was deleted. What it owned is left to the garbage collector.
+            for written in all_written:
+                written.forget(key)
             return None
-        if not all(each.settled(key) for each in writes):
+        if not all(written.settled(key) for written in all_written):
             return SETTLE_RETRY
-        selector = selectors.label_selector_from(o.spec(sts).get("selector"))
-        mine = await self.claimer.claim(
-            sts,
-            lambda pod: selector.matches(o.labels(pod)) and identity.is_member(sts, pod),
-            claimable(self.pods, sts),
+
+        owned = await self._claim_pods(stateful_set)
+        revisions = await self._sync_revisions(stateful_set, owned)
+        cached_claims = in_namespace(self.claims, objects.namespace(stateful_set))
+        claims_by_name = {objects.name(claim): claim for claim in cached_claims}
+        view = View(
+            stateful_set, owned, revisions.current, revisions.update, claims_by_name, self.clock.now()
         )
-        by_name, past = await self._revisions(sts, mine)
-        view = self._view(sts, mine, by_name)
-        failure = await self._step(view, by_name)
-        await self._write_status(sts, compute_status(view, o.status(sts).get("collisionCount")))
-        await history.drop_surplus(self.client, sts, past, self.wrote_revisions)
+
+        failure = await self._try_plan(view, compute_plan(view), revisions)
+        status = compute_status(view, objects.status(stateful_set).get("collisionCount"))
+        await self._write_status(stateful_set, status)
+        await history.drop_surplus(self.client, stateful_set, revisions.history, self.wrote_revisions)
         if failure is not None:
             raise failure
-        return pods.available_in(mine, view.min_ready, view.now)
+        # No event says that a ready pod has become available, so we ask to be called at that time.
+        return pods.available_in(owned, view.min_ready_seconds, view.now)
 
-    # -- reading ---------------------------------------------------------------------------------------------
+    async def _claim_pods(self, stateful_set: StatefulSet) -> list[Pod]:
+        """The set's pods. The right labels are not enough: a pod also needs a name with an ordinal."""
+        selector = selectors.label_selector_from(objects.spec(stateful_set).get("selector"))
 
-    async def _revisions(
-        self, sts: Object, mine: Sequence[Object]
-    ) -> tuple[dict[str, Object], history.History]:
-        """The owned revisions by name, with the update revision last, and the changes to their history."""
-        owned = await history.claim(self.client, self.revisions, sts, STATEFULSETS)
-        in_use = {identity.revision_of(pod) for pod in mine} | {o.status(sts).get("currentRevision", "")}
-        past = history.compute_history(sts, STATEFULSETS, owned, in_use)
+        def belongs_to_set(pod: Pod) -> bool:
+            return selector.matches(objects.labels(pod)) and identity.is_member(stateful_set, pod)
+
+        return await self.claimer.claim(stateful_set, belongs_to_set, claimable(self.pods, stateful_set))
+
+    async def _sync_revisions(self, stateful_set: StatefulSet, owned: Sequence[Pod]) -> Revisions:
+        """Make sure that the newest revision holds the set's template (`getStatefulSetRevisions`)."""
+        status = objects.status(stateful_set)
+        current = status.get("currentRevision") or ""
+        stored = await history.claim(self.client, self.revisions, stateful_set, STATEFULSETS)
+        in_use = {identity.revision_of(pod) for pod in owned} | {current}
+        changes = history.compute_history(stateful_set, STATEFULSETS, stored, in_use)
         try:
-            newest = await history.ensure_current(self.client, sts, STATEFULSETS, past)
+            newest = await history.ensure_current(self.client, stateful_set, STATEFULSETS, changes)
         except history.NameCollision as collision:
-            count = int(o.status(sts).get("collisionCount") or 0) + 1
-            await self._write_status(sts, {"replicas": 0, **o.status(sts), "collisionCount": count})
+            # The count is part of the hash, so the next sync tries another name.
+            count = (status.get("collisionCount") or 0) + 1
+            await self._write_status(stateful_set, {"replicas": 0, **status, "collisionCount": count})
             raise TryAgain(str(collision)) from collision
-        by_name = {o.name(r): r for r in owned if o.name(r) != o.name(newest)}
-        return {**by_name, o.name(newest): newest}, past
 
-    def _view(self, sts: Object, mine: Sequence[Object], by_name: dict[str, Object]) -> View:
-        update = next(reversed(by_name))
-        current = str(o.status(sts).get("currentRevision") or "")
-        return View(
-            sts=sts,
-            mine=mine,
-            current=current if current in by_name else update,
-            update=update,
-            claims={o.name(c): c for c in in_namespace(self.claims, o.namespace(sts))},
-            now=self.clock.now(),
-        )
+        by_name = {objects.name(revision): revision for revision in [*stored, newest]}
+        update = objects.name(newest)
+        if current not in by_name:
+            current = update  # the set is new, or someone has deleted that revision
+        return Revisions(by_name, current, update, changes)
 
-    # -- one step --------------------------------------------------------------------------------------------
+    # -- executing the plan ----------------------------------------------------------------------------------
 
-    async def _step(self, view: View, by_name: dict[str, Object]) -> Exception | None:
-        """Execute the plan. A failure is returned and not raised, so that the status is still written."""
+    async def _try_plan(self, view: View, plan: Plan, revisions: Revisions) -> Exception | None:
+        """A failure is returned and not raised, so that the status is still written."""
         try:
-            await self._execute(view, compute_plan(view), by_name)
+            await self._execute_plan(view, plan, revisions)
         except errors.StatusError as error:
             return None if namespace_terminating(error) else error
         except (ConnectionFailed, TimeoutError, TryAgain) as error:
             return error
         return None
 
-    async def _execute(self, view: View, plan: Plan, by_name: dict[str, Object]) -> None:
+    async def _execute_plan(self, view: View, plan: Plan, revisions: Revisions) -> None:
+        stateful_set = view.stateful_set
+        condemned_uids = {objects.uid(pod) for pod in plan.condemned}
+
+        async def delete_condemned_or_outdated(pod: Pod) -> None:
+            purpose = "scale down" if objects.uid(pod) in condemned_uids else "update"
+            await self._delete_pod(stateful_set, pod, purpose)
+
         for pod in plan.repair:
-            await self._repair(view, pod)
-        await run_with_slow_start(plan.restart[:BURST], lambda pod: self._delete(view.sts, pod, "recreation"))
+            await self._repair_pod(view, pod)
+        await run_with_slow_start(
+            plan.restart[:BURST], lambda pod: self._delete_pod(stateful_set, pod, "recreation")
+        )
         for pod in plan.claim_for:
             await self._create_claims(view, identity.ordinal_of(pod))
-        await run_with_slow_start(plan.create[:BURST], lambda ordinal: self._create(view, ordinal, by_name))
-        for pod in plan.condemned:  # it has to own its claims before it is deleted
-            await self._update_claims(view, pod)
-        condemned = {o.uid(pod) for pod in plan.condemned}
         await run_with_slow_start(
-            plan.delete[:BURST],
-            lambda pod: self._delete(view.sts, pod, "scale down" if o.uid(pod) in condemned else "update"),
+            plan.create[:BURST], lambda ordinal: self._create_pod(view, ordinal, revisions)
         )
+        # Once a condemned pod is gone, no sync looks at its claims again.
+        for pod in plan.condemned:
+            await self._maybe_update_claim_owners(view, pod)
+        await run_with_slow_start(plan.delete[:BURST], delete_condemned_or_outdated)
 
-    async def _repair(self, view: View, pod: Object) -> None:
-        """Repair the labels of a pod and the owners of its claims."""
-        changed = await self._update_claims(view, pod)
-        fixed = None if o.is_terminating(pod) else identity.repaired(view.sts, pod)
-        if fixed is not None:
-            self.wrote_pods.wrote(o.key(view.sts), await self.client.update(PODS, fixed))
-        if changed or fixed is not None:
-            self._record(view.sts, "Update", o.name(pod))
+    async def _repair_pod(self, view: View, pod: Pod) -> None:
+        """Repair the labels of a pod and the owners of its claims (`UpdateStatefulPod`)."""
+        changed = await self._maybe_update_claim_owners(view, pod)
+        relabeled = identity.restore_labels(view.stateful_set, pod)
+        if relabeled is not None and not objects.is_terminating(pod):
+            stored = await self.client.update(PODS, relabeled)
+            self.wrote_pods.wrote(objects.key(view.stateful_set), stored)
+            changed = True
+        if changed:
+            self._record_pod_event(view.stateful_set, "Update", objects.name(pod))
 
-    async def _update_claims(self, view: View, pod: Object) -> bool:
+    async def _maybe_update_claim_owners(self, view: View, pod: Pod) -> bool:
         """Apply the retention policy. Returns True if that changed a claim."""
-        changed = pvc.reowned(view.sts, pod, view.claims)
-        for claim in changed:
-            written = await ignore_not_found(self.client.update(PERSISTENTVOLUMECLAIMS, claim))
-            if written is not None:
-                self.wrote_claims.wrote(o.key(view.sts), written)
-        return bool(changed)
+        updates = claims.compute_owner_updates(view.stateful_set, pod, view.claims)
+        for claim in updates:
+            stored = await ignore_not_found(self.client.update(PERSISTENTVOLUMECLAIMS, claim))
+            if stored is not None:
+                self.wrote_claims.wrote(objects.key(view.stateful_set), stored)
+        return bool(updates)
 
-    async def _create(self, view: View, ordinal: int, by_name: dict[str, Object]) -> None:
-        sts, revision = view.sts, revision_for(view, ordinal)
-        name = identity.pod_name(sts, ordinal)
-        template = by_name[revision]["data"]["spec"]["template"]
-        template = {part: value for part, value in template.items() if part != "$patch"}
+    async def _create_pod(self, view: View, ordinal: int, revisions: Revisions) -> None:
+        """Create the ordinal's claims, then its pod (`CreateStatefulPod`)."""
+        stateful_set = view.stateful_set
+        revision = revision_for(view, ordinal)
+        pod = identity.build_pod(stateful_set, revisions.template_of(revision), revision, ordinal)
+        name = objects.name(pod)
         try:
             await self._create_claims(view, ordinal)
-            pod = identity.build_pod(sts, template, revision, ordinal)
-            self.wrote_pods.wrote(o.key(sts), await self.client.create(PODS, pod, o.namespace(sts)))
+            created = await self.client.create(PODS, pod, objects.namespace(stateful_set))
+            self.wrote_pods.wrote(objects.key(stateful_set), created)
         except TryAgain as error:
-            self._record(sts, "Create", name, error)
+            self._record_pod_event(stateful_set, "Create", name, error)
             raise
         except errors.StatusError as error:
             if not errors.is_already_exists(error) and not namespace_terminating(error):
-                self._record(sts, "Create", name, error)
+                self._record_pod_event(stateful_set, "Create", name, error)
             raise
-        for claim in pvc.conflicting(sts, ordinal, view.claims):
-            self.warn(sts, STATEFULSETS, "ConflictingController", CONFLICT.format(claim))
-        self.log.log(V2, "Created Pod of StatefulSet", extra={"statefulSet": kobj(sts), "pod": kobj(pod)})
-        self._record(sts, "Create", name)
+        for claim in claims.find_conflicting(stateful_set, ordinal, view.claims):
+            self.warn(stateful_set, STATEFULSETS, "ConflictingController", CONFLICT.format(claim))
+        self.log.log(
+            V2, "Created Pod of StatefulSet", extra={"statefulSet": kobj(stateful_set), "pod": kobj(pod)}
+        )
+        self._record_pod_event(stateful_set, "Create", name)
 
     async def _create_claims(self, view: View, ordinal: int) -> None:
         """Raises TryAgain if a claim is being deleted, or is refused."""
-        sts = view.sts
-        pod = f"Pod {identity.pod_name(sts, ordinal)} in StatefulSet {o.name(sts)}"
-        for claim in pvc.missing(sts, ordinal, view.claims):
+        stateful_set = view.stateful_set
+        pod = f"Pod {identity.pod_name(stateful_set, ordinal)} in StatefulSet {objects.name(stateful_set)}"
+        for claim in claims.find_missing(stateful_set, ordinal, view.claims):
             try:
-                created = await self.client.create(PERSISTENTVOLUMECLAIMS, claim, o.namespace(sts))
+                created = await self.client.create(
+                    PERSISTENTVOLUMECLAIMS, claim, objects.namespace(stateful_set)
+                )
             except errors.StatusError as error:
                 if errors.is_already_exists(error):
                     continue
                 if namespace_terminating(error):
                     raise
-                text = f"Create Claim {o.name(claim)} for {pod} failed error: {error}"
-                self.warn(sts, STATEFULSETS, "FailedCreate", text)
-                raise TryAgain(f"failed to create PVC {o.name(claim)}: {error}") from error
-            self.wrote_claims.wrote(o.key(sts), created)
-            self.event(sts, STATEFULSETS, "SuccessfulCreate", f"Create Claim {o.name(claim)} {pod} success")
-        if name := pvc.terminating(sts, ordinal, view.claims):
+                text = f"Create Claim {objects.name(claim)} for {pod} failed error: {error}"
+                self.warn(stateful_set, STATEFULSETS, "FailedCreate", text)
+                raise TryAgain(f"failed to create PVC {objects.name(claim)}: {error}") from error
+            self.wrote_claims.wrote(objects.key(stateful_set), created)
+            self.event(
+                stateful_set,
+                STATEFULSETS,
+                "SuccessfulCreate",
+                f"Create Claim {objects.name(claim)} {pod} success",
+            )
+        if name := claims.find_terminating(stateful_set, ordinal, view.claims):
             raise TryAgain(f"pvc {name} is being deleted")
 
-    async def _delete(self, sts: Object, pod: Object, purpose: str) -> None:
-        fields = {"statefulSet": kobj(sts), "pod": kobj(pod)}
+    async def _delete_pod(self, stateful_set: StatefulSet, pod: Pod, purpose: str) -> None:
+        fields = {"statefulSet": kobj(stateful_set), "pod": kobj(pod)}
         self.log.log(V2, "Pod of StatefulSet is terminating for %s", purpose, extra=fields)
-        options = {"preconditions": {"uid": o.uid(pod)}}
+        # A replacement has the same name. The UID makes sure that we do not delete that one.
+        options = {"preconditions": {"uid": objects.uid(pod)}}
         try:
-            await self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options)
+            await self.client.delete(PODS, objects.name(pod), objects.namespace(pod), options=options)
         except errors.StatusError as error:
             if not errors.is_not_found(error) and not errors.is_conflict(error):
-                self._record(sts, "Delete", o.name(pod), error)
+                self._record_pod_event(stateful_set, "Delete", objects.name(pod), error)
                 raise
-        self.wrote_pods.deleted(o.key(sts), pod)
-        self._record(sts, "Delete", o.name(pod))
+        self.wrote_pods.deleted(objects.key(stateful_set), pod)
+        self._record_pod_event(stateful_set, "Delete", objects.name(pod))
 
-    def _record(self, sts: Object, verb: str, pod: str, error: Exception | None = None) -> None:
-        text = f"{verb} Pod {pod} in StatefulSet {o.name(sts)}"
+    def _record_pod_event(
+        self, stateful_set: StatefulSet, verb: str, pod: str, error: Exception | None = None
+    ) -> None:
+        text = f"{verb} Pod {pod} in StatefulSet {objects.name(stateful_set)}"
         if error is None:
-            self.event(sts, STATEFULSETS, f"Successful{verb}", f"{text} successful")
+            self.event(stateful_set, STATEFULSETS, f"Successful{verb}", f"{text} successful")
         else:
-            self.warn(sts, STATEFULSETS, f"Failed{verb}", f"{text} failed error: {error}")
+            self.warn(stateful_set, STATEFULSETS, f"Failed{verb}", f"{text} failed error: {error}")
 
-    async def _write_status(self, sts: Object, new: Object) -> None:
-        if new != o.status(sts):
-            await ignore_not_found(
-                self.client.update(STATEFULSETS, o.with_status(sts, new), subresource="status")
-            )
+    async def _write_status(self, stateful_set: StatefulSet, status: StatefulSetStatus) -> None:
+        if status == objects.status(stateful_set):
+            return
+        updated = objects.with_status(stateful_set, status)
+        await ignore_not_found(self.client.update(STATEFULSETS, updated, subresource="status"))
 
-    def _on_claim(self, claim: Object) -> None:
+    # -- from events to keys ---------------------------------------------------------------------------------
+
+    def _enqueue_sets_of_claim(self, claim: PersistentVolumeClaim) -> None:
         """Find the set by the claim's name, because a claim may have any owner."""
-        for sts in in_namespace(self.sets, o.namespace(claim)):
-            prefixes = tuple(f"{o.name(t)}-{o.name(sts)}-" for t in identity.claim_templates(sts))
-            if o.name(claim).startswith(prefixes):
-                self.enqueue(sts)
+        for stateful_set in in_namespace(self.sets, objects.namespace(claim)):
+            templates = identity.claim_templates(stateful_set)
+            prefixes = tuple(
+                f"{objects.name(template)}-{objects.name(stateful_set)}-" for template in templates
+            )
+            if objects.name(claim).startswith(prefixes):
+                self.enqueue(stateful_set)
 
-    def _on_orphaned_revision(self, revision: Object) -> None:
-        for sts in in_namespace(self.sets, o.namespace(revision)):
-            if o.name(revision).startswith(f"{o.name(sts)}-"):
-                self.enqueue(sts)
+    def _enqueue_adopters_of_revision(self, revision: ControllerRevision) -> None:
+        for stateful_set in in_namespace(self.sets, objects.namespace(revision)):
+            if objects.name(revision).startswith(f"{objects.name(stateful_set)}-"):
+                self.enqueue(stateful_set)
 
-    def _enqueue_adopters(self, pod: Object) -> None:
+    def _enqueue_adopters(self, pod: Pod) -> None:
         """A terminating orphan cannot be adopted, but its name will be free."""
-        for sts in in_namespace(self.sets, o.namespace(pod)):
-            if identity.is_member(sts, pod):
-                self.enqueue(sts)
+        for stateful_set in in_namespace(self.sets, objects.namespace(pod)):
+            if identity.is_member(stateful_set, pod):
+                self.enqueue(stateful_set)

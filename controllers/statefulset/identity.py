@@ -1,102 +1,127 @@
-"""The identity of a StatefulSet's pods: name, labels, host name, volumes. Pure."""
+"""The identity of a StatefulSet's pods: name, labels, host name and volumes. Pure.
+
+All of it follows from the set and one number, the ordinal. For the set `db` and the ordinal 2:
+
+    db-2         the pod's name and its host name
+    db-2.peers   its name in the DNS, if `serviceName` is the headless Service `peers`
+    data-db-2    its claim, from the claim template `data`
+
+So a replacement finds the data of its predecessor, and its peers find it under the old name.
+
+Upstream: `pkg/controller/statefulset/stateful_set_utils.go`.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from typing import cast
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import PersistentVolumeClaim, Pod, PodTemplateSpec, StatefulSet, Volume
 from controllers import pods
 from controllers.history import HASH_LABEL
 from kubeclient.resources import STATEFULSETS
 
 POD_NAME = "statefulset.kubernetes.io/pod-name"
 POD_INDEX = "apps.kubernetes.io/pod-index"
-_MEMBER = re.compile(r"(.*)-([0-9]+)$")
+_PARENT_AND_ORDINAL = re.compile(r"(.*)-([0-9]+)$")
 
 
-def start_ordinal(sts: Object) -> int:
-    return int((o.spec(sts).get("ordinals") or {}).get("start") or 0)
+def start_ordinal(stateful_set: StatefulSet) -> int:
+    numbering = objects.spec(stateful_set).get("ordinals") or {}
+    return numbering.get("start") or 0
 
 
-def ordinals(sts: Object) -> range:
+def wanted_ordinals(stateful_set: StatefulSet) -> range:
     """The ordinals that should exist."""
-    start = start_ordinal(sts)
-    return range(start, start + o.replicas(sts))
+    start = start_ordinal(stateful_set)
+    return range(start, start + objects.replicas(stateful_set))
 
 
-def pod_name(sts: Object, ordinal: int) -> str:
-    return f"{o.name(sts)}-{ordinal}"
+def pod_name(stateful_set: StatefulSet, ordinal: int) -> str:
+    return f"{objects.name(stateful_set)}-{ordinal}"
 
 
-def ordinal_of(pod: Object) -> int:
+def ordinal_of(pod: Pod) -> int:
     """The number at the end of the pod's name; -1 when there is none."""
-    found = _MEMBER.fullmatch(o.name(pod))
+    found = _PARENT_AND_ORDINAL.fullmatch(objects.name(pod))
     return int(found[2]) if found else -1
 
 
-def is_member(sts: Object, pod: Object) -> bool:
-    """True if this set could have given the pod its name."""
-    found = _MEMBER.fullmatch(o.name(pod))
-    return found is not None and found[1] == o.name(sts)
+def is_member(stateful_set: StatefulSet, pod: Pod) -> bool:
+    """True if this set could have given the pod its name (`isMemberOf`)."""
+    found = _PARENT_AND_ORDINAL.fullmatch(objects.name(pod))
+    return found is not None and found[1] == objects.name(stateful_set)
 
 
-def revision_of(pod: Object) -> str:
+def revision_of(pod: Pod) -> str:
     """The name of the pod's ControllerRevision."""
-    return o.labels(pod).get(HASH_LABEL, "")
+    return objects.labels(pod).get(HASH_LABEL, "")
 
 
-def claim_templates(sts: Object) -> Sequence[Object]:
-    return o.spec(sts).get("volumeClaimTemplates") or ()
+def claim_templates(stateful_set: StatefulSet) -> Sequence[PersistentVolumeClaim]:
+    return objects.spec(stateful_set).get("volumeClaimTemplates") or ()
 
 
-def claim_name(sts: Object, template: Object, ordinal: int) -> str:
-    return f"{o.name(template)}-{o.name(sts)}-{ordinal}"
+def claim_name(stateful_set: StatefulSet, template: PersistentVolumeClaim, ordinal: int) -> str:
+    return f"{objects.name(template)}-{objects.name(stateful_set)}-{ordinal}"
 
 
-def claim_names(sts: Object, ordinal: int) -> list[str]:
-    return [claim_name(sts, template, ordinal) for template in claim_templates(sts)]
+def claim_names(stateful_set: StatefulSet, ordinal: int) -> list[str]:
+    return [claim_name(stateful_set, template, ordinal) for template in claim_templates(stateful_set)]
 
 
-def identity_labels(sts: Object, ordinal: int) -> Mapping[str, str]:
-    return {POD_NAME: pod_name(sts, ordinal), POD_INDEX: str(ordinal)}
+def identity_labels(stateful_set: StatefulSet, ordinal: int) -> Mapping[str, str]:
+    return {POD_NAME: pod_name(stateful_set, ordinal), POD_INDEX: str(ordinal)}
 
 
-def build_pod(sts: Object, template: Object, revision: str, ordinal: int) -> Object:
-    """The pod of one ordinal, from the template of `revision`."""
-    reference = o.owner_reference(sts, STATEFULSETS.api_version, STATEFULSETS.kind)
-    pod = pods.from_template(template, sts, reference, pod_name=pod_name(sts, ordinal))
-    labels = {**o.labels(pod), HASH_LABEL: revision, **identity_labels(sts, ordinal)}
-    spec = {
-        **o.spec(pod),
-        "hostname": pod_name(sts, ordinal),
-        "volumes": volumes(sts, o.spec(pod).get("volumes") or (), ordinal),
+def build_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision: str, ordinal: int) -> Pod:
+    """The pod of one ordinal, from the template of `revision` (`newVersionedStatefulSetPod`)."""
+    name = pod_name(stateful_set, ordinal)
+    reference = objects.owner_reference(stateful_set, STATEFULSETS.api_version, STATEFULSETS.kind)
+    pod = cast("Pod", pods.from_template(template, stateful_set, reference, pod_name=name))
+
+    metadata = objects.meta(pod).copy()
+    metadata["generateName"] = pods.generate_name(objects.name(stateful_set))
+    metadata["labels"] = {
+        **objects.labels(pod),
+        HASH_LABEL: revision,
+        **identity_labels(stateful_set, ordinal),
     }
+
+    spec = objects.spec(pod).copy()
+    spec["hostname"] = name
+    spec["volumes"] = _build_volumes(stateful_set, spec.get("volumes") or (), ordinal)
     if not spec["volumes"]:
         del spec["volumes"]
+    # The set alone decides the name in the DNS, whatever the template says.
     spec.pop("subdomain", None)
-    if o.spec(sts).get("serviceName"):
-        spec["subdomain"] = o.spec(sts)["serviceName"]
-    metadata = {**o.meta(pod), "generateName": pods.generate_name(o.name(sts)), "labels": labels}
+    if service := objects.spec(stateful_set).get("serviceName"):
+        spec["subdomain"] = service
     return {**pod, "metadata": metadata, "spec": spec}
 
 
-def volumes(sts: Object, template_volumes: Sequence[Object], ordinal: int) -> list[Object]:
-    """The claims of this ordinal, then the template's volumes that no claim replaces."""
-    claims = {o.name(t): claim_name(sts, t, ordinal) for t in claim_templates(sts)}
-    mounted = [
-        {"name": volume, "persistentVolumeClaim": {"claimName": claim}} for volume, claim in claims.items()
-    ]
-    return [*mounted, *(v for v in template_volumes if v["name"] not in claims)]
+def _build_volumes(
+    stateful_set: StatefulSet, template_volumes: Sequence[Volume], ordinal: int
+) -> list[Volume]:
+    """The claims of this ordinal, then the template's volumes that no claim replaces (`updateStorage`)."""
+    claimed: dict[str, Volume] = {}
+    for template in claim_templates(stateful_set):
+        name = objects.name(template)
+        claim = claim_name(stateful_set, template, ordinal)
+        claimed[name] = {"name": name, "persistentVolumeClaim": {"claimName": claim}}
+    others = [volume for volume in template_volumes if volume["name"] not in claimed]
+    return [*claimed.values(), *others]
 
 
-def repaired(sts: Object, pod: Object) -> Object | None:
-    """The pod with its identity labels restored; None when none is missing.
+def restore_labels(stateful_set: StatefulSet, pod: Pod) -> Pod | None:
+    """A copy of the pod with its identity labels; None if it has them (`updateIdentity`).
 
     Name and volumes of an existing pod cannot change, so only labels may need a repair.
     """
-    wanted = identity_labels(sts, ordinal_of(pod))
-    if wanted.items() <= o.labels(pod).items():
+    wanted = identity_labels(stateful_set, ordinal_of(pod))
+    if wanted.items() <= objects.labels(pod).items():
         return None
-    return {**pod, "metadata": {**o.meta(pod), "labels": {**o.labels(pod), **wanted}}}
+    labels = {**objects.labels(pod), **wanted}
+    return {**pod, "metadata": {**objects.meta(pod), "labels": labels}}

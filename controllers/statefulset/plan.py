@@ -1,203 +1,240 @@
-"""One step of a StatefulSet: ordinals to create, pods to restart, delete or update. Pure.
+"""The next step of a StatefulSet, and its status. Pure.
 
-With OrderedReady pods are created upwards and deleted downwards, one at a time. Each step waits until all
-lower pods are available. With Parallel all are created or deleted at once. A rolling update goes from the
-highest ordinal down to the partition.
+A plan has three stages:
+
+1. Each wanted ordinal gets a pod, from the lowest upwards.
+2. Pods of other ordinals are "condemned". They are deleted from the highest downwards.
+3. A rolling update deletes outdated pods, from the highest down to the partition. Stage 1 of a later sync
+   creates them again, with the new template.
+
+With the policy OrderedReady, the first two stages handle one pod at a time, and a stage begins only when
+those before it have nothing to wait for. So the members of a database join and leave one by one. It also
+means that a pod which never becomes ready blocks the update that would repair it, until the user deletes
+that pod. With Parallel, only the rolling update waits.
+
+Invariant: a pod is created only if its ordinal has none, not even a terminating one. The old pod may still
+run on a node that is cut off, and two pods with one identity could corrupt the data.
+
+Upstream: `pkg/controller/statefulset/stateful_set_control.go`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import Pod, RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetStatus
 from controllers import pods
-from controllers.statefulset import claims as pvc
-from controllers.statefulset import identity
+from controllers.statefulset import claims, identity
+from controllers.statefulset.claims import ClaimsByName
+
+Replicas = Mapping[int, Pod | None]
+"""Each wanted ordinal with its pod, in ascending order."""
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The input of a decision. `claims` are the namespace's by name; `now` is in seconds since the epoch."""
+    """All that one sync knows. The two revisions are names of ControllerRevisions."""
 
-    sts: Object
-    mine: Sequence[Object]
-    current: str  # names of ControllerRevisions
-    update: str
-    claims: Mapping[str, Object] = field(default_factory=dict)
-    now: float = 0.0
+    stateful_set: StatefulSet
+    owned: Sequence[Pod]
+    current_revision: str  # the template from before the update
+    update_revision: str  # the template in the spec
+    claims: ClaimsByName
+    now: float
 
     @property
-    def min_ready(self) -> int:
-        return int(o.spec(self.sts).get("minReadySeconds") or 0)
+    def min_ready_seconds(self) -> int:
+        return objects.spec(self.stateful_set).get("minReadySeconds") or 0
 
-    def available(self, pod: Object | None) -> bool:
+    def is_available(self, pod: Pod | None) -> bool:
         """True if the pod is running, not terminating, and has been ready for minReadySeconds."""
-        return (
-            pod is not None
-            and pods.phase(pod) == "Running"
-            and not o.is_terminating(pod)
-            and pods.is_available(pod, self.min_ready, self.now)
-        )
+        if pod is None or objects.is_terminating(pod):
+            return False
+        return pods.phase(pod) == "Running" and pods.is_available(pod, self.min_ready_seconds, self.now)
+
+    def is_outdated(self, pod: Pod) -> bool:
+        """True if an update has yet to delete the pod."""
+        return identity.revision_of(pod) != self.update_revision and not objects.is_terminating(pod)
+
+    def count_pods_of(self, revision: str) -> int:
+        staying = [pod for pod in self.owned if not objects.is_terminating(pod)]
+        return sum(identity.revision_of(pod) == revision for pod in staying)
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The changes to the pods of a StatefulSet.
+    """The changes to the pods of a StatefulSet."""
 
-    `restart` are finished pods that are to be replaced; `delete` are surplus or outdated ones. `condemned`
-    are all pods that a scale-down in progress will delete.
-    """
-
-    create: tuple[int, ...] = ()
-    restart: tuple[Object, ...] = ()
-    delete: tuple[Object, ...] = ()
-    claim_for: tuple[Object, ...] = ()  # pending pods with missing claims
-    repair: tuple[Object, ...] = ()  # pods whose labels and claims are checked
-    condemned: tuple[Object, ...] = ()
-
-
-def is_parallel(sts: Object) -> bool:
-    return bool(o.spec(sts).get("podManagementPolicy") == "Parallel")
-
-
-def strategy(sts: Object) -> str:
-    return str((o.spec(sts).get("updateStrategy") or {}).get("type") or "RollingUpdate")
-
-
-def _rolling(sts: Object) -> Object:
-    return (o.spec(sts).get("updateStrategy") or {}).get("rollingUpdate") or {}
-
-
-def partition(sts: Object) -> int:
-    return int(_rolling(sts).get("partition") or 0)
-
-
-def revision_for(view: View, ordinal: int) -> str:
-    """The revision for a new pod of this ordinal: the old one below the partition, else the new one.
-
-    Without `rollingUpdate`, the partition is the number of pods that still have the old revision.
-    """
-    old = partition(view.sts)
-    if not _rolling(view.sts):
-        old = sum(identity.revision_of(p) == view.current and not o.is_terminating(p) for p in view.mine)
-    below = ordinal < identity.start_ordinal(view.sts) + old
-    return view.current if strategy(view.sts) == "RollingUpdate" and below else view.update
+    create: tuple[int, ...] = ()  # ordinals
+    restart: tuple[Pod, ...] = ()  # finished pods, which are deleted to free their names
+    delete: tuple[Pod, ...] = ()  # condemned or outdated pods whose turn it is
+    claim_for: tuple[Pod, ...] = ()  # pending pods that lack a claim
+    repair: tuple[Pod, ...] = ()  # pods whose labels and claims are checked
+    condemned: tuple[Pod, ...] = ()  # all pods that the scale-down deletes, now or later
 
 
 def compute_plan(view: View) -> Plan:
-    """The next step; empty while the set has to wait."""
-    if o.is_terminating(view.sts):
+    """Go through the three stages, as far as the policy allows (`updateStatefulSet`)."""
+    if objects.is_terminating(view.stateful_set):
         return Plan()
-    by_ordinal = {identity.ordinal_of(pod): pod for pod in view.mine}
-    wanted = identity.ordinals(view.sts)
-    replicas = {ordinal: by_ordinal.get(ordinal) for ordinal in wanted}
-    condemned = [by_ordinal[n] for n in sorted(by_ordinal, reverse=True) if n >= 0 and n not in wanted]
-    plan, blocked = _replicas(view, replicas)
-    if blocked:
+    replicas, condemned = _split_by_ordinal(view)
+    is_ordered = _is_ordered(view.stateful_set)
+
+    plan = _plan_replicas(view, replicas)
+    if is_ordered and not all(view.is_available(pod) for pod in replicas.values()):
         return plan
-    gone, blocked = _condemned(view, condemned)
-    if not blocked and strategy(view.sts) != "OnDelete":
-        gone += tuple(pod for pod in compute_update(view, replicas) if pod not in plan.restart)
-    return replace(plan, delete=gone, condemned=tuple(condemned))
+
+    delete = _choose_condemned(view, condemned)
+    waits_for_scale_down = is_ordered and bool(condemned)
+    if not waits_for_scale_down and _strategy_of(view.stateful_set) != "OnDelete":
+        outdated = _choose_outdated(view, replicas)
+        delete += [pod for pod in outdated if pod not in plan.restart]
+    return replace(plan, delete=tuple(delete), condemned=tuple(condemned))
 
 
-def _replicas(view: View, replicas: Mapping[int, Object | None]) -> tuple[Plan, bool]:
-    """The plan for the ordinals that should exist, and True if later steps must wait.
+def _split_by_ordinal(view: View) -> tuple[Replicas, list[Pod]]:
+    """The replicas, and the condemned pods with the highest ordinal first."""
+    wanted = identity.wanted_ordinals(view.stateful_set)
+    by_ordinal = {identity.ordinal_of(pod): pod for pod in view.owned}
+    replicas = {ordinal: by_ordinal.get(ordinal) for ordinal in wanted}
+    condemned = [pod for ordinal, pod in by_ordinal.items() if ordinal >= 0 and ordinal not in wanted]
+    condemned.sort(key=identity.ordinal_of, reverse=True)
+    return replicas, condemned
 
-    OrderedReady looks no further than the first ordinal that has no available pod.
-    """
-    parallel, reached = is_parallel(view.sts), dict(replicas)
-    waiting = None if parallel else next((n for n, pod in replicas.items() if not view.available(pod)), None)
-    if waiting is not None:
-        reached = {n: pod for n, pod in replicas.items() if n <= waiting}
-    absent = [n for n, pod in reached.items() if pod is None]
-    present = [pod for pod in reached.values() if pod is not None]
-    pending = [pod for pod in present if pods.phase(pod) == "Pending"]
-    settled = [pod for pod in present if not pods.is_finished(pod) and (parallel or view.available(pod))]
+
+def _plan_replicas(view: View, replicas: Replicas) -> Plan:
+    """Stage 1: give each wanted ordinal a pod that can run (`processReplica`)."""
+    is_ordered = _is_ordered(view.stateful_set)
+    create: list[int] = []
+    restart: list[Pod] = []
+    claim_for: list[Pod] = []
+    repair: list[Pod] = []
+    for ordinal, pod in replicas.items():
+        blocks_the_rest = is_ordered and not view.is_available(pod)
+        if pod is None:
+            if not claims.has_stale_claim(view.stateful_set, ordinal, None, view.claims):
+                create.append(ordinal)
+        elif pods.is_finished(pod):
+            if not objects.is_terminating(pod):
+                restart.append(pod)
+        elif pods.phase(pod) == "Pending":
+            # If someone has deleted one of its claims, the pod would stay pending for ever.
+            if claims.find_missing(view.stateful_set, ordinal, view.claims):
+                claim_for.append(pod)
+            repair.append(pod)
+        elif not blocks_the_rest:
+            repair.append(pod)
+        if blocks_the_rest:
+            break
     return Plan(
-        create=tuple(n for n in absent if not pvc.stale(view.sts, n, None, view.claims)),
-        restart=tuple(pod for pod in present if pods.is_finished(pod) and not o.is_terminating(pod)),
-        claim_for=tuple(p for p in pending if pvc.missing(view.sts, identity.ordinal_of(p), view.claims)),
-        repair=tuple(settled if parallel else settled + pending),
-    ), waiting is not None
+        create=tuple(create), restart=tuple(restart), claim_for=tuple(claim_for), repair=tuple(repair)
+    )
 
 
-def _condemned(view: View, condemned: Sequence[Object]) -> tuple[tuple[Object, ...], bool]:
-    """The pods that a scale-down deletes now, and True if later steps must wait.
+def _choose_condemned(view: View, condemned: Sequence[Pod]) -> list[Pod]:
+    """Stage 2: the pods that a scale-down deletes now (`processCondemned`)."""
+    if not _is_ordered(view.stateful_set):
+        return [pod for pod in condemned if not objects.is_terminating(pod)]
+    if not condemned:
+        return []
+    highest, *lower = condemned
+    if objects.is_terminating(highest):
+        return []
+    # An unavailable pod may only be waiting for a lower one. If all those are fine, waiting will not help.
+    if view.is_available(highest) or all(view.is_available(pod) for pod in lower):
+        return [highest]
+    return []
 
-    OrderedReady deletes one pod at a time, the highest ordinal first. A pod has to become
-    available before it is deleted, unless it is the lowest unavailable pod of the set.
+
+def _choose_outdated(view: View, replicas: Replicas) -> list[Pod]:
+    """Stage 3: the pods that a rolling update deletes now.
+
+    Example: with maxUnavailable 2 and one unavailable pod, one more may go.
     """
-    if is_parallel(view.sts):
-        return tuple(pod for pod in condemned if not o.is_terminating(pod)), False
-    first = next((pod for pod in reversed(condemned) if not view.available(pod)), None)
-    for pod in condemned:
-        if o.is_terminating(pod) or (not view.available(pod) and pod is not first):
-            return (), True
-        return (pod,), True
-    return (), False
+    rolling_update = _rolling_update_of(view.stateful_set)
+    partition = rolling_update.get("partition") or 0
+    lowest = identity.start_ordinal(view.stateful_set) + partition
+    candidates = [pod for ordinal, pod in replicas.items() if ordinal >= lowest]
+    candidates.reverse()
+
+    max_unavailable = rolling_update.get("maxUnavailable")
+    if max_unavailable is None:
+        return _choose_one_outdated(view, candidates)
+    allowed = objects.scaled_value(max_unavailable, objects.replicas(view.stateful_set), round_up=False)
+    allowed = max(allowed, 1)  # with 0, the update could not move
+    unavailable = sum(not view.is_available(pod) for pod in replicas.values())
+    budget = max(allowed - unavailable, 0)
+    outdated = [pod for pod in candidates if pod is not None and view.is_outdated(pod)]
+    return outdated[:budget]
 
 
-def _running_and_ready(pod: Object) -> bool:
-    return pods.phase(pod) == "Running" and pods.is_ready(pod)
+def _choose_one_outdated(view: View, highest_first: Sequence[Pod | None]) -> list[Pod]:
+    for pod in highest_first:
+        if pod is not None and view.is_outdated(pod):
+            return [pod]
+        if not view.is_available(pod):
+            # The new template has yet to work here. So a broken one costs only one pod.
+            break
+    return []
 
 
-def compute_update(view: View, replicas: Mapping[int, Object | None]) -> tuple[Object, ...]:
-    """The outdated pods to delete now; they are created again with the update revision.
-
-    Example: maxUnavailable 2 with one unavailable pod allows one deletion. Without maxUnavailable it is one
-    pod at a time.
-    """
-    lowest = identity.start_ordinal(view.sts) + partition(view.sts)
-    targets = [(n, replicas[n]) for n in sorted(replicas, reverse=True) if n >= lowest]
-    raw = _rolling(view.sts).get("maxUnavailable")
-    if raw is None:
-        return _one_by_one(view, targets)
-    allowed = max(o.scaled_value(raw, o.replicas(view.sts), round_up=False), 1)
-    unavailable = sum(not view.available(pod) for pod in replicas.values())
-    outdated = [pod for _, pod in targets if pod is not None and _is_outdated(view, pod)]
-    return tuple(outdated[: max(allowed - unavailable, 0)])
+def revision_for(view: View, ordinal: int) -> str:
+    """The revision for a new pod. Below the partition, even a replacement gets the old template."""
+    if _strategy_of(view.stateful_set) != "RollingUpdate":
+        return view.update_revision
+    if rolling_update := _rolling_update_of(view.stateful_set):
+        partition = rolling_update.get("partition") or 0
+    else:
+        # The update moves downwards, so this many of the lowest ordinals have not had their turn.
+        partition = view.count_pods_of(view.current_revision)
+    if ordinal < identity.start_ordinal(view.stateful_set) + partition:
+        return view.current_revision
+    return view.update_revision
 
 
-def _one_by_one(view: View, targets: Iterable[tuple[int, Object | None]]) -> tuple[Object, ...]:
-    for _, pod in targets:
-        if pod is not None and _is_outdated(view, pod):
-            return (pod,)
-        if not view.available(pod):
-            return ()
-    return ()
+def compute_status(view: View, collisions: int | None) -> StatefulSetStatus:
+    """The complete new status. It equals the stored one if nothing has changed."""
+    ready = [pod for pod in view.owned if pods.phase(pod) == "Running" and pods.is_ready(pod)]
+    available = [pod for pod in ready if pods.is_available(pod, view.min_ready_seconds, view.now)]
+    updated = view.count_pods_of(view.update_revision)
 
+    current_revision = view.current_revision
+    all_updated_and_ready = updated == len(ready) == len(view.owned) == objects.replicas(view.stateful_set)
+    if all_updated_and_ready and _strategy_of(view.stateful_set) == "RollingUpdate":
+        # The next update will start from here (`completeRollingUpdate`).
+        current_revision = view.update_revision
 
-def _is_outdated(view: View, pod: Object) -> bool:
-    return identity.revision_of(pod) != view.update and not o.is_terminating(pod)
-
-
-def compute_status(view: View, collisions: int | None) -> Object:
-    """The complete new `status`.
-
-    A rolling update is complete when every replica is updated and ready. Then the update revision
-    becomes the current one.
-    """
-    alive = [pod for pod in view.mine if not o.is_terminating(pod)]
-    ready = [pod for pod in view.mine if _running_and_ready(pod)]
-    available = sum(pods.is_available(pod, view.min_ready, view.now) for pod in ready)
-    updated = sum(identity.revision_of(pod) == view.update for pod in alive)
-    current = sum(identity.revision_of(pod) == view.current for pod in alive)
-    wanted, name = o.replicas(view.sts), view.current
-    if strategy(view.sts) == "RollingUpdate" and updated == len(ready) == len(view.mine) == wanted:
-        current, name = updated, view.update
-    out: Object = {
-        "replicas": len(view.mine),
-        "availableReplicas": available,
-        "observedGeneration": o.generation(view.sts),
-        "currentRevision": name,
-        "updateRevision": view.update,
+    status: StatefulSetStatus = {
+        "replicas": len(view.owned),
+        "availableReplicas": len(available),
+        "observedGeneration": objects.generation(view.stateful_set),
+        "currentRevision": current_revision,
+        "updateRevision": view.update_revision,
         "collisionCount": collisions or 0,
     }
-    counts = {"readyReplicas": len(ready), "currentReplicas": current, "updatedReplicas": updated}
-    out.update({part: count for part, count in counts.items() if count})
-    if o.status(view.sts).get("conditions"):
-        out["conditions"] = o.status(view.sts)["conditions"]
-    return out
+    # The API server drops these when they are empty. With a 0 in it, our status would always look new.
+    if ready:
+        status["readyReplicas"] = len(ready)
+    if current := view.count_pods_of(current_revision):
+        status["currentReplicas"] = current
+    if updated:
+        status["updatedReplicas"] = updated
+    if conditions := objects.status(view.stateful_set).get("conditions"):
+        status["conditions"] = conditions
+    return status
+
+
+def _is_ordered(stateful_set: StatefulSet) -> bool:
+    return objects.spec(stateful_set).get("podManagementPolicy") != "Parallel"
+
+
+def _strategy_of(stateful_set: StatefulSet) -> str:
+    strategy = objects.spec(stateful_set).get("updateStrategy") or {}
+    return strategy.get("type") or "RollingUpdate"
+
+
+def _rolling_update_of(stateful_set: StatefulSet) -> RollingUpdateStatefulSetStrategy:
+    strategy = objects.spec(stateful_set).get("updateStrategy") or {}
+    return strategy.get("rollingUpdate") or {}

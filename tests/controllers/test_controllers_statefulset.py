@@ -172,9 +172,9 @@ def test_a_pod_has_its_identity() -> None:
     }
     claim = {"name": "data", "persistentVolumeClaim": {"claimName": "data-db-4"}}
     assert pod["spec"]["volumes"] == [claim, {"name": "tmp"}]
-    assert identity.repaired(sts, pod) is None
+    assert identity.restore_labels(sts, pod) is None
     del pod["metadata"]["labels"]["apps.kubernetes.io/pod-index"]
-    assert identity.repaired(sts, pod) is not None
+    assert identity.restore_labels(sts, pod) is not None
 
 
 @pytest.mark.parametrize(
@@ -194,12 +194,12 @@ def test_owners_of_claims(deleted: str, scaled: str, ordinal: int, kinds: list[s
     policy = {"whenDeleted": deleted, "whenScaled": scaled}
     sts = statefulset(1, volumeClaimTemplates=[CLAIM], persistentVolumeClaimRetentionPolicy=policy)
     pod = member(sts, ordinal)
-    assert [ref["kind"] for ref in pvc.owners(sts, pod, ordinal)] == kinds
+    assert [ref["kind"] for ref in pvc.compute_owners(sts, pod, ordinal)] == kinds
     claim = {"metadata": make.meta(f"data-db-{ordinal}")}
-    changed = pvc.reowned(sts, pod, {o.name(claim): claim})
+    changed = pvc.compute_owner_updates(sts, pod, {o.name(claim): claim})
     assert [ref["kind"] for c in changed for ref in o.owner_references(c)] == kinds
     for done in changed:
-        assert pvc.reowned(sts, pod, {o.name(done): done}) == []
+        assert pvc.compute_owner_updates(sts, pod, {o.name(done): done}) == []
 
 
 def test_a_claim_of_an_earlier_pod_holds_up_its_successor_and_a_foreign_one_is_left_alone() -> None:
@@ -211,20 +211,22 @@ def test_a_claim_of_an_earlier_pod_holds_up_its_successor_and_a_foreign_one_is_l
     assert compute_plan(view(sts, claims=(claim,))).create == ()
     foreign = [{"kind": "Other", "name": "x", "uid": "y", "controller": True}]
     claim = {"metadata": make.meta("data-db-0", ownerReferences=foreign)}
-    assert pvc.reowned(sts, member(sts, 0), {"data-db-0": claim}) == []
-    assert pvc.conflicting(sts, 0, {"data-db-0": claim}) == ["data-db-0"]
-    assert pvc.conflicting(statefulset(1, volumeClaimTemplates=[CLAIM]), 0, {"data-db-0": claim}) == []
+    assert pvc.compute_owner_updates(sts, member(sts, 0), {"data-db-0": claim}) == []
+    assert pvc.find_conflicting(sts, 0, {"data-db-0": claim}) == ["data-db-0"]
+    assert pvc.find_conflicting(statefulset(1, volumeClaimTemplates=[CLAIM]), 0, {"data-db-0": claim}) == []
 
 
 def test_a_reference_that_does_not_control_is_put_right() -> None:
     policy = {"whenDeleted": "Delete", "whenScaled": "Retain"}
     sts = statefulset(1, volumeClaimTemplates=[CLAIM], persistentVolumeClaimRetentionPolicy=policy)
-    (right,) = pvc.owners(sts, None, 0)
+    (right,) = pvc.compute_owners(sts, None, 0)
     weak = {name: value for name, value in right.items() if name != "controller"}
     foreign = {"kind": "Other", "name": "x", "uid": "y", "controller": True}
     for given, wanted in [([weak], [[right]]), ([right], []), ([weak, foreign], [[foreign]])]:
         claims = {"data-db-0": {"metadata": make.meta("data-db-0", ownerReferences=given)}}
-        assert [o.owner_references(each) for each in pvc.reowned(sts, member(sts, 0), claims)] == wanted
+        assert [
+            o.owner_references(each) for each in pvc.compute_owner_updates(sts, member(sts, 0), claims)
+        ] == wanted
 
 
 def test_status_completes_the_update_when_all_are_new_and_ready() -> None:
@@ -398,7 +400,7 @@ def test_names_and_labels_of_members() -> None:
         False,
     ]
     assert "subdomain" not in identity.build_pod(sts, make.TEMPLATE, "new", 0)["spec"]
-    assert identity.repaired(sts, make.pod("db-0", labels=identity.identity_labels(sts, 0))) is None
+    assert identity.restore_labels(sts, make.pod("db-0", labels=identity.identity_labels(sts, 0))) is None
 
 
 SHRUNK = statefulset(
@@ -421,17 +423,19 @@ def test_a_claim_whose_owner_differs_from_its_pod(
     pod = member(SHRUNK, 0)
     claims = {"data-db-0": {"metadata": {"ownerReferences": [o.owner_reference(pod, "v1", "Pod") | owner]}}}
     found = (
-        pvc.stale(SHRUNK, 0, pod, claims),
-        pvc.conflicting(SHRUNK, 0, claims),
-        pvc.reowned(SHRUNK, pod, claims),
+        pvc.has_stale_claim(SHRUNK, 0, pod, claims),
+        pvc.find_conflicting(SHRUNK, 0, claims),
+        pvc.compute_owner_updates(SHRUNK, pod, claims),
     )
     assert tuple(map(bool, found)) == (stale, conflicting, reowned)
-    assert not pvc.stale(statefulset(volumeClaimTemplates=[CLAIM]), 0, pod, claims)
+    assert not pvc.has_stale_claim(statefulset(volumeClaimTemplates=[CLAIM]), 0, pod, claims)
 
 
 def test_a_missing_claim() -> None:
-    (made,) = pvc.missing(SHRUNK, 0, {})
+    (made,) = pvc.find_missing(SHRUNK, 0, {})
     assert "ownerReferences" not in made["metadata"]
-    assert not pvc.terminating(SHRUNK, 0, {}) and not pvc.reowned(SHRUNK, member(SHRUNK, 0), {})
+    assert not pvc.find_terminating(SHRUNK, 0, {}) and not pvc.compute_owner_updates(
+        SHRUNK, member(SHRUNK, 0), {}
+    )
     sts = statefulset(volumeClaimTemplates=[CLAIM])
     assert not compute_plan(view(sts, member(sts, 0, phase="Pending"), claims=(made,))).claim_for
