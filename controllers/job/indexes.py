@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import Pod
 
 INDEX = "batch.kubernetes.io/job-completion-index"  # annotation and label
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
@@ -14,12 +14,13 @@ IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
 
 def parse(text: str | None, below: int) -> set[int]:
     """The indexes in `text` that are less than `below`: a job's completions may have been reduced."""
-    out: set[int] = set()
+    indexes: set[int] = set()
     for part in (text or "").split(","):
         first, dash, last = part.partition("-")
         if first.isdigit() and (not dash or last.isdigit()):
-            out.update(range(int(first), min(int(last if dash else first) + 1, below)))
-    return out
+            end = int(last or first) + 1
+            indexes.update(range(int(first), min(end, below)))
+    return indexes
 
 
 def text_of(indexes: Iterable[int]) -> str:
@@ -30,21 +31,32 @@ def text_of(indexes: Iterable[int]) -> str:
             runs[-1].append(index)
         else:
             runs.append([index])
-    return ",".join(f"{r[0]}-{r[-1]}" if len(r) > 2 else ",".join(map(str, r)) for r in runs)
+    parts: list[str] = []
+    for run in runs:
+        if len(run) > 2:
+            parts.append(f"{run[0]}-{run[-1]}")
+        else:
+            parts += [str(index) for index in run]
+    return ",".join(parts)
 
 
-def index_of(pod: Object) -> int:
+def index_of(pod: Pod) -> int:
     """The completion index of a pod; -1 when it has none."""
-    text = o.annotations_of(pod).get(INDEX, "")
+    text = objects.annotations_of(pod).get(INDEX, "")
     return int(text) if text.isdigit() else -1
 
 
-def failures_of(pod: Object) -> int:
+def failures_of(pod: Pod) -> int:
     """The number of failures of this pod's index before the pod was created."""
-    text = o.annotations_of(pod).get(FAILURES, "0")
+    text = objects.annotations_of(pod).get(FAILURES, "0")
     return int(text) if text.isdigit() else 0
 
 
-def ignored_failures_of(pod: Object) -> int:
-    text = o.annotations_of(pod).get(IGNORED_FAILURES, "0")
+def ignored_failures_of(pod: Pod) -> int:
+    text = objects.annotations_of(pod).get(IGNORED_FAILURES, "0")
     return int(text) if text.isdigit() else 0
+
+
+def earlier_attempts_of(pod: Pod) -> int:
+    """All failures of the index before this pod, also those that the failure policy ignored."""
+    return failures_of(pod) + ignored_failures_of(pod)

@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from apimachinery import objects
-from apimachinery.objects import Object
+from apimachinery.api import Job, JobStatus
 from componentbase import metrics
 from componentbase.clock import Clock
-from controllers.job import indexes, tracking
-from controllers.job.plan import Outcome, Plan
+from controllers.job import indexes, jobspec
+from controllers.job.outcome import Outcome
+from controllers.job.plan import Plan
 
 _SYNC_LABELS = ("completion_mode", "result", "action")
 _syncs = metrics.counter("job_controller_job_syncs_total", "Syncs of Jobs.", _SYNC_LABELS)
@@ -37,7 +38,7 @@ class SyncRecord:
 
     action: str = "reconciling"
 
-    def note_plan(self, job: Object, outcome: Outcome | None, plan: Plan) -> None:
+    def note_plan(self, job: Job, outcome: Outcome | None, plan: Plan) -> None:
         if outcome is not None or objects.is_terminating(job):
             return
         if plan.discard:
@@ -49,7 +50,7 @@ class SyncRecord:
 
 
 @contextlib.contextmanager
-def measure_sync(job: Object, clock: Clock) -> Iterator[SyncRecord]:
+def measure_sync(job: Job, clock: Clock) -> Iterator[SyncRecord]:
     record = SyncRecord()
     began = clock.monotonic()
     result = "error"
@@ -62,11 +63,11 @@ def measure_sync(job: Object, clock: Clock) -> Iterator[SyncRecord]:
         _sync_seconds.labels(*labels).observe(clock.monotonic() - began)
 
 
-def count_finished_job(job: Object, result: str, reason: str) -> None:
+def count_finished_job(job: Job, result: str, reason: str) -> None:
     _finished_jobs.labels(_completion_mode(job), result, reason).inc()
 
 
-def count_finished_pods(job: Object, stored_status: Object) -> None:
+def count_finished_pods(job: Job, stored_status: JobStatus) -> None:
     """Count what a write has added to the Job's status. So a failed write counts no pod twice."""
     before = objects.status(job)
     succeeded = _count_succeeded(job, stored_status) - _count_succeeded(job, before)
@@ -75,12 +76,12 @@ def count_finished_pods(job: Object, stored_status: Object) -> None:
     _finished_pods.labels(_completion_mode(job), "failed").inc(failed)
 
 
-def _count_succeeded(job: Object, status: Object) -> int:
-    if not tracking.is_indexed(job):
+def _count_succeeded(job: Job, status: JobStatus) -> int:
+    if not jobspec.is_indexed(job):
         return int(status.get("succeeded", 0))
     # If the Job is scaled down, `succeeded` shrinks. A counter cannot, so only today's indexes are compared.
-    return len(indexes.parse(status.get("completedIndexes"), objects.spec(job).get("completions") or 0))
+    return len(indexes.parse(status.get("completedIndexes"), jobspec.index_count(job)))
 
 
-def _completion_mode(job: Object) -> str:
-    return "Indexed" if tracking.is_indexed(job) else "NonIndexed"
+def _completion_mode(job: Job) -> str:
+    return "Indexed" if jobspec.is_indexed(job) else "NonIndexed"

@@ -1,19 +1,29 @@
-"""Counts a Job's finished pods exactly once (KEP-2307). Pure.
+"""Counts each finished pod of a Job exactly once (KEP-2307). Pure.
 
-A pod keeps a finalizer until it is counted. First its UID is added to status.uncountedTerminatedPods, then
-its finalizer is removed, then the UID leaves the list and the counter grows. If the manager crashes in
-between, the next one can see which step was the last.
+A finished pod may be deleted at any time, so the Job keeps counters in its status. But no transaction can
+both raise a counter and mark the pod as counted. A crash between the two would lose the pod, or count it
+twice. So each pod is created with a finalizer, and is counted by three writes:
+
+    write                                                   UID is listed   pod has finalizer
+    1. the Job lists the UID in `uncountedTerminatedPods`   yes             yes
+    2. the pod loses the finalizer                          yes             no
+    3. the Job drops the UID, and raises the counter        no              no
+
+Each state differs from the others, so a new manager sees which write is next. The successes of an Indexed
+Job need no such list: to add an index to a set twice does no harm.
+
+Upstream: `trackJobStatusAndRemoveFinalizers` in `pkg/controller/job/job_controller.go`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import Job, Pod
 from controllers import pods
-from controllers.job import indexes, policy
+from controllers.job import indexes, jobspec, policy
 
 FINALIZER = "batch.kubernetes.io/job-tracking"
 MOST_UNCOUNTED = 500  # UIDs in the status at once
@@ -23,13 +33,13 @@ MOST_UNCOUNTED = 500  # UIDs in the status at once
 class Counts:
     """The job's pods, sorted and counted."""
 
-    active: tuple[Object, ...]
+    active: tuple[Pod, ...]
     terminating: int
     succeeded: int  # counters for the status, without the uncounted pods below
     failed: int
     uncounted_succeeded: tuple[str, ...]
     uncounted_failed: tuple[str, ...]
-    release: tuple[Object, ...]  # pods whose finalizer may be removed once these counts are stored
+    release: tuple[Pod, ...]  # pods whose finalizer may be removed once these counts are stored
     completed: frozenset[int] = frozenset()
     failed_indexes: frozenset[int] = frozenset()
     fail_job: str = ""  # the message of a FailJob rule of the failure policy
@@ -45,169 +55,180 @@ class Counts:
         return self.failed + len(self.uncounted_failed) + self.held
 
 
-def is_indexed(job: Object) -> bool:
-    return bool(o.spec(job).get("completionMode") == "Indexed")
+@dataclass(slots=True)
+class _Counter:
+    """The succeeded or the failed pods in a status: their number, and the UIDs that it does not include."""
+
+    counted: int
+    uncounted: list[str]
+
+    def count_released(self, tracked_uids: Collection[str]) -> None:
+        """Prepare write 3, for the listed pods that have lost their finalizer or are gone."""
+        still_tracked = [uid for uid in self.uncounted if uid in tracked_uids]
+        self.counted += len(self.uncounted) - len(still_tracked)
+        self.uncounted = still_tracked
 
 
-def per_index(job: Object) -> bool:
-    return is_indexed(job) and o.spec(job).get("backoffLimitPerIndex") is not None
+def is_tracked(pod: Pod) -> bool:
+    return FINALIZER in objects.finalizers(pod)
 
 
-def replaces_only_failed(job: Object) -> bool:
-    """True if a terminating pod is replaced only after it has exited (KEP-3939)."""
-    spec = o.spec(job)
-    return spec.get("podReplacementPolicy") == "Failed" or spec.get("podFailurePolicy") is not None
-
-
-def is_tracked(pod: Object) -> bool:
-    return FINALIZER in o.finalizers(pod)
-
-
-def is_failed(job: Object, pod: Object) -> bool:
+def is_failed(job: Job, pod: Pod) -> bool:
     """True if the pod failed or is being deleted: a deleted pod may vanish without reporting a result."""
     if pods.phase(pod) == "Failed":
         return True
-    if not o.is_terminating(pod) or pods.phase(pod) == "Succeeded":
+    if not objects.is_terminating(pod) or pods.phase(pod) == "Succeeded":
         return False
-    return not replaces_only_failed(job)
+    return not jobspec.replaces_only_failed(job)
 
 
-def compute_counts(job: Object, mine: Sequence[Object], finishing: str = "") -> Counts:
+def compute_counts(job: Job, owned: Sequence[Pod], finishing: str = "") -> Counts:
     """Sort and count the pods for the plan and the status.
 
     `finishing` is Failed or Complete once the job's outcome is known. Then it stops waiting for results, and
     in a failed job all unfinished pods count as failed.
     """
-    completed, failed_indexes = _index_sets(job, mine)
-    status = o.status(job)
-    listed = status.get("uncountedTerminatedPods") or {}
-    tracked = {o.uid(pod) for pod in mine if is_tracked(pod)}
-    waiting = {part: [uid for uid in listed.get(part) or () if uid in tracked] for part in _PARTS}
-    flushed = {part: len(listed.get(part) or ()) - len(waiting[part]) for part in _PARTS}
-    closing = bool(finishing) or o.is_terminating(job)
-    held = frozenset() if closing else held_back(job, mine, completed, failed_indexes)
-    candidates = [pod for pod in mine if is_tracked(pod) and o.uid(pod) not in held]
-    release = _enlist(job, candidates, waiting, finishing)
-    decisions = (policy.decide(job, pod) for pod in mine if is_failed(job, pod))
-    stored = int(status.get("succeeded") or 0) + flushed["succeeded"]
+    tracked = [pod for pod in owned if is_tracked(pod)]
+    tracked_uids = {objects.uid(pod) for pod in tracked}
+    succeeded, failed = _read_counters(job)
+    succeeded.count_released(tracked_uids)
+    failed.count_released(tracked_uids)
+
+    completed, failed_indexes = _compute_finished_indexes(job, tracked)
+    held: dict[str, Pod] = {}
+    if jobspec.has_backoff_limit_per_index(job) and not finishing and not objects.is_terminating(job):
+        held = _find_awaiting_replacement(job, owned, completed | failed_indexes)
+    candidates = [pod for pod in tracked if objects.uid(pod) not in held]
+    release = _list_as_uncounted(job, candidates, succeeded, failed, finishing)
+
     return Counts(
-        active=tuple(pod for pod in mine if pods.is_active(pod)),
-        terminating=sum(pods.is_shutting_down(pod) for pod in mine),
-        succeeded=len(completed) if is_indexed(job) else stored,
-        failed=int(status.get("failed") or 0) + flushed["failed"],
-        uncounted_succeeded=tuple(waiting["succeeded"]),
-        uncounted_failed=tuple(waiting["failed"]),
+        active=tuple(pod for pod in owned if pods.is_active(pod)),
+        terminating=sum(pods.is_shutting_down(pod) for pod in owned),
+        succeeded=len(completed) if jobspec.is_indexed(job) else succeeded.counted,
+        failed=failed.counted,
+        uncounted_succeeded=tuple(succeeded.uncounted),
+        uncounted_failed=tuple(failed.uncounted),
         release=tuple(release),
         completed=frozenset(completed),
         failed_indexes=frozenset(failed_indexes),
-        fail_job=next((v.message for v in decisions if v.action == "FailJob"), ""),
-        held=sum(o.uid(pod) in held and _is_counted(job, pod, "failed") for pod in mine),
+        fail_job=_find_fail_job_message(job, owned),
+        held=sum(_failure_counts(job, pod) for pod in held.values()),
         tracked=bool(tracked),
     )
 
 
-_PARTS = ("succeeded", "failed")
+def _read_counters(job: Job) -> tuple[_Counter, _Counter]:
+    status = objects.status(job)
+    uncounted = status.get("uncountedTerminatedPods") or {}
+    succeeded = _Counter(status.get("succeeded") or 0, list(uncounted.get("succeeded") or ()))
+    failed = _Counter(status.get("failed") or 0, list(uncounted.get("failed") or ()))
+    return succeeded, failed
 
 
-def _enlist(
-    job: Object, tracked: Sequence[Object], waiting: dict[str, list[str]], finishing: str
-) -> list[Object]:
-    """Add newly finished pods to `waiting`. Returns the pods whose finalizer may then be removed."""
+def _list_as_uncounted(
+    job: Job, tracked: Sequence[Pod], succeeded: _Counter, failed: _Counter, finishing: str
+) -> list[Pod]:
+    """Prepare write 1: add the pods that have just finished to the lists. Returns the pods for write 2."""
+    listed = {*succeeded.uncounted, *failed.uncounted}
     release = []
     for pod in tracked:
-        part = _part(job, pod) or ("failed" if finishing == "Failed" else None)
-        if not (part or finishing or o.is_terminating(job)):
+        if pods.phase(pod) == "Succeeded":
+            counter = None if jobspec.is_indexed(job) else succeeded
+        elif is_failed(job, pod) or finishing == "Failed":
+            counter = failed if _failure_counts(job, pod) else None
+        elif finishing or objects.is_terminating(job):
+            counter = None  # nobody waits for its result any more
+        else:
             continue
-        known = o.uid(pod) in waiting["succeeded"] or o.uid(pod) in waiting["failed"]
-        if part and not known and _is_counted(job, pod, part):
-            if len(waiting["succeeded"]) + len(waiting["failed"]) >= MOST_UNCOUNTED:
-                continue
-            waiting[part].append(o.uid(pod))
-        if not (finishing and pods.is_active(pod)):  # the plan deletes it first
-            release.append(pod)
+
+        if counter is not None and objects.uid(pod) not in listed:
+            if len(succeeded.uncounted) + len(failed.uncounted) >= MOST_UNCOUNTED:
+                continue  # it keeps its finalizer, and a later sync lists it
+            counter.uncounted.append(objects.uid(pod))
+        if finishing and pods.is_active(pod):
+            continue  # the plan deletes it first
+        release.append(pod)
     return release
 
 
-def _part(job: Object, pod: Object) -> str | None:
-    if pods.phase(pod) == "Succeeded":
-        return "succeeded"
-    return "failed" if is_failed(job, pod) else None
+def _failure_counts(job: Job, pod: Pod) -> bool:
+    if jobspec.is_indexed(job) and not jobspec.has_index(job, indexes.index_of(pod)):
+        return False
+    return not policy.ignores_failure(job, pod)
 
 
-def _is_counted(job: Object, pod: Object, part: str) -> bool:
-    """True if the pod changes a counter.
-
-    Successes of Indexed jobs are counted by index instead. Ignored failures and pods with an
-    invalid index never count.
-    """
-    if is_indexed(job):
-        valid = 0 <= indexes.index_of(pod) < int(o.spec(job).get("completions") or 0)
-        if part == "succeeded" or not valid:
-            return False
-    return part == "succeeded" or policy.decide(job, pod).action != "Ignore"
+def _find_fail_job_message(job: Job, owned: Sequence[Pod]) -> str:
+    for pod in owned:
+        if is_failed(job, pod):
+            decision = policy.match_failure_policy(job, pod)
+            if decision.action == "FailJob":
+                return decision.message
+    return ""
 
 
-def _index_sets(job: Object, mine: Sequence[Object]) -> tuple[set[int], set[int]]:
-    """The completed and the failed indexes, from the status and from the pods."""
-    if not is_indexed(job):
+# -- Indexed Jobs --------------------------------------------------------------------------------------------
+
+
+def _compute_finished_indexes(job: Job, tracked: Sequence[Pod]) -> tuple[set[int], set[int]]:
+    """The completed and the failed indexes: those in the status, and those of pods that it lacks."""
+    if not jobspec.is_indexed(job):
         return set(), set()
-    below = int(o.spec(job).get("completions") or 0)
-    completed = indexes.parse(o.status(job).get("completedIndexes"), below)
-    listed = set((o.status(job).get("uncountedTerminatedPods") or {}).get("failed") or ())
-    new = [pod for pod in mine if is_tracked(pod) and o.uid(pod) not in listed]
-    tracked = [pod for pod in new if 0 <= indexes.index_of(pod) < below]
-    completed |= {indexes.index_of(pod) for pod in tracked if pods.phase(pod) == "Succeeded"}
-    if not per_index(job):
+    status = objects.status(job)
+    # A deleted pod may succeed after it was listed as failed. Its first result stays.
+    uncounted = status.get("uncountedTerminatedPods") or {}
+    listed_as_failed = set(uncounted.get("failed") or ())
+    unlisted = [pod for pod in tracked if objects.uid(pod) not in listed_as_failed]
+    valid = [pod for pod in unlisted if jobspec.has_index(job, indexes.index_of(pod))]
+
+    completed = indexes.parse(status.get("completedIndexes"), jobspec.index_count(job))
+    completed |= {indexes.index_of(pod) for pod in valid if pods.phase(pod) == "Succeeded"}
+    if not jobspec.has_backoff_limit_per_index(job):
         return completed, set()
-    failed_indexes = indexes.parse(o.status(job).get("failedIndexes"), below)
-    for pod in tracked:
-        if is_failed(job, pod) and _fails_index(job, pod):
-            failed_indexes.add(indexes.index_of(pod))
-    return completed, failed_indexes - completed
+    failed = indexes.parse(status.get("failedIndexes"), jobspec.index_count(job))
+    failed |= {indexes.index_of(pod) for pod in valid if _fails_index(job, pod)}
+    return completed, failed - completed
 
 
-def _fails_index(job: Object, pod: Object) -> bool:
-    action = policy.decide(job, pod).action
+def _fails_index(job: Job, pod: Pod) -> bool:
+    """True if the pod has failed, and its index gets no more retries (`isIndexFailed`)."""
+    if not is_failed(job, pod):
+        return False
+    action = policy.match_failure_policy(job, pod).action
     if action == "FailIndex":
         return True
-    return action != "Ignore" and indexes.failures_of(pod) >= int(o.spec(job)["backoffLimitPerIndex"])
+    return action != "Ignore" and indexes.failures_of(pod) >= objects.spec(job)["backoffLimitPerIndex"]
 
 
-def last_failed(job: Object, mine: Sequence[Object]) -> dict[int, Object]:
-    """The latest failed pod of each index, among those that still have their finalizer."""
-    out: dict[int, Object] = {}
-    for pod in mine:
-        if is_tracked(pod) and is_failed(job, pod):
-            index = indexes.index_of(pod)
-            if index not in out or _attempt(pod) > _attempt(out[index]):
-                out[index] = pod
-    return out
+def _find_awaiting_replacement(job: Job, owned: Sequence[Pod], finished: Collection[int]) -> dict[str, Pod]:
+    """The failed pods that must keep their finalizer, by UID (`getPodsWithDelayedDeletionPerIndex`).
 
-
-def _attempt(pod: Object) -> tuple[int, float]:
-    return indexes.failures_of(pod) + indexes.ignored_failures_of(pod), o.created_at(pod)
-
-
-def held_back(
-    job: Object, mine: Sequence[Object], completed: set[int], failed_indexes: set[int]
-) -> frozenset[str]:
-    """UIDs of failed pods that must keep their finalizer for now (KEP-3850).
-
-    A successor copies the failure count of its index from such a pod. Otherwise the count would be
-    lost with the pod.
+    The status has no room for the failures of each index. That number is an annotation, which each pod hands
+    on to its replacement. It would be lost if the pod went first.
     """
-    if not per_index(job):
-        return frozenset()
-    out = set()
-    below = int(o.spec(job).get("completions") or 0)
-    newest: dict[int, tuple[int, float]] = {}
-    for pod in mine:
-        index = indexes.index_of(pod)
-        if not is_failed(job, pod):
-            newest[index] = max(newest.get(index, (-1, 0.0)), _attempt(pod))
-    for index, pod in last_failed(job, mine).items():
-        if not 0 <= index < below or index in completed or index in failed_indexes:
+    replacements = _latest_by_index([pod for pod in owned if not is_failed(job, pod)])
+    awaiting = {}
+    for index, pod in last_failed_by_index(job, owned).items():
+        if index in finished or not jobspec.has_index(job, index):
             continue
-        if newest.get(index, (-1, 0.0)) <= _attempt(pod):
-            out.add(o.uid(pod))
-    return frozenset(out)
+        replacement = replacements.get(index)
+        if replacement is None or _attempt_order(replacement) <= _attempt_order(pod):
+            awaiting[objects.uid(pod)] = pod
+    return awaiting
+
+
+def last_failed_by_index(job: Job, owned: Sequence[Pod]) -> dict[int, Pod]:
+    """The latest failed pod of each index, among those that still have their finalizer."""
+    return _latest_by_index([pod for pod in owned if is_tracked(pod) and is_failed(job, pod)])
+
+
+def _latest_by_index(candidates: Sequence[Pod]) -> dict[int, Pod]:
+    latest: dict[int, Pod] = {}
+    for pod in candidates:
+        index = indexes.index_of(pod)
+        if index not in latest or _attempt_order(pod) > _attempt_order(latest[index]):
+            latest[index] = pod
+    return latest
+
+
+def _attempt_order(pod: Pod) -> tuple[int, float]:
+    return indexes.earlier_attempts_of(pod), objects.created_at(pod)

@@ -112,7 +112,7 @@ def test_the_first_matching_rule_of_a_failure_policy_counts(actions: tuple[str, 
         {"action": action, "onPodConditions": [{"type": "Ready", "status": "True"}]} for action in actions
     ]
     job = {"spec": {"podFailurePolicy": {"rules": rules}}}
-    assert policy.decide(job, make.pod("p", phase="Failed")).action == actions[0]
+    assert policy.match_failure_policy(job, make.pod("p", phase="Failed")).action == actions[0]
 
 
 def test_a_pod_that_is_garbage_for_two_reasons_is_deleted_once() -> None:

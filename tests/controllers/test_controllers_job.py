@@ -12,14 +12,10 @@ from hypothesis import strategies as st
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.job import JobController, backoff, indexes, policy
-from controllers.job.plan import (
-    Plan,
-    build_template,
-    compute_outcome,
-    compute_plan,
-    compute_status,
-    name_prefix,
-)
+from controllers.job.outcome import compute_outcome
+from controllers.job.plan import Plan, compute_plan
+from controllers.job.status import compute_status
+from controllers.job.template import build_template, name_prefix
 from controllers.job.tracking import FINALIZER, compute_counts
 from kubeclient.resources import JOBS, PODS
 from tests.controllers import make
@@ -160,7 +156,10 @@ DISRUPTED = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"
 )
 def test_failure_policy(rules: list[Object], code: int, conditions: tuple[str, ...], action: str) -> None:
     owner = job(podFailurePolicy={"rules": rules})
-    assert policy.decide(owner, pod(owner, "Failed", code=code, conditions=conditions)).action == action
+    assert (
+        policy.match_failure_policy(owner, pod(owner, "Failed", code=code, conditions=conditions)).action
+        == action
+    )
 
 
 def test_the_message_of_the_failure_policy() -> None:
@@ -186,7 +185,7 @@ def test_the_message_of_the_failure_policy() -> None:
     ],
 )
 def test_success_policy(rules: list[Object], succeeded: set[int], number: int | None) -> None:
-    assert policy.success_rule(indexed(10, successPolicy={"rules": rules}), succeeded) == number
+    assert policy.match_success_policy(indexed(10, successPolicy={"rules": rules}), succeeded) == number
 
 
 @pytest.mark.parametrize(("failures", "seconds"), [(0, 0), (1, 10), (2, 20), (3, 40), (7, 600), (99, 600)])
@@ -200,7 +199,7 @@ def test_backoff_counts_failures_since_the_last_success() -> None:
     succeeded = pod(owner, "Succeeded", exited=NOW - 20)
     rows = [([early, late], 15), ([early, late, succeeded], 5), ([early, succeeded], 0)]
     for mine, seconds in rows:
-        assert backoff.seconds_left(backoff.record({}, owner, mine), NOW) == seconds
+        assert backoff.seconds_left(backoff.record_failures({}, owner, mine), NOW) == seconds
 
 
 JUST_NOW = o.format_time(NOW)
@@ -221,9 +220,9 @@ JUST_NOW = o.format_time(NOW)
 def test_the_failures_that_cause_a_backoff(before: Any, extra: Any, seconds: float) -> None:
     owner = job(podFailurePolicy={"rules": [DISRUPTED]})
     mine = [pod(owner, "Failed", exited=NOW, **extra)]
-    once = backoff.record(before, owner, mine)
+    once = backoff.record_failures(before, owner, mine)
     assert backoff.seconds_left(once, NOW) == seconds
-    assert backoff.record(once, owner, mine) == once and len(once) <= backoff.REMEMBERED
+    assert backoff.record_failures(once, owner, mine) == once and len(once) <= backoff.REMEMBERED
 
 
 @pytest.mark.parametrize(
@@ -284,7 +283,7 @@ def test_restarts_use_up_the_limit_with_on_failure() -> None:
 
 def plan_of(owner: Object, *mine: Object, now: float = NOW) -> tuple[int, tuple[int, ...], int, int]:
     counts = compute_counts(owner, mine)
-    delay = backoff.seconds_left(backoff.record(None, owner, mine), now)
+    delay = backoff.seconds_left(backoff.record_failures(None, owner, mine), now)
     plan = compute_plan(owner, counts, mine, compute_outcome(owner, counts, mine, now), delay, now)
     return plan.create, plan.indexes, len(plan.discard), len(plan.fail)
 

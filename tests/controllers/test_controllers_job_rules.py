@@ -9,7 +9,10 @@ import pytest
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.job import backoff, indexes, plan, policy, tracking
-from controllers.job.plan import REACHED, Outcome, Plan
+from controllers.job.outcome import REACHED, Outcome, compute_outcome, is_finished
+from controllers.job.plan import Plan
+from controllers.job.status import compute_status
+from controllers.job.template import build_template
 from tests.controllers import make
 from tests.controllers.make import T0, at, changed, deleted
 
@@ -123,7 +126,7 @@ def restarted(times: int, phase: str = "Running") -> Object:
     ],
 )
 def test_outcomes(made: Object, pods: list[Object], reason: str | None) -> None:
-    outcome = plan.compute_outcome(made, tracking.compute_counts(made, pods), pods, T0)
+    outcome = compute_outcome(made, tracking.compute_counts(made, pods), pods, T0)
     assert (outcome and outcome.reason) == reason
 
 
@@ -136,7 +139,10 @@ def test_only_a_failed_container_has_an_exit_code_for_a_rule(container: Object, 
             "rules": [{"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [9]}}]
         }
     )
-    assert policy.decide(made, changed(pod("a"), status={"containerStatuses": [container]})).action == action
+    assert (
+        policy.match_failure_policy(made, changed(pod("a"), status={"containerStatuses": [container]})).action
+        == action
+    )
 
 
 A0, B1, C2, BARE = pod("a0"), pod("b1"), pod("c2"), pod("d")
@@ -164,7 +170,7 @@ def test_plans(made: Object, pods: list[Object], outcome: Outcome, delay: int, e
 @pytest.mark.parametrize(("index", "notes"), [(None, {}), (1, {indexes.INDEX: "1"})])
 def test_a_template_gets_only_what_it_lacks(index: int | None, notes: Object) -> None:
     containers = [{"env": [{"name": "JOB_COMPLETION_INDEX", "value": "own"}]}]
-    made = plan.build_template(indexed(template={"spec": {"containers": containers}}), index, None)
+    made = build_template(indexed(template={"spec": {"containers": containers}}), index, None)
     assert (o.annotations_of(made), made["spec"]["containers"]) == (notes, containers)
 
 
@@ -183,8 +189,8 @@ SUSPENDED = STARTED | {"conditions": [{"type": "Suspended", "status": "True"}]}
     ],
 )
 def test_statuses(made: Object, pods: list[Object], outcome: Outcome, expected: Object) -> None:
-    status = plan.compute_status(made, tracking.compute_counts(made, pods), outcome, Plan(), T0 + 9)
-    assert plan.is_finished({"status": status}) == ("Failed" in expected.get("conditions", ()))
+    status = compute_status(made, tracking.compute_counts(made, pods), outcome, Plan(), T0 + 9)
+    assert is_finished({"status": status}) == ("Failed" in expected.get("conditions", ()))
     if "conditions" in status:
         status["conditions"] = [each["type"] for each in status["conditions"]]
     assert status == {**STARTED, "ready": 0, "terminating": 0, "uncountedTerminatedPods": {}, **expected}
@@ -207,9 +213,9 @@ def test_only_failures_after_the_last_success_delay_a_pod() -> None:
         "d": ("Failed", 4),
         "e": ("Running", 5),
     }
-    assert list(backoff.record({}, job(), [pod(n, phase, second=s) for n, (phase, s) in phases.items()])) == [
-        "d"
-    ]
+    assert list(
+        backoff.record_failures({}, job(), [pod(n, phase, second=s) for n, (phase, s) in phases.items()])
+    ) == ["d"]
     assert not tracking.is_failed(job(), deleted(pod("a", "Succeeded")))
 
 

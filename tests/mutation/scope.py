@@ -14,7 +14,8 @@ MODULES = {
     "controllers": """
         */plan autoscaling/behavior autoscaling/calculator deployment/revisions deployment/rollout
         deployment/proportional deployment/status garbage/decision garbage/graph
-        job/backoff job/indexes job/policy job/tracking nodelifecycle/eviction
+        job/backoff job/indexes job/jobspec job/outcome job/policy job/status job/template job/tracking
+        nodelifecycle/eviction
         nodelifecycle/health statefulset/claims statefulset/identity volumes/matching volumes/model
         claims disruption endpointslices podgc pods replicaset services taints
     """,
