@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from componentbase.log import V2, kobj
 from controllers import pods, taints
 from controllers.runtime import Context, Periodic, gather_limited, ignore_not_found
@@ -60,7 +60,7 @@ def _is_out_of_service(node: Object | None) -> bool:
     return any(taint.get("key") == taints.OUT_OF_SERVICE for taint in taints.taints(node))
 
 
-def failed_status(pod: Object, reason: str, message: str, now: float) -> Object:
+def failed_status(pod: AnyObject, reason: str, message: str, now: float) -> Object:
     """The pod's status with phase Failed and the DisruptionTarget condition (KEP-3329)."""
     target = {
         "type": "DisruptionTarget",
@@ -73,7 +73,7 @@ def failed_status(pod: Object, reason: str, message: str, now: float) -> Object:
     return {**o.status(pod), "phase": "Failed", "conditions": conditions}
 
 
-async def patch_status(client: RestClient, pod: Object, status: Object) -> Object | None:
+async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Object | None:
     """Write phase and conditions of exactly this version of the pod; None when it is gone.
 
     It is a patch because the bootstrap roles allow no other verb on pods/status.

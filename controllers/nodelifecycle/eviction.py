@@ -1,8 +1,17 @@
-"""Taint-based eviction: deletes pods that do not tolerate a NoExecute taint.
+"""Taint-based eviction: deletes pods that do not tolerate a NoExecute taint of their node.
 
-This happens at once or after the pod's `tolerationSeconds`. Time in which the machine slept does not count.
-The whole cluster may have stood still before a manager got its lease, or got it back. So the manager gives an
-unready node one grace period to report again, but no more than the pod tolerates.
+This happens at once, or after the pod's `tolerationSeconds`. The API server gives a pod 300 seconds for an
+unready or unreachable node by default. That is why pods leave a lost node only after five minutes.
+
+It is a plain deletion, so no PodDisruptionBudget holds it back. On a lost node the pod then stays
+terminating, since no kubelet confirms that its containers have stopped.
+
+Invariants:
+
+- A further taint does not restart a pod's wait, and a new manager finds its start in the objects.
+- Time in which the machine slept does not count.
+
+Upstream: `pkg/controller/tainteviction/taint_eviction.go`.
 """
 
 from __future__ import annotations
@@ -11,44 +20,51 @@ import math
 from collections.abc import Sequence
 from typing import ClassVar
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import Node, Pod, Taint
 from apimachinery.tolerations import tolerates
 from componentbase.log import V2
 from controllers import pods
-from controllers import taints as tt
-from controllers.nodelifecycle.health import is_marked
+from controllers.nodelifecycle.nodetaints import is_tainted_for_eviction
 from controllers.podgc import failed_status, patch_status
 from controllers.runtime import Context, Controller, ignore_not_found, on_node
+from controllers.taints import NO_EXECUTE
+from controllers.taints import taints as taints_of
 from kubeclient.informer import Informer
 from kubeclient.resources import NODES, PODS
 
 
-def tolerated_for(pod: Object, taints: Sequence[Object]) -> float:
+def tolerated_for(pod: Pod, taints: Sequence[Taint]) -> float:
     """The seconds for which a pod may stay on a node with these taints; infinite if it may stay for ever.
 
-    For each taint the first matching toleration counts, and of those the shortest.
+    For each taint the first matching toleration counts, and of those the shortest (`getMinTolerationTime`).
     """
-    seconds = math.inf
-    for taint in _executing(taints):
-        found = next((each for each in o.spec(pod).get("tolerations") or () if tolerates(each, taint)), None)
-        given = 0 if found is None else found.get("tolerationSeconds")
-        seconds = seconds if given is None else min(seconds, max(given, 0))
-    return seconds
+    tolerations = objects.spec(pod).get("tolerations") or ()
+    shortest = math.inf
+    for taint in _only_no_execute(taints):
+        matching = [toleration for toleration in tolerations if tolerates(toleration, taint)]
+        if not matching:
+            return 0
+        seconds = matching[0].get("tolerationSeconds")
+        if seconds is not None:
+            shortest = min(shortest, seconds)
+    return max(shortest, 0)
 
 
-def tainted_since(pod: Object, taints: Sequence[Object], now: float) -> float:
+def tainted_since(pod: Pod, taints: Sequence[Taint], now: float) -> float:
     """The start of a pod's wait: the time since which it has been on the node with all these taints.
 
     It comes from the objects, so a restarted manager does not start over. A taint without a time is new.
     """
-    scheduled = o.parse_time((o.condition(pod, "PodScheduled") or {}).get("lastTransitionTime"))
-    added = (o.parse_time(taint.get("timeAdded")) or now for taint in _executing(taints))
-    return min(max(o.created_at(pod), scheduled, *added), now)
+    binding = objects.condition(pod, "PodScheduled") or {}
+    scheduled = objects.parse_time(binding.get("lastTransitionTime"))
+    added = (objects.parse_time(taint.get("timeAdded")) or now for taint in _only_no_execute(taints))
+    latest = max(objects.created_at(pod), scheduled, *added)
+    return min(latest, now)  # other hosts wrote these times, and their clocks may be ahead
 
 
-def _executing(taints: Sequence[Object]) -> list[Object]:
-    return [taint for taint in taints if taint.get("effect") == tt.NO_EXECUTE]
+def _only_no_execute(taints: Sequence[Taint]) -> list[Taint]:
+    return [taint for taint in taints if taint.get("effect") == NO_EXECUTE]
 
 
 class TaintEvictionController(Controller):
@@ -63,11 +79,11 @@ class TaintEvictionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=8)
-        self.nodes = ctx.informers.informer(NODES)
+        self.nodes: Informer[Node] = ctx.informers.informer(NODES)
         self.nodes.add_handler(self._on_node, self._on_node_update, self._on_node_gone)
-        self.pods: Informer = ctx.informers.informer(PODS)
+        self.pods: Informer[Pod] = ctx.informers.informer(PODS)
         self.pods.add_handler(self.enqueue, self._on_pod_update, self._on_pod_gone)
-        self._since: dict[str, float] = {}  # pod key -> monotonic start of its wait; later taints keep it
+        self._waiting_since: dict[str, float] = {}  # by the key of the pod, in monotonic time
         self._started = self.clock.monotonic()
 
     async def run(self) -> None:
@@ -75,57 +91,80 @@ class TaintEvictionController(Controller):
         await super().run()
 
     async def sync(self, key: str) -> float | None:
+        """Evict the pod if its time is over, or ask to be called then (`processPodOnNode`)."""
         pod = self.pods.store.get(key)
-        node = self.nodes.store.get(pods.node_name(pod)) if pod else None
-        if pod is None or node is None or o.is_terminating(pod):
+        if pod is None or objects.is_terminating(pod):
             return None
-        now, seconds = self.clock.now(), tolerated_for(pod, tt.taints(node))
-        if seconds == math.inf:
-            if self._since.pop(key, None) is not None:
-                self.log.log(V2, "Cancelling deletion of pod", extra={"pod": key})
-                self.event(pod, PODS, "TaintManagerEviction", f"Cancelling deletion of Pod {key}")
+        node = self.nodes.store.get(pods.node_name(pod))
+        if node is None:
             return None
-        monotonic, waited = self.clock.monotonic(), now - tainted_since(pod, tt.taints(node), now)
-        if key not in self._since:
-            fields = {"pod": key, "node": o.name(node), "tolerationSeconds": seconds}
-            self.log.log(V2, "Not all taints are tolerated for ever for pod on node", extra=fields)
-        due = self._since.setdefault(key, monotonic - waited) + seconds
-        if is_marked(node):
-            leading_since = max(self._started, self.ctx.leading_since)
-            due = max(due, leading_since + min(seconds, self.ctx.options.node_monitor_grace_period))
-        if (left := due - monotonic) > 0:
-            return left
-        await self._evict(key, pod)
+        tolerated = tolerated_for(pod, taints_of(node))
+        if tolerated == math.inf:
+            self._cancel_wait(key, pod)
+            return None
+
+        if key not in self._waiting_since:
+            self._begin_wait(key, pod, node, tolerated)
+        seconds_left = self._end_of_wait(key, node, tolerated) - self.clock.monotonic()
+        if seconds_left > 0:
+            return seconds_left
+        await self._evict_pod(key, pod)
         return None
 
-    async def _evict(self, key: str, pod: Object) -> None:
+    def _begin_wait(self, key: str, pod: Pod, node: Node, tolerated: float) -> None:
+        now = self.clock.now()
+        already_waited = now - tainted_since(pod, taints_of(node), now)
+        self._waiting_since[key] = self.clock.monotonic() - already_waited
+        fields = {"pod": key, "node": objects.name(node), "tolerationSeconds": tolerated}
+        self.log.log(V2, "Not all taints are tolerated for ever for pod on node", extra=fields)
+
+    def _cancel_wait(self, key: str, pod: Pod) -> None:
+        if self._waiting_since.pop(key, None) is not None:
+            self.log.log(V2, "Cancelling deletion of pod", extra={"pod": key})
+            self.event(pod, PODS, "TaintManagerEviction", f"Cancelling deletion of Pod {key}")
+
+    def _end_of_wait(self, key: str, node: Node, tolerated: float) -> float:
+        end = self._waiting_since[key] + tolerated
+        if not is_tainted_for_eviction(node):
+            return end
+        # The whole cluster may have stood still before we got the lease, or got it back. So an unready node
+        # gets one grace period to report again, but no more than the pod tolerates.
+        leading_since = max(self._started, self.ctx.leading_since)
+        grace = min(tolerated, self.ctx.options.node_monitor_grace_period)
+        return max(end, leading_since + grace)
+
+    async def _evict_pod(self, key: str, pod: Pod) -> None:
         self.event(pod, PODS, "TaintManagerEviction", f"Marking for deletion Pod {key}")
-        reason, text = "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint"
+        # The condition DisruptionTarget tells a Job that the pod is not to blame. The phase stays.
+        reason = "DeletionByTaintManager"
+        text = "Taint manager: deleting due to NoExecute taint"
         marked = {**failed_status(pod, reason, text, self.clock.now()), "phase": pods.phase(pod)}
         if await patch_status(self.client, pod, marked) is None:
             return
         self.log.info(
             "Deleting pod", extra={"controller": self.name, "pod": key, "node": pods.node_name(pod)}
         )
-        options = {"preconditions": {"uid": o.uid(pod)}}
-        await ignore_not_found(self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options))
+        options = {"preconditions": {"uid": objects.uid(pod)}}
+        await ignore_not_found(
+            self.client.delete(PODS, objects.name(pod), objects.namespace(pod), options=options)
+        )
 
-    def _on_node(self, node: Object) -> None:
-        for pod in on_node(self.pods, o.name(node)):
+    def _on_node(self, node: Node) -> None:
+        for pod in on_node(self.pods, objects.name(node)):
             self.enqueue(pod)
 
-    def _on_node_update(self, old: Object, new: Object) -> None:
-        if o.spec(old).get("taints") != o.spec(new).get("taints"):
+    def _on_node_update(self, old: Node, new: Node) -> None:
+        if objects.spec(old).get("taints") != objects.spec(new).get("taints"):
             self._on_node(new)
 
-    def _on_node_gone(self, node: Object) -> None:
-        for pod in on_node(self.pods, o.name(node)):
-            self._since.pop(o.key(pod), None)
+    def _on_node_gone(self, node: Node) -> None:
+        for pod in on_node(self.pods, objects.name(node)):
+            self._waiting_since.pop(objects.key(pod), None)
 
-    def _on_pod_update(self, old: Object, new: Object) -> None:
-        tolerations = [o.spec(side).get("tolerations") for side in (old, new)]
-        if pods.node_name(old) != pods.node_name(new) or tolerations[0] != tolerations[1]:
+    def _on_pod_update(self, old: Pod, new: Pod) -> None:
+        tolerations_changed = objects.spec(old).get("tolerations") != objects.spec(new).get("tolerations")
+        if pods.node_name(old) != pods.node_name(new) or tolerations_changed:
             self.enqueue(new)
 
-    def _on_pod_gone(self, pod: Object) -> None:
-        self._since.pop(o.key(pod), None)
+    def _on_pod_gone(self, pod: Pod) -> None:
+        self._waiting_since.pop(objects.key(pod), None)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from apimachinery.objects import Object
+from apimachinery.api import Node
 from componentbase import metrics
-from controllers.nodelifecycle import health
+from controllers.nodelifecycle import zones
 
 _evictions = metrics.counter(
     "node_collector_evictions_total", "Nodes that got a NoExecute taint for being unready.", ["zone"]
@@ -16,18 +16,18 @@ _unhealthy = metrics.gauge("node_collector_unhealthy_nodes_in_zone", "Nodes that
 _health = metrics.gauge("node_collector_zone_health", "Percentage of nodes that are ready.", ["zone"])
 
 
-def count_eviction(node: Object) -> None:
-    _evictions.labels(_label_of(health.zone_of(node))).inc()
+def count_eviction(node: Node) -> None:
+    _evictions.labels(_label_of(zones.zone_of(node))).inc()
 
 
-def report_zones(zones: Iterable[str], nodes: Sequence[Object]) -> None:
+def report_zones(names: Iterable[str], nodes: Sequence[Node]) -> None:
     """Set the gauges of these zones. One that has lost all its nodes is empty and healthy."""
-    sizes = health.zone_sizes(nodes)
-    unready_sizes = health.zone_sizes([node for node in nodes if health.ready_status(node) != "True"])
-    for zone in zones:
+    sizes = zones.count_nodes(nodes)
+    unready_sizes = zones.count_unready_nodes(nodes)
+    for zone in names:
         label = _label_of(zone)
-        size = sizes.get(zone, 0)
-        unready = unready_sizes.get(zone, 0)
+        size = sizes[zone]
+        unready = unready_sizes[zone]
         _size.labels(label).set(size)
         _unhealthy.labels(label).set(unready)
         _health.labels(label).set(100 * (size - unready) / size if size else 100)

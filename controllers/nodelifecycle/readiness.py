@@ -2,37 +2,40 @@
 
 Keys are pods. Several workers write each pod on its own, because a zone of many nodes has thousands of pods.
 So neither a conflict of one pod nor the check of the next node has to wait for all others.
+
+Upstream: `MarkPodsNotReady` in `pkg/controller/util/node`.
 """
 
 from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery import objects
+from apimachinery.api import Node, Pod, PodCondition
 from componentbase.log import V2
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, on_node
+from kubeclient.informer import Informer
 from kubeclient.resources import NODES, PODS
 
 WORKERS = 8
 
 
-def compute_not_ready(pod: Object, node: Object | None, now: float) -> list[Object] | None:
+def compute_not_ready(pod: Pod, node: Node | None, now: float) -> list[PodCondition] | None:
     """The pod's conditions with Ready set to False; None when nothing has to change.
 
     A node without a Ready condition has not reported yet, so its pods keep theirs.
     """
-    ready = o.condition(pod, "Ready")
-    if ready is None or ready.get("status") != "True" or not is_down(node):
+    ready = objects.condition(pod, "Ready")
+    if ready is None or ready.get("status") != "True" or not is_unreachable(node):
         return None
-    condition = {**ready, "status": "False", "lastTransitionTime": o.format_time(now)}
-    return o.set_condition(o.status(pod).get("conditions") or [], condition)
+    condition: PodCondition = {**ready, "status": "False", "lastTransitionTime": objects.format_time(now)}
+    return objects.set_condition(objects.status(pod).get("conditions") or [], condition)
 
 
-def is_down(node: Object | None) -> bool:
+def is_unreachable(node: Node | None) -> bool:
     """True if the node was found silent. A kubelet that reports NotReady still reports its pods itself."""
-    return node is not None and o.condition_status(node, "Ready") == "Unknown"
+    return node is not None and objects.condition_status(node, "Ready") == "Unknown"
 
 
 class PodReadinessController(Controller):
@@ -44,9 +47,9 @@ class PodReadinessController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="node-controller")
-        self.nodes = ctx.informers.informer(NODES)
+        self.nodes: Informer[Node] = ctx.informers.informer(NODES)
         self.nodes.add_handler(self._on_node, lambda _, new: self._on_node(new))
-        self.pods = ctx.informers.informer(PODS)
+        self.pods: Informer[Pod] = ctx.informers.informer(PODS)
         self.pods.add_handler(self._on_pod, lambda _, new: self._on_pod(new))
 
     async def sync(self, key: str) -> float | None:
@@ -57,20 +60,20 @@ class PodReadinessController(Controller):
         if conditions is None:
             return None
         self.log.log(V2, "Updating ready status of pod to false", extra={"pod": key})
-        body = o.with_status(pod, {**o.status(pod), "conditions": conditions})
+        body = objects.with_status(pod, {**objects.status(pod), "conditions": conditions})
         if await ignore_not_found(self.client.update(PODS, body, subresource="status")):
             self.warn(pod, PODS, "NodeNotReady", "Node is not ready")
         return None
 
-    def _on_node(self, node: Object) -> None:
-        if is_down(node):
-            for pod in on_node(self.pods, o.name(node)):
+    def _on_node(self, node: Node) -> None:
+        if is_unreachable(node):
+            for pod in on_node(self.pods, objects.name(node)):
                 self._enqueue_ready(pod)
 
-    def _on_pod(self, pod: Object) -> None:
-        if is_down(self.nodes.store.get(pods.node_name(pod))):
+    def _on_pod(self, pod: Pod) -> None:
+        if is_unreachable(self.nodes.store.get(pods.node_name(pod))):
             self._enqueue_ready(pod)
 
-    def _enqueue_ready(self, pod: Object) -> None:
+    def _enqueue_ready(self, pod: Pod) -> None:
         if pods.is_ready(pod):
             self.enqueue(pod)

@@ -8,13 +8,35 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import objects as o
-from apimachinery.objects import Object
-from controllers.nodelifecycle import health as hp
+from apimachinery import objects
+from apimachinery.api import Node
+from controllers.nodelifecycle import nodetaints
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import NODES
 
 WORKERS = 8
+
+
+def compute_beta_labels(node: Node) -> dict[str, str]:
+    """The beta labels that the node lacks, or that differ from the stable ones (`reconcileNodeLabels`)."""
+    labels = objects.labels(node)
+    changes = {}
+    for stable in ("kubernetes.io/os", "kubernetes.io/arch"):
+        beta = f"beta.{stable}"
+        if stable in labels and labels.get(beta) != labels[stable]:
+            changes[beta] = labels[stable]
+    return changes
+
+
+def compute_update(node: Node, now: float) -> Node | None:
+    """A copy of the node with the right taints and labels; None if it has them."""
+    taints = nodetaints.compute_no_schedule(node, now)
+    beta_labels = compute_beta_labels(node)
+    if taints is None and not beta_labels:
+        return None
+    labels = {**objects.labels(node), **beta_labels}
+    labeled: Node = {**node, "metadata": {**objects.meta(node), "labels": labels}}
+    return labeled if taints is None else nodetaints.with_taints(labeled, taints)
 
 
 class NodeTaintController(Controller):
@@ -30,18 +52,14 @@ class NodeTaintController(Controller):
 
     async def sync(self, key: str) -> float | None:
         node = self.nodes.store.get(key)
-        if node is not None and (changed := self._changed(node)) is not None:
-            await ignore_not_found(self.client.update(NODES, changed))
+        if node is None:
+            return None
+        updated = compute_update(node, self.clock.now())
+        if updated is not None:
+            await ignore_not_found(self.client.update(NODES, updated))
         return None
 
-    def _changed(self, node: Object) -> Object | None:
-        taints, labels = hp.schedule_taints(node, self.clock.now()), hp.legacy_labels(node)
-        if taints is None and not labels:
-            return None
-        labelled = {**node, "metadata": {**o.meta(node), "labels": {**o.labels(node), **labels}}}
-        return labelled if taints is None else hp.with_taints(labelled, taints)
-
-    def _on_node(self, node: Object) -> None:
+    def _on_node(self, node: Node) -> None:
         """Enqueue the node only if it needs a change: most updates are heartbeats."""
-        if self._changed(node) is not None:
-            self.queue.add(o.name(node))
+        if compute_update(node, self.clock.now()) is not None:
+            self.queue.add(objects.name(node))

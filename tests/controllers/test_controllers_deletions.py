@@ -24,7 +24,7 @@ from controllers.deployment import DeploymentController, revisions
 from controllers.garbage import GarbageCollector
 from controllers.job import JobController, policy
 from controllers.namespace import NamespaceController
-from controllers.nodelifecycle import health
+from controllers.nodelifecycle import zones
 from controllers.nodelifecycle.eviction import TaintEvictionController, tolerated_for
 from controllers.options import Options
 from controllers.replicaset import ReplicaSetController
@@ -310,7 +310,7 @@ def test_a_zone_is_the_same_under_its_old_and_its_new_label() -> None:
         for name in "123"
     ]
     new = make.node("4", labels={"topology.kubernetes.io/zone": "a"})
-    assert list(health.zone_states([*old, new], 0.55).values()) == [health.ZoneState.PARTIAL]
+    assert list(zones.compute_states([*old, new], 0.55).values()) == [zones.ZoneState.PARTIAL]
 
 
 def test_a_taint_of_the_same_key_with_another_effect_evicts_nothing() -> None:

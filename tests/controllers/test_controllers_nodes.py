@@ -14,8 +14,7 @@ from controllers import (
 )
 from controllers import taints as tt
 from controllers.nodeipam import CidrSet, CidrSetFull
-from controllers.nodelifecycle import eviction
-from controllers.nodelifecycle import health as hp
+from controllers.nodelifecycle import eviction, health, nodetaints, tainting, zones
 from tests.controllers import make
 
 NOW = o.parse_time("2026-01-01T01:00:00Z")
@@ -37,35 +36,39 @@ def test_tolerations(toleration: Object, wanted: bool) -> None:
 
 
 def test_silence_is_measured_on_our_own_clock() -> None:
-    grace, node = hp.Grace(40, 60), make.node("n1")
+    grace, node = health.GracePeriods(40, 60), make.node("n1")
     lease = {"spec": {"renewTime": "2020-01-01T00:00:00Z"}}  # a host whose clock is years behind
-    seen = hp.observe(node, lease, None, 100.0, grace)
-    assert not hp.is_silent(hp.observe(node, lease, seen, 139.0, grace), 139.0)
-    assert hp.is_silent(hp.observe(node, lease, seen, 141.0, grace), 141.0)
-    renewed = hp.observe(node, {"spec": {"renewTime": "2020-01-01T00:00:01Z"}}, seen, 141.0, grace)
-    assert not hp.is_silent(renewed, 180.0)
-    assert hp.observe(make.node("n2", ready=""), None, None, 0.0, grace).grace == 60
+    seen = health.observe_heartbeats(node, lease, None, 100.0, grace)
+    assert not health.is_silent(health.observe_heartbeats(node, lease, seen, 139.0, grace), 139.0)
+    assert health.is_silent(health.observe_heartbeats(node, lease, seen, 141.0, grace), 141.0)
+    renewed = health.observe_heartbeats(
+        node, {"spec": {"renewTime": "2020-01-01T00:00:01Z"}}, seen, 141.0, grace
+    )
+    assert not health.is_silent(renewed, 180.0)
+    assert health.observe_heartbeats(make.node("n2", ready=""), None, None, 0.0, grace).grace == 60
 
 
 def test_unknown_conditions_are_set_once() -> None:
     node = make.node("n1")
-    conditions = hp.unknown_conditions(node, NOW)
+    conditions = health.compute_unknown_conditions(node, NOW)
     assert conditions is not None
     by_type = {c["type"]: (c["status"], c["reason"]) for c in conditions}
     assert by_type["Ready"] == ("Unknown", "NodeStatusUnknown")
     assert by_type["DiskPressure"] == ("Unknown", "NodeStatusNeverUpdated")
-    assert hp.unknown_conditions({**node, "status": {"conditions": conditions}}, NOW + 5) is None
+    assert health.compute_unknown_conditions({**node, "status": {"conditions": conditions}}, NOW + 5) is None
 
 
 def test_foreign_taints_stay_and_times_are_kept() -> None:
     foreign = {"key": "dedicated", "effect": "NoSchedule"}
     node = make.node("n1", ready="Unknown", taints=[foreign], unschedulable=True)
-    once = hp.schedule_taints(node, NOW)
+    once = nodetaints.compute_no_schedule(node, NOW)
     assert once is not None and foreign in once
     assert {t["key"] for t in once} == {"dedicated", tt.UNREACHABLE, tt.UNSCHEDULABLE}
-    assert hp.schedule_taints({**node, "spec": {**node["spec"], "taints": once}}, NOW + 60) is None
+    assert (
+        nodetaints.compute_no_schedule({**node, "spec": {**node["spec"], "taints": once}}, NOW + 60) is None
+    )
     back = make.node("n1", taints=once)
-    assert hp.schedule_taints(back, NOW) == [foreign]
+    assert nodetaints.compute_no_schedule(back, NOW) == [foreign]
 
 
 @pytest.mark.parametrize(
@@ -83,20 +86,20 @@ def test_zone_states(ready: int, not_ready: int, state: str) -> None:
     nodes = [make.node(f"a{n}") for n in range(ready)] + [
         make.node(f"b{n}", ready="Unknown") for n in range(not_ready)
     ]
-    assert hp.zone_states(nodes, 0.55) == {":": hp.ZoneState[state]}
+    assert zones.compute_states(nodes, 0.55) == {":": zones.ZoneState[state]}
 
 
 def test_eviction_rates_by_zone() -> None:
     rates, full, partial, normal = (
-        hp.Rates(0.1, 0.01, 50, 0.55),
-        hp.ZoneState.FULL,
-        hp.ZoneState.PARTIAL,
-        hp.ZoneState.NORMAL,
+        zones.Rates(0.1, 0.01, 50, 0.55),
+        zones.ZoneState.FULL,
+        zones.ZoneState.PARTIAL,
+        zones.ZoneState.NORMAL,
     )
-    assert hp.eviction_rates({"a": full, "b": full}, {}, rates) == {"a": 0.0, "b": 0.0}
-    assert hp.eviction_rates({"a": full, "b": normal}, {}, rates) == {"a": 0.1, "b": 0.1}
-    assert hp.eviction_rates({"a": partial, "b": normal}, {"a": 60}, rates)["a"] == 0.01
-    assert hp.eviction_rates({"a": partial, "b": normal}, {"a": 6}, rates)["a"] == 0.0
+    assert zones.compute_rates({"a": full, "b": full}, {}, rates) == {"a": 0.0, "b": 0.0}
+    assert zones.compute_rates({"a": full, "b": normal}, {}, rates) == {"a": 0.1, "b": 0.1}
+    assert zones.compute_rates({"a": partial, "b": normal}, {"a": 60}, rates)["a"] == 0.01
+    assert zones.compute_rates({"a": partial, "b": normal}, {"a": 6}, rates)["a"] == 0.0
 
 
 def for_seconds(seconds: int, key: str = tt.UNREACHABLE) -> Object:
@@ -179,23 +182,25 @@ def test_pod_garbage_by_reason() -> None:
 
 
 def test_a_node_is_silent_only_after_its_whole_grace() -> None:
-    assert [hp.is_silent(hp.Seen("", "", 10, 40), now) for now in (50, 51)] == [False, True]
+    assert [health.is_silent(health.NodeHealth("", "", 10, 40), now) for now in (50, 51)] == [False, True]
 
 
 def test_only_a_wrong_beta_label_is_written() -> None:
     labels = {"kubernetes.io/os": "linux", "beta.kubernetes.io/os": "linux", "kubernetes.io/arch": "arm64"}
-    assert hp.legacy_labels(make.node("n1", labels=labels)) == {"beta.kubernetes.io/arch": "arm64"}
+    assert tainting.compute_beta_labels(make.node("n1", labels=labels)) == {
+        "beta.kubernetes.io/arch": "arm64"
+    }
 
 
 @pytest.mark.parametrize(("effect", "marked"), [(tt.NO_EXECUTE, True), (tt.NO_SCHEDULE, False)])
 def test_a_mark_has_our_key_and_evicts(effect: str, marked: bool) -> None:
     taints = [{"key": "own", "effect": tt.NO_EXECUTE}, {"key": tt.NOT_READY, "effect": effect}]
-    assert hp.is_marked(make.node("n1", taints=taints)) == marked
+    assert nodetaints.is_tainted_for_eviction(make.node("n1", taints=taints)) == marked
 
 
 @pytest.mark.parametrize(("ready", "unready", "rate"), [(4, 3, 0.1), (3, 3, 0), (3, 4, 0.01), (0, 1, 0)])
 def test_the_rate_if_half_is_too_much_and_six_nodes_are_few(ready: int, unready: int, rate: float) -> None:
     nodes = [make.node("n1")] * ready + [make.node("n2", ready="False")] * unready
-    assert hp.eviction_rates(
-        hp.zone_states(nodes, 0.5), hp.zone_sizes(nodes), hp.Rates(0.1, 0.01, 6, 0.5)
+    assert zones.compute_rates(
+        zones.compute_states(nodes, 0.5), zones.count_nodes(nodes), zones.Rates(0.1, 0.01, 6, 0.5)
     ) == {":": rate}

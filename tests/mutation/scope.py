@@ -15,8 +15,8 @@ MODULES = {
         */plan autoscaling/behavior autoscaling/calculator deployment/revisions deployment/rollout
         deployment/proportional deployment/status garbage/decision garbage/graph
         job/backoff job/indexes job/jobspec job/outcome job/policy job/status job/template job/tracking
-        nodelifecycle/eviction
-        nodelifecycle/health statefulset/claims statefulset/identity volumes/matching volumes/model
+        nodelifecycle/eviction nodelifecycle/health nodelifecycle/nodetaints nodelifecycle/zones
+        statefulset/claims statefulset/identity volumes/matching volumes/model
         claims disruption endpointslices podgc pods replicaset services taints
     """,
     "kubelet": "node/eviction node/evictionmanager node/imagegc pods/plan sync/housekeeping",
