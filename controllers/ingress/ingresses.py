@@ -56,10 +56,18 @@ _USE_REGEX = dict.fromkeys((None, "nginx"), f'{NGINX}use-regex: "true"')
 _USE_REGEX["traefik"] = f"{TRAEFIK}router.pathmatcher: PathRegexp"
 
 
+class PathKey(NamedTuple):
+    """Two paths with the same key are in conflict, unless one is the other's canary."""
+
+    host: Host
+    exact: bool
+    text: str
+
+
 class Path(NamedTuple):
     """A rule of an Ingress, and its Service's key. The rule of an `invalid` path takes all it may mean.
 
-    A path that is invalid or a `shield` serves nothing. Its restriction holds for all that fits `spellings`.
+    A path that is invalid or a `guard` serves nothing. Its restriction holds for all that fits `spellings`.
     """
 
     ingress: Ingress
@@ -68,7 +76,11 @@ class Path(NamedTuple):
     invalid: bool = False
     exact: bool = False  # its type, also if it has become an expression
     spellings: str = ""
-    shield: bool = False
+    guard: bool = False
+
+    @property
+    def key(self) -> PathKey:
+        return PathKey(self.rule.host, self.exact, self.rule.match.path)
 
 
 class Ingress:

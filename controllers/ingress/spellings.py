@@ -2,6 +2,12 @@
 
 A pod may read `/ADMIN` or `/admin;x` as `/admin`. Such a request keeps the rule that it has, but must also
 pass the restriction of `/admin`. So a restriction never publishes a path, and never replaces another one.
+
+Example: `/admin` has a password, and `/` is open. The second of these rules is ours:
+
+    /admin                           password, then the backend of /admin
+    / and any spelling of /admin     password, then the backend of /
+    /                                the backend of /
 """
 
 from __future__ import annotations
@@ -59,7 +65,7 @@ class Spellings:
         if not any(isinstance(choice.backend.destination, Upstream) for choice in rule.choices):
             return
         own_access = rule.choices[0].backend.filters.access
-        for restriction in self._concerning(rule):
+        for restriction in self._find_overlapping(rule):
             if restriction.access == own_access:
                 continue
             restriction.copies += 1
@@ -75,7 +81,8 @@ class Spellings:
             choices = _REFUSAL if own_access else _with_access(rule.choices, restriction.access)
             yield spellings._replace(match=both, choices=choices)
 
-    def _concerning(self, rule: Rule) -> list[_Restriction]:
+    def _find_overlapping(self, rule: Rule) -> list[_Restriction]:
+        """The restrictions that may share a request with the rule. One too many only costs a copy."""
         hosts = [rule.host]
         if rule.host.is_wild or not rule.host.name:
             hosts = [host for host in self._by_host if rule.host.matches(host.name)]

@@ -13,7 +13,7 @@ MODULES = {
     "scheduler": "plugins/* budgets preemption",
     "controllers": """
         */plan autoscaling/behavior autoscaling/calculator deployment/revisions deployment/rollout
-        deployment/proportional deployment/status garbage/decision garbage/graph
+        deployment/proportional deployment/status garbage/decision garbage/graph ingress/guards
         job/backoff job/indexes job/jobspec job/outcome job/policy job/status job/template job/tracking
         nodelifecycle/eviction nodelifecycle/health nodelifecycle/nodetaints nodelifecycle/zones
         statefulset/claims statefulset/identity volumes/matching volumes/model
