@@ -8,6 +8,8 @@ from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.labs import command as labs
 from hardway.labs import text
+from hardway.labs.exercises import command as exercises
+from hardway.labs.exercises.catalogue import EXERCISES
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -15,11 +17,38 @@ def options(parser: argparse.ArgumentParser) -> None:
     output.options(parser)
 
 
+def _named_labs(arguments: argparse.Namespace) -> list[str]:
+    return list(arguments.numbers) if arguments.action == "check" else [arguments.action, *arguments.numbers]
+
+
+def is_exercise(arguments: argparse.Namespace) -> bool:
+    """True for a call that begins or checks an exercise. It needs no cluster, and no root."""
+    first = "".join(_named_labs(arguments)[:1])
+    named = first.isdecimal() and int(first) in EXERCISES
+    if arguments.no_simulation and not (named and arguments.action == "check"):
+        raise ValueError("lab: --no-simulation is only for `lab check` of one exercise")
+    return named
+
+
+def exercise(arguments: argparse.Namespace) -> int:
+    _refuse_output(arguments)
+    number, *others = _named_labs(arguments)
+    if others:
+        raise ValueError(f"lab {arguments.action}: name one lab")
+    if arguments.action == "check":
+        exercises.check(int(number), simulate=not arguments.no_simulation)
+    exercises.begin(int(number))
+
+
+def _refuse_output(arguments: argparse.Namespace) -> None:
+    if arguments.output != "text":
+        raise ValueError("lab: --output is only for `lab list`")
+
+
 def lab(context: Context) -> int:
     if context.arguments.action == "list":
         return _list_labs(context.arguments)
-    if context.arguments.output != "text":
-        raise ValueError("lab: --output is only for `lab list`")
+    _refuse_output(context.arguments)
     if chosen := labs.lab_that_changes_code(context.arguments.action):
         return labs.prepare_copy(chosen)
     if context.topology.has_static_pods:

@@ -103,7 +103,8 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     ),
     "Learn, and study failure": (
         Command("lab", "prepare, check or run the labs of docs/labs",
-                labs.options, labs.lab, None, reads=("list",)),
+                labs.options, labs.lab, None, reads=("list",),
+                alone=labs.exercise, is_alone=labs.is_exercise),
         Command("bare", "start four empty hosts, for Kubernetes The Hard Way or kubeadm",
                 bare.options, alone=bare.run),
         Command("drill", "break the cluster, and practise its repair",

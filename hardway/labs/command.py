@@ -29,11 +29,16 @@ def options(lab: argparse.ArgumentParser) -> None:
     lab.description = (
         "`lab 08` does the work of the labs before 08. `lab check 08` names the problems in your "
         "work on 08. `lab hosts` starts hosts without daemons. `lab folder` prints the directory for "
-        "certificates. `lab run [08 ...]` runs every command of the labs. `lab list` lists them."
+        "certificates. `lab run [08 ...]` runs every command of the labs. `lab list` lists them. "
+        "Labs 31 to 40 are exercises: `lab 31` empties functions in ~/hardway-exercises, or in "
+        "$HARDWAY_EXERCISES, and `lab check 31` grades what you write there."
     )
     lab.add_argument("action", help="NN, check, hosts, folder, run or list")
     lab.add_argument(
         "--patience", type=float, default=1.0, help="for run: multiplies every wait, on a busy machine"
+    )
+    lab.add_argument(
+        "--no-simulation", action="store_true", help="for the check of an exercise: leave out its last stage"
     )
     lab.add_argument("numbers", nargs="*", help="labs: NN, or NN-MM")
 

@@ -15,9 +15,10 @@ from deploy import ROOT
 from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
 from hardway.labs import sourcecopy
+from hardway.labs.exercises import workspace
 from hardway.labs.pattern import compare
 from hardway.labs.session import Outcome, Session, SessionLost
-from hardway.labs.text import COPY, GROUPS, WORKSTATION, Command, Lab
+from hardway.labs.text import COPY, EXERCISES, GROUPS, WORKSTATION, Command, Lab
 
 TIMEOUT = 180.0
 POLL = 0.5
@@ -113,8 +114,10 @@ class Terminal:
 
     def _open(self, host: str) -> Session:
         shell = ["bash", "--norc", "--noprofile"]
-        if host == COPY:
-            copy = self._copies.enter_context(sourcecopy.temporary())
+        if host in (COPY, EXERCISES):
+            copy = self._copies.enter_context(
+                sourcecopy.temporary() if host == COPY else workspace.temporary()
+            )
             return Session(shell, environment=self.environment() | copy.variables(), directory=str(copy.root))
         if host == WORKSTATION:
             return Session(shell, environment=self.environment(), directory=str(ROOT))
@@ -156,9 +159,10 @@ def perform(terminal: Terminal, command: Command, host: str) -> str | None:
     """
     deadline = time.monotonic() + command.within * terminal.patience
     expected = terminal.localized(host, command.expected or "")
+    solution = f"git checkout --quiet {workspace.ORIGINAL} -- .\n" if command.solved else ""
     while True:
         try:
-            outcome = terminal.type(host, command.text)
+            outcome = terminal.type(host, solution + command.text)
         except SessionLost as error:
             return str(error)
         reason = mismatch(command, expected, outcome, terminal.facts(host))

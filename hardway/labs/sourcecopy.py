@@ -48,6 +48,12 @@ class SourceCopy:
             "KUBECONFIG": str(self.state / "pki" / "admin.kubeconfig"),
         }
 
+    def write_activate(self) -> None:
+        lines = [f"cd {shlex.quote(str(self.root))}"]
+        lines += [f"export {name}={shlex.quote(value)}" for name, value in self.variables().items()]
+        lines.append(f'export PATH={shlex.quote(str(Path(sys.executable).parent))}:"$PATH"')
+        self.activate.write_text("\n".join(lines) + "\n")
+
     def remove(self) -> None:
         """Remove the cluster, and then the copy. Raises OSError if the cluster stays."""
         if self.state.exists():
@@ -67,19 +73,21 @@ class SourceCopy:
 
 
 def make() -> SourceCopy:
-    """Copy the source into a new temporary folder. Cached bytecode comes along, for a quick start."""
+    """Copy the source into a new temporary folder."""
     copy = SourceCopy(Path(tempfile.mkdtemp(prefix="hardway-source-")).resolve())
+    copy_sources(copy.root)
+    copy.write_activate()
+    return copy
+
+
+def copy_sources(target: Path) -> None:
+    """Fill an existing folder. Cached bytecode comes along, for a quick start."""
     extras = [ROOT / name for name in EXTRAS]
     for part in {*sources.packages(ROOT), Path(hardway.__file__).resolve().parent, *extras}:
         if part.is_dir():
-            shutil.copytree(part, copy.root / part.name, ignore=_left_out)
+            shutil.copytree(part, target / part.name, ignore=_left_out)
         elif part.exists():
-            shutil.copy2(part, copy.root)
-    lines = [f"cd {shlex.quote(str(copy.root))}"]
-    lines += [f"export {name}={shlex.quote(value)}" for name, value in copy.variables().items()]
-    lines.append(f'export PATH={shlex.quote(str(Path(sys.executable).parent))}:"$PATH"')
-    copy.activate.write_text("\n".join(lines) + "\n")
-    return copy
+            shutil.copy2(part, target)
 
 
 def _left_out(folder: str, names: list[str]) -> list[str]:

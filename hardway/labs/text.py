@@ -4,6 +4,8 @@ The info string of a command block begins with `sh` and the host:
 
     ```sh controller-0                    typed on that host; every command must succeed
     ```sh copy                            typed on the workstation, in a copy of the source
+    ```sh exercises                       likewise, in the copy for the exercises
+    ```sh exercises solved                needs the learner's code; `make labs` puts ours back first
     ```sh workers                         typed on each worker; likewise `controllers` and `hosts`
     ```sh worker-1 verify                 the next block, `text expected`, is the expected output
     ```sh worker-1 verify within=30       repeated until the output matches, for at most 30 seconds
@@ -18,7 +20,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from deploy import ROOT
@@ -28,6 +30,7 @@ FENCE = re.compile(r"^```(.*)$")
 FILE = re.compile(r"(\d\d)-[a-z-]+\.md")
 WORKSTATION = "workstation"
 COPY = "copy"
+EXERCISES = "exercises"
 GROUPS = {
     "controllers": ("controller",),
     "workers": ("worker",),
@@ -51,6 +54,7 @@ class Command:
     within: float = 0.0
     check: str = ""
     manual: bool = False
+    solved: bool = False
 
 
 @dataclass(frozen=True)
@@ -65,7 +69,7 @@ class Lab:
     @property
     def changes_code(self) -> bool:
         """Such a lab has its own copy of the source and its own cluster, so it needs no other lab."""
-        return any(command.where == COPY for command in self.commands)
+        return any(command.where in (COPY, EXERCISES) for command in self.commands)
 
 
 @dataclass(frozen=True)
@@ -102,13 +106,15 @@ def _command(block: Block, name: str) -> tuple[Command, bool]:
     """The command of an `sh` block, and True if a block with its expected output must follow."""
     if len(block.info) < 2:
         raise LabError(f"{name}:{block.line}: on which host are these commands typed?")
-    within, check, verify, manual = 0.0, "", False, False
+    within, check, verify, manual, solved = 0.0, "", False, False, False
     for word in block.info[2:]:
         key, _, value = word.partition("=")
         if word == "verify":
             verify = True
         elif word == "manual":
             manual = True
+        elif word == "solved" and block.info[1] == EXERCISES:
+            solved = True
         elif key == "within" and value.isdigit():
             within = float(value)
         elif key == "check" and value:
@@ -117,7 +123,7 @@ def _command(block: Block, name: str) -> tuple[Command, bool]:
             raise LabError(f"{name}:{block.line}: {word!r} is not a mark")
     if (within or check) and not verify:
         raise LabError(f"{name}:{block.line}: only a `verify` block has `within` and `check`")
-    return Command(block.line, block.info[1], block.text, None, within, check, manual), verify
+    return Command(block.line, block.info[1], block.text, None, within, check, manual, solved), verify
 
 
 def commands(text: str, name: str) -> Iterator[Command]:
@@ -130,9 +136,7 @@ def commands(text: str, name: str) -> Iterator[Command]:
         if expected:
             if waiting is None:
                 raise LabError(f"{name}:{block.line}: expected output of which command?")
-            yield Command(
-                waiting.line, waiting.where, waiting.text, block.text, waiting.within, waiting.check
-            )
+            yield replace(waiting, expected=block.text)
             waiting = None
         elif block.info[:1] == ("sh",):
             command, verify = _command(block, name)

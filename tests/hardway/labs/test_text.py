@@ -57,6 +57,7 @@ output
         ("```text expected\nx\n```", "x.md:1: expected output of which command"),
         ("```sh h within=3\nx\n```", "only a `verify` block"),
         ("```sh h verify withn=3\nx\n```", "'withn=3' is not a mark"),
+        ("```sh workstation solved\nx\n```", "'solved' is not a mark"),
         ("```sh h\nx", "x.md:1: the block does not end"),
     ],
 )
@@ -89,7 +90,14 @@ def test_every_lab_has_the_parts_of_a_lab(lab: text.Lab) -> None:
 
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
 def test_every_command_names_a_host_there_is(lab: text.Lab) -> None:
-    known = {text.WORKSTATION, text.COPY, "router", *text.GROUPS, *(host.name for host in TOPOLOGY.hosts)}
+    known = {
+        text.WORKSTATION,
+        text.COPY,
+        text.EXERCISES,
+        "router",
+        *text.GROUPS,
+        *(host.name for host in TOPOLOGY.hosts),
+    }
     for command in lab.commands:
         assert set(command.where.split(",")) <= known | {"worker-3"}, f"{lab.path.name}:{command.line}"
 
@@ -111,7 +119,7 @@ def test_info_strings_are_legal_markdown(lab: text.Lab) -> None:
 
 def test_a_lab_that_changes_the_code_types_nothing_in_the_checkout() -> None:
     places = {command.where for lab in LABS if lab.changes_code for command in lab.commands}
-    assert places == {text.COPY}
+    assert places == {text.COPY, text.EXERCISES}
 
 
 def test_the_lab_on_addons_fills_in_every_value() -> None:

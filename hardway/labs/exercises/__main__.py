@@ -1,0 +1,93 @@
+"""Begins or grades an exercise in the copy that this file is in. `command` starts it."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import sys
+
+from componentbase import pipes
+from deploy import ROOT
+from deploy.system import sources
+from hardway.labs import text
+from hardway.labs.exercises import grading, workspace
+from hardway.labs.exercises.catalogue import EXERCISES, Exercise
+from hardway.labs.sourcecopy import SourceCopy
+
+
+def begin(exercise: Exercise, lab: text.Lab) -> None:
+    if workspace.has_begun(ROOT, exercise):
+        print("You have begun this lab before. Your files stay as they are.")
+    workspace.begin(ROOT, exercise)
+    copy = SourceCopy(ROOT)
+    if not copy.activate.exists():
+        copy.write_activate()
+    print(f"Ready for lab {lab.number}, {lab.title}: {lab.path}\nWrite these functions:\n")
+    for file, names in exercise.functions.items():
+        print(f"    {file}: {', '.join(names)}")
+    print(f"\nEnter your copy of the source with:\n\n    source {shlex.quote(str(copy.activate))}")
+
+
+def passes_cases(exercise: Exercise, lab: text.Lab) -> bool:
+    for stage in grading.STAGES:
+        failure = grading.grade(exercise, stage)
+        if failure is None:
+            print(f"{stage}: passed", flush=True)
+            continue
+        print(f"{stage}: FAILED\n\n{grading.describe(failure, lab.path.read_text())}")
+        if failure.has_breakpoint and sys.stdin.isatty():
+            print("\nThis input runs again, up to your breakpoint.")
+            with contextlib.suppress(Exception):  # it has been shown
+                failure.case.run()
+        return False
+    return True
+
+
+def passes_simulation(exercise: Exercise) -> bool:
+    # A cluster needs the code of the other exercises too, and their cases explain a mistake far better.
+    for other in EXERCISES.values():
+        if other is exercise or not workspace.has_begun(ROOT, other):
+            continue
+        if any(grading.grade(other, stage) for stage in grading.STAGES):
+            print(f"simulation: not run, since a cluster needs lab {other.lab} too, which does not pass yet")
+            return False
+    # Imported here, because it loads all daemons.
+    from hardway.labs.exercises import simulation
+
+    print("simulation: ", end="", flush=True)
+    problem = simulation.find_problem()
+    print("passed" if problem is None else f"FAILED\n\n{problem}")
+    return problem is None
+
+
+def run(action: str, number: int) -> int:
+    """Return the exit code. Raises OSError and ValueError."""
+    if not workspace.exists(ROOT) or number not in EXERCISES:
+        raise ValueError(
+            f"lab: {ROOT} is no copy for exercise {number}. Name a new one in ${workspace.VARIABLE}"
+        )
+    exercise, lab = EXERCISES[number], text.load()[number - 1]
+    if action == "begin":
+        begin(exercise, lab)
+        return 0
+    if not workspace.has_begun(ROOT, exercise):
+        raise ValueError(f"lab check: you have not begun lab {number} in {ROOT}: `hardway lab {number}` does")
+    sources.drop_stale_bytecode(file for each in EXERCISES.values() for file in each.functions)
+    print(f"Lab {number}, {lab.title}, in {ROOT}", flush=True)
+    passed = passes_cases(exercise, lab) and (action == "cases" or passes_simulation(exercise))
+    return 0 if passed else 1
+
+
+def main() -> int:
+    action, number = sys.argv[1:]
+    try:
+        return pipes.quietly(lambda: run(action, int(number)))
+    except (OSError, ValueError) as error:
+        print(f"hardway: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        return 130
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,82 @@
+"""What graders are made of: cases, and rules that a case can break. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+class BrokenRule(Exception):
+    """The learner's code breaks the rule of this name. The lab's page has its text."""
+
+    def __init__(self, rule: str, finding: str) -> None:
+        super().__init__(finding)
+        self.rule = rule
+
+
+def require(rule: str, holds: object, finding: str) -> None:
+    if not holds:
+        raise BrokenRule(rule, finding)
+
+
+def expect(rule: str, what: str, found: object, wanted: object) -> None:
+    if found != wanted:
+        raise BrokenRule(rule, f"{what}: {found!r}, must be {wanted!r}")
+
+
+@dataclasses.dataclass(frozen=True)
+class Case:
+    """A check with its input. `rule` is passed on, for a table whose rows are about different rules."""
+
+    check: Callable[..., None]
+    inputs: Mapping[str, object]
+
+    def run(self) -> None:
+        self.check(**self.inputs)
+
+    @property
+    def size(self) -> int:
+        return _size(self.inputs)
+
+    def __str__(self) -> str:
+        lines = [f"    {name} = {value!r}" for name, value in self.inputs.items() if name != "rule"]
+        return "\n".join([inspect.getdoc(self.check) or "", *lines])
+
+
+def _size(value: object) -> int:
+    """Fewer things are smaller, and then lower numbers."""
+    if isinstance(value, int):
+        return min(abs(value), 9)
+    if isinstance(value, Mapping):
+        return _size(list(value.values()))
+    if isinstance(value, list | tuple):
+        return sum(10 + _size(item) for item in value)
+    return bool(value)
+
+
+def case(check: Callable[..., None], **inputs: object) -> Case:
+    return Case(check, inputs)
+
+
+def combinations(check: Callable[..., None], **choices: Iterable[object]) -> Iterator[Case]:
+    """One case for each way to choose the inputs."""
+    for values in itertools.product(*choices.values()):
+        yield Case(check, dict(zip(choices, values, strict=True)))
+
+
+def sequences(items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
+    """All lists of these items, in every order."""
+    lengths = range(shortest, longest + 1)
+    return [list(chosen) for length in lengths for chosen in itertools.product(items, repeat=length)]
+
+
+def multisets(items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
+    """All lists of these items that keep their order. An item may repeat."""
+    lengths = range(shortest, longest + 1)
+    choose = itertools.combinations_with_replacement
+    return [list(chosen) for length in lengths for chosen in choose(items, length)]

@@ -1,0 +1,204 @@
+"""Lab 39: the kubelet's pod plan. The messages of kills are free, and so is the order within a plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from apimachinery.api import Container, Pod
+from hardway.labs.exercises.cases import Case, case, expect
+from kubelet.pods import plan
+from kubelet.pods.observed import (
+    CREATED,
+    EXITED,
+    RUNNING,
+    UNKNOWN,
+    ContainerView,
+    PodView,
+    SandboxView,
+    hash_container,
+)
+
+NOW = 1000.0
+EXITED_AT = 995.0
+ATTEMPT = 2
+RESTARTING = ("Always", "OnFailure")
+POLICIES = (*RESTARTING, "Never")
+STATES = {"created": CREATED, "unknown": UNKNOWN, "succeeded": EXITED, "failed": EXITED}
+PROBES = {
+    "liveness failed": plan.ProbeResults(live=False),
+    "startup failed": plan.ProbeResults(startup=False),
+    "probes passed": plan.ProbeResults(startup=True, live=True),
+}
+
+
+def _is_init(name: str) -> bool:
+    return name.startswith(("init", "sidecar"))
+
+
+def _make_pod(containers: Mapping[str, str], policy: str) -> Pod:
+    pod: Pod = {"metadata": {"name": "web"}, "spec": {"containers": [], "restartPolicy": policy}}
+    for name, state in containers.items():
+        container: Container = {"name": name, "image": "server"}
+        if name == "sidecar":
+            container["restartPolicy"] = "Always"
+        if state in (*PROBES, "startup pending"):
+            container["startupProbe"] = {"exec": {"command": ["check"]}}
+            container["livenessProbe"] = {"exec": {"command": ["check"]}}
+        if name == "debug":
+            pod["spec"]["ephemeralContainers"] = [{"name": name, "image": "server"}]
+        elif _is_init(name):
+            pod["spec"].setdefault("initContainers", []).append(container)
+        else:
+            pod["spec"]["containers"].append(container)
+    return pod
+
+
+def _make_container(name: str, state: str) -> ContainerView:
+    image = "older" if state == "old image" else "server"
+    digest = "" if state == "no hash" else hash_container({"name": name, "image": image})
+    view = ContainerView(f"id-{name}", name, "sandbox-0", ATTEMPT, STATES.get(state, RUNNING), digest)
+    view = replace(view, created_at=900.0, started_at=900.0, outdated=state == "outdated")
+    if view.state == EXITED:
+        return replace(view, finished_at=EXITED_AT, exit_code=int(state == "failed"))
+    return view
+
+
+def _describe(actions: plan.PodActions) -> list[str]:
+    steps = ["kill_pod"] if actions.kill_pod else []
+    steps += ["create_sandbox"] if actions.create_sandbox else []
+    steps += [f"kill {kill.name} ({kill.reason})" for kill in actions.kill]
+    steps += [f"start {start.name}" for start in actions.start]
+    steps += [f"{name} waits until {time:g}" for name, time in actions.waiting.items()]
+    return sorted(steps)
+
+
+def check_plan(
+    rule: str,
+    containers: Mapping[str, str],
+    policy: str,
+    sandboxes: Sequence[str],
+    right_plan: list[str],
+    backoff: float = 0.0,
+) -> None:
+    """It is time 1000. The containers are in the oldest sandbox, with attempt 2, and any exit was at 995.
+    `init` is an init container, `sidecar` a sidecar, and `debug` ephemeral. Sandboxes are oldest first.
+    """
+    boxes = [SandboxView(f"sandbox-{n}", n, state == "ready") for n, state in enumerate(sandboxes)]
+    existing = {name: _make_container(name, state) for name, state in containers.items() if state != "absent"}
+    actions = plan.compute_pod_actions(
+        _make_pod(containers, policy),
+        PodView("uid", sandboxes=tuple(reversed(boxes)), containers=tuple(existing.values())),
+        now=NOW,
+        backoffs={name: plan.CrashBackoff(backoff) for name in existing if backoff},
+        probed={existing[name].id: PROBES[state] for name, state in containers.items() if state in PROBES},
+    )
+    expect(rule, "the plan", _describe(actions), sorted(right_plan))
+    if actions.create_sandbox:
+        expect("attempts", "the attempt of the sandbox", actions.attempt, len(sandboxes))
+    for start in actions.start:
+        attempt = ATTEMPT + 1 if start.name in existing else 0
+        expect("attempts", "the start", start, plan.StartContainer(start.name, attempt, _is_init(start.name)))
+    for kill in actions.kill:
+        expect(rule, "the id to kill", kill.id, existing[kill.name].id)
+
+
+def _row(
+    rule: str,
+    right_plan: list[str],
+    policies: Sequence[str] = POLICIES,
+    sandboxes: Sequence[str] = ("ready",),
+    backoff: float = 0.0,
+    **containers: str,
+) -> Iterator[Case]:
+    for policy in policies:
+        inputs = {
+            "containers": containers,
+            "policy": policy,
+            "sandboxes": list(sandboxes),
+            "backoff": backoff,
+        }
+        yield case(check_plan, rule=rule, **inputs, right_plan=right_plan)
+
+
+def plain_cases() -> Iterator[Case]:
+    yield from _row("new-sandbox", ["create_sandbox", "start app"], sandboxes=[], app="absent")
+    yield from _row(
+        "new-sandbox", ["create_sandbox", "start init"], sandboxes=[], init="absent", app="absent"
+    )
+    yield from _row("start", ["start app", "start db"], app="absent", db="absent")
+    yield from _row("leave-alone", [], app="running")
+    yield from _row("init-order", ["start init"], init="absent", app="absent")
+    yield from _row("init-order", [], init="running", app="absent")
+    yield from _row("init-order", ["start app"], init="succeeded", app="absent")
+    yield from _row("restart", ["start app"], RESTARTING, app="failed")
+    yield from _row("restart", ["start app"], ["Always"], app="succeeded")
+    yield from _row("finished", ["kill_pod"], ["OnFailure", "Never"], app="succeeded")
+
+
+def _sandbox_cases() -> Iterator[Case]:
+    dead, new = ["dead"], "create_sandbox"
+    yield from _row("new-sandbox", [new, "start app", "start db"], sandboxes=[], app="absent", db="absent")
+    yield from _row(
+        "new-sandbox", [new, "start init"], sandboxes=[], init="absent", init2="absent", app="absent"
+    )
+    yield from _row("new-sandbox", [new, "start app"], POLICIES, dead, app="absent")
+    yield from _row("new-sandbox", ["kill_pod", new, "start app"], RESTARTING, dead, app="running")
+    yield from _row("new-sandbox", [new, "start init"], RESTARTING, dead, init="succeeded", app="failed")
+    yield from _row("new-sandbox", [new, "start db"], ["OnFailure"], dead, app="succeeded", db="failed")
+    yield from _row("no-second-run", [], ["OnFailure", "Never"], dead, app="succeeded")
+    yield from _row("no-second-run", ["kill_pod"], ["Never"], dead, app="running")
+    yield from _row("back-off", [new, "app waits until 1005"], RESTARTING, dead, 10, app="failed")
+    yield from _row("one-sandbox", ["kill_pod", new], POLICIES, ["ready", "ready"], app="running")
+    second = ["dead", "ready"]
+    yield from _row("init-order", ["start init"], RESTARTING, second, init="succeeded", app="failed")
+    yield from _row("start", ["start db"], ["OnFailure"], second, app="succeeded", db="failed")
+    yield from _row("restart-all", ["kill app (RestartAllContainers)"], app="outdated", db="absent")
+    yield from _row("finished", ["kill_pod"], ["Never"], init="failed", app="absent")
+    yield from _row("finished", ["kill_pod"], ["Never"], sidecar="running", app="failed")
+
+
+def _order_cases() -> Iterator[Case]:
+    yield from _row("init-order", ["start init"], init="absent", init2="absent", app="absent")
+    yield from _row("init-order", ["start init2"], init="succeeded", init2="absent", app="absent")
+    yield from _row("init-order", ["start init"], RESTARTING, init="failed", app="absent")
+    yield from _row("init-order", [], init="running", sidecar="absent", app="absent")
+    yield from _row("initialized", [], init="absent", app="running")
+    yield from _row("initialized", ["start app"], RESTARTING, init="absent", app="failed")
+    yield from _row(
+        "initialized", ["start sidecar", "start db"], sidecar="failed", app="running", db="absent"
+    )
+    for state in ("absent", "succeeded", "failed"):
+        yield from _row("sidecars", ["start sidecar"], sidecar=state, app="absent")
+        yield from _row("sidecars", ["start sidecar"], sidecar=state, app="running")
+    yield from _row("sidecars", [], sidecar="startup pending", app="absent")
+    yield from _row("sidecars", ["start app"], sidecar="probes passed", app="absent")
+    yield from _row("sidecars", ["start init"], sidecar="running", init="absent", app="absent")
+    yield from _row("ephemeral", ["start debug"], init="running", app="absent", debug="absent")
+    yield from _row("ephemeral", ["start debug"], app="running", debug="absent")
+    yield from _row("ephemeral", [], app="running", debug="failed")
+
+
+def _container_cases() -> Iterator[Case]:
+    yield from _row("restart", [], ["OnFailure", "Never"], app="succeeded", db="running")
+    yield from _row("restart", [], ["Never"], app="failed", db="running")
+    yield from _row("back-off", ["app waits until 1005"], RESTARTING, backoff=10, app="failed")
+    yield from _row(
+        "back-off", ["init waits until 1005"], RESTARTING, backoff=10, init="failed", app="absent"
+    )
+    yield from _row("back-off", ["start app"], RESTARTING, backoff=5, app="failed")
+    for state in ("created", "unknown", "old image"):
+        yield from _row("replace", ["kill app (Replaced)", "start app"], backoff=10, app=state)
+        yield from _row("replace", ["kill init (Replaced)", "start init"], init=state, app="absent")
+    for state in ("no hash", "startup pending", "probes passed"):
+        yield from _row("leave-alone", [], app=state)
+    for state, reason in (("liveness failed", "LivenessProbe"), ("startup failed", "StartupProbe")):
+        yield from _row("probes", [f"kill app ({reason})", "start app"], RESTARTING, app=state)
+        yield from _row("probes", [f"kill app ({reason})"], ["Never"], app=state)
+        yield from _row("probes", [f"kill sidecar ({reason})", "start sidecar"], sidecar=state, app="running")
+
+
+def edge_cases() -> Iterator[Case]:
+    yield from _sandbox_cases()
+    yield from _order_cases()
+    yield from _container_cases()

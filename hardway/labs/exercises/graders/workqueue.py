@@ -1,0 +1,156 @@
+"""Lab 35: the work queue. The grader sees only what workers see, so the queue may keep any state."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Iterator
+
+from hardway.labs.exercises.cases import Case, case, combinations, expect, require, sequences
+from kubeclient.workqueue import FailureLimiter, QueueShutDown, WorkQueue
+
+TURNS = 6  # of the event loop, in which a woken worker must have its key
+
+
+class _Observer:
+    """Makes calls to a queue, and keeps account of what the queue owes to its workers."""
+
+    def __init__(self) -> None:
+        self.queue: WorkQueue[str] = WorkQueue()
+        self.workers: list[asyncio.Task[None]] = []
+        self.due: list[str] = []
+        self.held: set[str] = set()
+        self.added_while_held: set[str] = set()
+        self.is_shut_down = False
+
+    def perform(self, call: str) -> str:
+        """Make a call, and return the rule that says what it must do."""
+        verb, _, key = call.partition(" ")
+        if verb == "add":
+            return self._add(key)
+        if verb == "done":
+            return self._done(key)
+        if verb == "shut_down":
+            self.is_shut_down = True
+            self.queue.shut_down()
+            return "shutdown"
+        if verb == "cancel":
+            self.workers.pop(0).cancel()
+            return "wake-up"
+        if verb == "add_and_get":
+            # This worker runs first, so one that `add` has woken finds nothing.
+            self._start_worker()
+            return self._add(key)
+        self._start_worker()
+        return "in-order"
+
+    def _start_worker(self) -> None:
+        self.workers.append(asyncio.get_running_loop().create_task(self._get()))  # `asyncio.run` ends it
+
+    def _add(self, key: str) -> str:
+        self.queue.add(key)
+        if self.is_shut_down:
+            return "shutdown"
+        if key in self.held:
+            self.added_while_held.add(key)
+            return "one-worker"
+        if key in self.due:
+            return "once"
+        self.due.append(key)
+        return "in-order"
+
+    def _done(self, key: str) -> str:
+        self.queue.done(key)
+        self.held.discard(key)
+        if key not in self.added_while_held:
+            return "done"
+        self.added_while_held.remove(key)
+        self.due.append(key)
+        return "no-lost-change"
+
+    async def _get(self) -> None:
+        try:
+            key = await self.queue.get()
+        except QueueShutDown:
+            require("shutdown", self.is_shut_down and not self.due, "get raised QueueShutDown too early")
+            return
+        require("one-worker", key not in self.held, f"a second worker got {key!r}")
+        require("wake-up", self.due, f"get returned {key!r}, though no key was queued")
+        expect("in-order", "get", key, self.due.pop(0))
+        self.held.add(key)
+
+    async def check(self, rule: str) -> None:
+        for _ in range(TURNS):
+            await asyncio.sleep(0)
+        errors = [worker.exception() for worker in self.workers if worker.done()]
+        for error in filter(None, errors):
+            raise error
+        self.workers = [worker for worker in self.workers if not worker.done()]
+        expect(rule, "len(queue)", len(self.queue), len(self.due))
+        expect("done", "queue.idle", self.queue.idle, not self.due and not self.held)
+        if self.workers:
+            require("wake-up", not self.due, f"a worker still waits, though {self.due} is queued")
+            require("shutdown", not self.is_shut_down, "a worker still waits")
+
+
+def check_calls(calls: list[str]) -> None:
+    """A new queue gets these calls. Each `get` is a new worker, and `cancel` cancels the first that waits.
+    In `add_and_get`, a new worker takes the key before a woken one runs.
+    """
+
+    async def play() -> None:
+        observer = _Observer()
+        for call in calls:
+            await observer.check(observer.perform(call))
+
+    asyncio.run(play())
+
+
+def check_backoff(failures: int, base: float, maximum: float) -> None:
+    """Key a fails so often, once a second. Then b fails. Then a is forgotten, and fails again."""
+    limiter: FailureLimiter[str] = FailureLimiter(base=base, maximum=maximum)
+    wanted = base
+    for count in range(1, failures + 1):
+        expect(
+            "back-off", f"the delay after failure {count}", limiter.delay_after_failure("a", count), wanted
+        )
+        expect("back-off", "failures('a')", limiter.failures("a"), count)
+        wanted = min(2 * wanted, maximum)
+    expect("back-off", "the delay of b", limiter.delay_after_failure("b", failures), base)
+    limiter.forget("a")
+    expect("back-off", "the delay after forget", limiter.delay_after_failure("a", failures), base)
+
+
+def check_overall_rate(keys: int) -> None:
+    """So many keys fail at time 0. The limiter has base=0.25, rate=1 and burst=1."""
+    limiter: FailureLimiter[int] = FailureLimiter(base=0.25, rate=1, burst=1)
+    for key in range(keys):
+        delay, wanted = limiter.delay_after_failure(key, 0.0), key or 0.25
+        require("overall-rate", math.isclose(delay, wanted), f"delay {key + 1}: {delay}, must be {wanted}")
+
+
+def _prefixes(*stories: str) -> list[list[str]]:
+    calls = [story.split(", ") for story in stories]
+    return [story[:length] for story in calls for length in range(1, len(story) + 1)]
+
+
+def plain_cases() -> Iterator[Case]:
+    stories = _prefixes("add a, add a, get, done a, add a", "add a, add b, get, get", "get, add a")
+    yield from combinations(check_calls, calls=stories)
+    yield from combinations(check_backoff, failures=[1, 2, 3], base=[1.0], maximum=[100.0])
+
+
+def edge_cases() -> Iterator[Case]:
+    yield from combinations(check_calls, calls=sequences(["add a", "add b", "get", "done a", "shut_down"], 4))
+    stories = _prefixes(
+        "add a, get, add a, add a, done a, get, done a, get",
+        "add a, get, add a, add b, done a, get, get",
+        "add a, get, get, add a, done a",
+        "add a, get, add a, done a, add a, done a, get",
+        "add a, get, add a, shut_down, done a, get, get",
+        "get, add_and_get a, add b",
+        "get, get, cancel, add a",
+    )
+    yield from combinations(check_calls, calls=stories)
+    yield from combinations(check_backoff, failures=[4, 1100], base=[0.5], maximum=[3.0, 1e6])
+    yield case(check_overall_rate, keys=3)

@@ -1,0 +1,165 @@
+"""Runs cases on the learner's code, which may raise, print, loop, sleep or fill the memory.
+
+Cases run from the smallest to the largest. So the first that fails is the smallest, and needs no shrinking.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import faulthandler
+import importlib
+import io
+import re
+import resource
+import signal
+import sys
+import textwrap
+import traceback
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from deploy import ROOT
+from hardway.labs.exercises.cases import BrokenRule, Case, case
+from hardway.labs.exercises.catalogue import Exercise
+
+STAGES = {"plain cases": "plain_cases", "edge cases": "edge_cases"}  # with the grader's function for each
+CASE_SECONDS = 2.0  # of CPU time, so that a busy machine fails no case
+IMPORT_SECONDS = 20.0  # without cached bytecode, hundreds of modules are compiled
+WALL_FACTOR = 10
+MORE_MEMORY = 2 << 30
+SHOWN_OUTPUT = 2000  # characters
+SHOWN_FRAMES = 8
+STDERR = 2
+RULE = re.compile(r"^- \*\*([a-z-]+)\*\*: (.*(?:\n  .*)*)", re.MULTILINE)
+
+
+class EndlessLoop(BaseException):
+    """It is no Exception, so that the learner's `except Exception` lets it through."""
+
+
+@dataclass(frozen=True)
+class Failure:
+    case: Case
+    error: BaseException
+    printed: str
+    has_breakpoint: bool
+
+
+def rules_of(page: str) -> dict[str, str]:
+    """The rules that a lab's page lists, by their names. Pure."""
+    return {name: " ".join(text.split()) for name, text in RULE.findall(page)}
+
+
+def _import_grader(name: str) -> None:
+    """Python imports your files."""
+    importlib.import_module(name)
+
+
+def grade(exercise: Exercise, stage: str) -> Failure | None:
+    """The smallest case of a stage that fails."""
+    name = f"hardway.labs.exercises.graders.{exercise.grader}"
+    if failure := _attempt(case(_import_grader, name=name), IMPORT_SECONDS):
+        return failure
+    return first_failure(getattr(sys.modules[name], STAGES[stage])())
+
+
+def first_failure(cases: Iterable[Case]) -> Failure | None:
+    """The checks keep the grader's order, which has helpers before the functions that call them."""
+    by_check: dict[object, list[Case]] = {}
+    for each in cases:
+        by_check.setdefault(each.check, []).append(each)
+    with _memory_limit():
+        for group in by_check.values():
+            for each in sorted(group, key=lambda each: each.size):
+                if failure := _attempt(each, CASE_SECONDS):
+                    return failure
+    return None
+
+
+def _attempt(tried: Case, seconds: float) -> Failure | None:
+    """Run one case. Its prints and breakpoints matter only if it fails, so they are held back."""
+    printed = io.StringIO()
+    has_breakpoint = False
+
+    def note_breakpoint(*_arguments: object, **_options: object) -> None:
+        nonlocal has_breakpoint
+        has_breakpoint = True
+
+    hook, sys.breakpointhook = sys.breakpointhook, note_breakpoint
+    try:
+        with contextlib.redirect_stdout(printed), _time_limit(seconds):
+            tried.run()
+    except KeyboardInterrupt:
+        raise
+    except BaseException as error:  # `sys.exit(0)` must not count as a pass
+        traceback.clear_frames(error.__traceback__)  # they may hold all memory
+        return Failure(tried, error, printed.getvalue()[-SHOWN_OUTPUT:], has_breakpoint)
+    finally:
+        sys.breakpointhook = hook
+    return None
+
+
+@contextlib.contextmanager
+def _time_limit(seconds: float) -> Iterator[None]:
+    def interrupt(*_: object) -> None:
+        raise EndlessLoop(f"stopped after {seconds:g} s of CPU time")
+
+    handler = signal.signal(signal.SIGPROF, interrupt)
+    signal.setitimer(signal.ITIMER_PROF, seconds, seconds)
+    # No exception ends code that sleeps, loops in C or catches everything. This prints its stack, and exits.
+    faulthandler.dump_traceback_later(seconds * WALL_FACTOR, exit=True, file=STDERR)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        faulthandler.cancel_dump_traceback_later()
+        signal.signal(signal.SIGPROF, handler)
+
+
+@contextlib.contextmanager
+def _memory_limit() -> Iterator[None]:
+    """A loop that fills a list gets a MemoryError before the machine suffers."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_AS)
+    if soft == resource.RLIM_INFINITY:
+        pages = int(Path("/proc/self/statm").read_text().split()[0])
+        resource.setrlimit(resource.RLIMIT_AS, (pages * resource.getpagesize() + MORE_MEMORY, hard))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_AS, (soft, hard))
+
+
+def describe(failure: Failure, page: str) -> str:
+    """What is wrong, and for which input."""
+    error = failure.error
+    if isinstance(error, NotImplementedError):
+        place = traceback.extract_tb(error.__traceback__)[-1]
+        return f"Not written yet: {place.name} in {place.filename.removeprefix(f'{ROOT}/')}:{place.lineno}"
+    if failure.case.check is _import_grader:
+        return f"Your code cannot be imported.\n{_format_error(error)}"
+    smallest = f"Smallest input: {failure.case}"
+    if isinstance(error, BrokenRule):
+        rule = f"Broken rule: {error.rule}. {rules_of(page).get(error.rule, '')}"
+        parts = [textwrap.fill(rule, width=110), smallest, f"Found: {error}"]
+    elif isinstance(error, EndlessLoop):
+        parts = [f"Your code does not end.\n{_format_error(error)}", smallest]
+    else:
+        parts = [
+            f"Your code raised an exception, or returned a wrong type.\n{_format_error(error)}",
+            smallest,
+        ]
+    if failure.printed:
+        parts.append(f"Your code printed:\n{failure.printed.rstrip()}")
+    return "\n\n".join(parts)
+
+
+def _format_error(error: BaseException) -> str:
+    """The traceback without the frames of grading. If it has no others, the grader could not use a result."""
+    frames = [
+        each for each in traceback.extract_tb(error.__traceback__) if each.filename.startswith(f"{ROOT}/")
+    ]
+    own = [each for each in frames if not Path(each.filename).is_relative_to(Path(__file__).parent)]
+    shown = [] if isinstance(error, SyntaxError) else own[-SHOWN_FRAMES:] or frames[-1:]
+    text = "".join([*traceback.format_list(shown), *traceback.format_exception_only(error)])
+    return text.replace(f"{ROOT}/", "").replace(f"{__name__}.", "").rstrip()

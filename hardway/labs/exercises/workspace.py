@@ -1,0 +1,147 @@
+"""The learner's lasting copy of the source: a git repository, whose tag `original` is our code.
+
+Invariants:
+
+- A copy appears whole or not at all, and only where there was no file. No command removes it.
+- A function is emptied only while it is ours, and only after its file has been committed as it was.
+- `.exercises/NN` says that an exercise has begun. It is in the commit that empties the functions, so it stays
+  true when the learner reverts that commit or changes the branch.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from apimachinery import atomicfile
+from deploy import ROOT
+from deploy.system import invoker
+from hardway.labs.exercises import stubs
+from hardway.labs.exercises.catalogue import Exercise
+from hardway.labs.sourcecopy import SourceCopy, copy_sources
+
+VARIABLE = "HARDWAY_EXERCISES"
+ORIGINAL = "original"
+RECORDS = ".exercises"
+FORMAT = "1"
+IGNORED = ("__pycache__/", ".*_cache/", ".hypothesis/", "/.state/", "/activate")
+GIT_TIMEOUT = 120.0
+
+
+def location() -> Path:
+    """The folder that the variable names, else the copy that this code is in, else one in the user's home."""
+    if chosen := os.environ.get(VARIABLE):
+        return Path(chosen).expanduser().resolve()
+    if exists(ROOT):
+        return ROOT
+    return (invoker.home() / "hardway-exercises").resolve()
+
+
+def exists(root: Path) -> bool:
+    return (root / RECORDS / "format").is_file()
+
+
+def has_begun(root: Path, exercise: Exercise) -> bool:
+    return (root / RECORDS / str(exercise.lab)).exists()
+
+
+def create(root: Path) -> None:
+    """Make a copy in a new or empty folder. Raises OSError."""
+    if root.exists() and (not root.is_dir() or any(root.iterdir())):
+        raise OSError(f"lab: {root} has other content. Name a new folder in ${VARIABLE}")
+    if exists(ROOT):
+        raise OSError(f"lab: this shell runs the code of your copy {ROOT}. Make another one from a new shell")
+    if root.is_relative_to(ROOT):
+        raise OSError(f"lab: {root} is inside the source that it would copy. Name another in ${VARIABLE}")
+    root.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=f".{root.name}-", dir=root.parent) as scratch:
+        draft = Path(scratch, "copy")
+        (draft / RECORDS).mkdir(parents=True)
+        _git(draft, "init", "--initial-branch=main")
+        copy_sources(draft)
+        (draft / RECORDS / "format").write_text(FORMAT + "\n")
+        (draft / ".gitignore").write_text("\n".join(IGNORED) + "\n")
+        _git(draft, "add", "--all")
+        _git(draft, "commit", "--quiet", "--message=Copy the source of Hardway")
+        _git(draft, "tag", ORIGINAL)
+        draft.rename(root)  # this fails if the folder has got a file meanwhile
+
+
+def begin(root: Path, exercise: Exercise) -> None:
+    """Empty the functions of an exercise, unless it has begun. Raises OSError and ValueError."""
+    if has_begun(root, exercise):
+        return
+    emptied = {file: _emptied(root, file, exercise) for file in exercise.functions}
+    if _git(root, "status", "--porcelain", "--", *emptied):
+        _git(root, "commit", f"--message=Save your work before lab {exercise.lab}", "--", *emptied)
+    for file, source in emptied.items():
+        atomicfile.write(root / file, source)
+    record = f"{RECORDS}/{exercise.lab}"
+    (root / record).touch()
+    _git(root, "add", "--force", record)
+    _git(root, "commit", f"--message=Begin lab {exercise.lab}", "--", record, *emptied)
+
+
+def _emptied(root: Path, file: str, exercise: Exercise) -> bytes:
+    """The file with empty functions. Raises ValueError if that would drop a line of the learner."""
+    source = (root / file).read_bytes()
+    original = _git(root, "show", f"{ORIGINAL}:{file}")
+    for name in exercise.functions[file]:
+        try:
+            found = stubs.lines_of(source, name)
+        except (SyntaxError, LookupError) as error:
+            raise ValueError(f"lab {exercise.lab}: repair {file} first: {error}") from None
+        # After an interrupted start, it may be empty already.
+        ours = (original, stubs.empty_function(original, name, exercise.lab))
+        if all(found != stubs.lines_of(version, name) for version in ours):
+            raise ValueError(
+                f"lab {exercise.lab}: you have changed {name} in {file}, so nothing was emptied. "
+                f"`git diff {ORIGINAL} -- {file}` shows the change. Take it back to begin this lab"
+            )
+        source = stubs.empty_function(source, name, exercise.lab)
+    return source
+
+
+def _git(root: Path, *arguments: str) -> bytes:
+    """Run git in the copy alone, without the user's hooks, signing and ignored names. Raises OSError."""
+    if shutil.which("git") is None:
+        raise OSError("lab: the exercises keep your work in git, which is not installed")
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
+    variables |= {"GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
+    variables["GIT_CEILING_DIRECTORIES"] = str(root.parent)  # the home may be a repository too
+    command = ["git"]
+    for setting in (
+        "user.name=hardway lab",
+        "user.email=lab@hardway.invalid",
+        "commit.gpgSign=false",
+        "maintenance.auto=false",
+        f"core.hooksPath={os.devnull}",
+        f"core.excludesFile={os.devnull}",
+    ):
+        command += ["-c", setting]
+    try:
+        result = subprocess.run(
+            [*command, *arguments], cwd=root, env=variables, capture_output=True, timeout=GIT_TIMEOUT
+        )
+    except subprocess.TimeoutExpired:
+        raise OSError(f"lab: `git {arguments[0]}` did not end within {GIT_TIMEOUT:g} s") from None
+    if result.returncode != 0:
+        said = (result.stderr or result.stdout).decode(errors="replace").strip()
+        raise OSError(f"lab: `git {arguments[0]}` failed in {root}: {said}")
+    return result.stdout
+
+
+@contextlib.contextmanager
+def temporary() -> Iterator[SourceCopy]:
+    """A copy for `hardway lab run`, which must never touch the learner's."""
+    copy = SourceCopy(Path(tempfile.mkdtemp(prefix="hardway-exercises-")).resolve())
+    try:
+        create(copy.root)
+        yield copy
+    finally:
+        copy.remove()
