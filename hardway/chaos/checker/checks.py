@@ -13,26 +13,26 @@ from hardway.chaos.checker.violation import Violation
 def check_history(history: History) -> list[Violation]:
     """Find all violations in a history."""
     replay = Replay(history.base, history.initial, history.log)
-    outcome = revisions.check(history, replay)
-    found = [
+    findings = revisions.check(history, replay)
+    violations = [
         *replay.violations,
-        *outcome.violations,
+        *findings.violations,
         *watches.check(history, replay),
-        *leases.check(history, replay, outcome),
+        *leases.check(history, replay, findings),
     ]
     if history.final > replay.last and history.whole:
-        found.append(Violation("log", f"ends at {replay.last}; etcd is at revision {history.final}"))
-    return found
+        violations.append(Violation("log", f"ends at {replay.last}; etcd is at revision {history.final}"))
+    return violations
 
 
 def explain(violations: Sequence[Violation]) -> str:
     """Summarize violations: the shortest of each kind, since one cause often leads to many."""
-    kinds: dict[str, list[Violation]] = {}
+    by_rule: dict[str, list[Violation]] = {}
     for violation in violations:
-        kinds.setdefault(violation.rule, []).append(violation)
+        by_rule.setdefault(violation.rule, []).append(violation)
     lines = []
-    for alike in kinds.values():
-        lines.append(str(min(alike, key=lambda one: len(str(one)))))
+    for alike in by_rule.values():
+        lines.append(str(min(alike, key=lambda violation: len(str(violation)))))
         if len(alike) > 1:
             lines.append(f"    and {len(alike) - 1} more of this kind")
     return "\n".join(lines)

@@ -3,82 +3,106 @@
 Only the clients' clock is known, not etcd's. A renewal granted with `ttl` seconds keeps the lease alive
 at least until `ttl` after it was sent. A revision existed at the latest when a client first saw it. So the
 end of a lease counts as too early only if a client saw it before an acknowledged renewal could have run out.
+
+For example, a renewal is sent at 10.0, and acknowledged at 10.4 with 5 s. To see the keys deleted at 14.9 is
+a violation, and at 15.1 it is none. No end is too late, because a new leader starts every lease's time anew.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from typing import NamedTuple
 
+from hardway.chaos.checker.attribution import Findings
 from hardway.chaos.checker.history import Call, History, Lease
 from hardway.chaos.checker.model import Put, Revoke
 from hardway.chaos.checker.replay import Replay
-from hardway.chaos.checker.revisions import Seen, Violations
+from hardway.chaos.checker.seen import Seen
 from hardway.chaos.checker.violation import Violation
 
 
-def check(history: History, replay: Replay, attributed: Violations) -> list[Violation]:
+class _End(NamedTuple):
+    """A lease had ended by this revision. `calls` has its revocation, unless it expired."""
+
+    revision: int
+    calls: tuple[Call, ...] = ()
+
+
+def check(history: History, replay: Replay, findings: Findings) -> list[Violation]:
     """Check the ends of leases, which `revisions.check` has found, and the changes after them."""
-    leases = {lease.id: lease for lease in history.leases}
+    granted = {lease.id: lease for lease in history.leases}
     seen = Seen(history)
-    found: list[Violation] = []
-    ended: dict[int, tuple[int, Call | None]] = {}
-    for revision, lease in sorted(attributed.expired.items()):
-        if lease in ended:
-            found.append(_twice(lease, ended[lease][0], revision))
-        ended.setdefault(lease, (revision, None))
-        early = _early(leases.get(lease), lease, revision, seen, history.whole)
-        if early is not None:
-            found.append(early)
+    violations: list[Violation] = []
+    expiries: dict[int, _End] = {}
+    for revision, lease_id in sorted(findings.expired.items()):
+        first = expiries.setdefault(lease_id, _End(revision))
+        if first.revision != revision:
+            what = f"{lease_id:x} ended at revision {first.revision} and again at {revision}"
+            violations.append(Violation("lease", what))
+        if lease_id in granted:
+            if violation := _check_not_early(granted[lease_id], revision, seen):
+                violations.append(violation)
+        elif history.whole:
+            what = f"lease {lease_id:x} ended at revision {revision}, and nobody was granted it"
+            violations.append(Violation("lease", what))
+    ends = _find_revocations(history) | expiries
+    for lease_id, end in sorted(ends.items()):
+        if violation := _check_keys_are_gone(lease_id, end, replay, findings):
+            violations.append(violation)
+    return violations
+
+
+def _find_revocations(history: History) -> dict[int, _End]:
+    """The first acknowledged revocation of each lease."""
+    ends: dict[int, _End] = {}
     for call in history.calls:
-        if call.response is not None:
-            for op in call.request.success:
-                if isinstance(op, Revoke):
-                    ended.setdefault(op.lease, (call.response.revision, call))
-    return found + _outlived(ended, replay, attributed)
+        if call.response is None:
+            continue
+        for op in call.request.success:
+            if isinstance(op, Revoke):
+                ends.setdefault(op.lease, _End(call.response.revision, (call,)))
+    return ends
 
 
-def _early(lease: Lease | None, number: int, revision: int, seen: Seen, whole: bool) -> Violation | None:
-    if lease is None:
-        what = f"lease {number:x} ended at revision {revision}, and nobody was granted it"
-        return Violation("lease", what) if whole else None
-    shown = seen.when(revision)
-    if shown is None or (lease.revoking is not None and lease.revoking < shown):
-        return None
+def _check_not_early(lease: Lease, revision: int, seen: Seen) -> Violation | None:
+    """The lease has ended at `revision`. No acknowledged renewal may have been running then."""
+    seen_at = seen.when(revision)
+    if seen_at is None:
+        return None  # nothing says when it happened
+    if lease.revoking is not None and lease.revoking < seen_at:
+        return None  # a client had asked for the end
     for renewal in lease.renewals:
-        if shown < renewal.invoked + renewal.ttl and renewal.returned < shown:
-            left = renewal.invoked + renewal.ttl - shown
+        promised_until = renewal.invoked + renewal.ttl
+        if renewal.returned < seen_at < promised_until:
             return Violation(
                 "lease ended early",
-                f"{number:x}: its end, revision {revision}, was shown at {shown:.3f}; a renewal sent at "
+                f"{lease.id:x}: its end, revision {revision}, was shown at {seen_at:.3f}; a renewal sent at "
                 f"{renewal.invoked:.3f} and granted with {renewal.ttl:g} s at {renewal.returned:.3f} had "
-                f"{left:.3f} s to run",
+                f"{promised_until - seen_at:.3f} s to run",
             )
     return None
 
 
-def _twice(lease: int, first: int, second: int) -> Violation:
-    return Violation("lease", f"{lease:x} ended at revision {first} and again at {second}")
+def _check_keys_are_gone(lease_id: int, end: _End, replay: Replay, findings: Findings) -> Violation | None:
+    """A lease has no key at its end, and gets none afterwards."""
+    rule = "key outlives its lease"
+    ended = f"{lease_id:x} ended by revision {end.revision}"
+    surviving = replay.at(end.revision).leased(lease_id)
+    if surviving:
+        return Violation(rule, f"{ended}, and {surviving[0].key} is still there", end.calls)
+    late_revisions = [
+        revision
+        for revision, writer in findings.writers.items()
+        if revision > end.revision and _attaches_key(writer, revision, lease_id, replay)
+    ]
+    if not late_revisions:
+        return None
+    first = min(late_revisions)
+    calls = (*end.calls, findings.writers[first])
+    return Violation(rule, f"{ended}, and a key was attached to it at {first}", calls)
 
 
-def _outlived(
-    ended: Mapping[int, tuple[int, Call | None]], replay: Replay, attributed: Violations
-) -> list[Violation]:
-    """Find keys that are attached to a lease after its end."""
-    found = []
-    for lease, (revision, call) in sorted(ended.items()):
-        left = replay.at(revision).leased(lease)
-        late = [
-            number
-            for number, writer in attributed.writers.items()
-            if number > revision
-            and any(isinstance(op, Put) and op.lease == lease for op in writer.request.operations())
-            and any(value is not None and value.lease == lease for value in replay.changes(number).values())
-        ]
-        calls = () if call is None else (call,)
-        if left:
-            what = f"{lease:x} ended by revision {revision}, and {left[0].key} is still there"
-            found.append(Violation("key outlives its lease", what, calls))
-        elif late:
-            what = f"{lease:x} ended by revision {revision}, and a key was attached to it at {min(late)}"
-            found.append(Violation("key outlives its lease", what, (*calls, attributed.writers[min(late)])))
-    return found
+def _attaches_key(writer: Call, revision: int, lease_id: int, replay: Replay) -> bool:
+    if not any(isinstance(op, Put) and op.lease == lease_id for op in writer.request.operations()):
+        return False
+    # The put may be in the branch that was not taken.
+    return any(value is not None and value.lease == lease_id for value in replay.changes(revision).values())

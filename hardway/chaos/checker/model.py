@@ -4,6 +4,13 @@ The state of etcd is a set of keys with their values, creation and modification 
 leases (etcd's `mvccpb.KeyValue`). Every request is a transaction: comparisons, then one of two lists of
 operations, all with one revision. A put is a transaction with one put. The end of a lease is a transaction
 that deletes its keys.
+
+For example, with a=1 (created 2, modified 2, version 1) and the next revision 5:
+
+    request   if mod(a) = 2 then {put a=7; get a}
+    effect    succeeded; results: none, a=7; changes: a=7 (created 2, modified 5, version 2)
+
+The model shares no code with etcdlite. Otherwise a bug would be in both, and they would agree.
 """
 
 from __future__ import annotations
@@ -31,9 +38,9 @@ class KeyValue:
         """True if no known field of this response differs from `truth`."""
         if self.key != truth.key or self.value != truth.value:
             return False
-        said = (self.create, self.mod, self.version, self.lease)
-        so = (truth.create, truth.mod, truth.version, truth.lease)
-        return all(a is None or b is None or a == b for a, b in zip(said, so, strict=True))
+        reported = (self.create, self.mod, self.version, self.lease)
+        expected = (truth.create, truth.mod, truth.version, truth.lease)
+        return all(a is None or b is None or a == b for a, b in zip(reported, expected, strict=True))
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +121,11 @@ class Request:
         return self.success + self.failure
 
     @property
+    def revokes(self) -> bool:
+        """True if it ends a lease. Its response may then have a later revision than the deletion."""
+        return any(isinstance(op, Revoke) for op in self.success)
+
+    @property
     def may_write(self) -> bool:
         return any(not isinstance(op, Get) for op in self.operations())
 
@@ -156,9 +168,7 @@ class Effect:
 
 
 def covers(key: str, end: str, candidate: str) -> bool:
-    """True if `candidate` is in etcd's range. An empty `end` means only `key`; NUL means all keys from `key`
-    on.
-    """
+    """True if `candidate` is in the range. An empty `end` means only `key`, and NUL means no upper bound."""
     if not end:
         return candidate == key
     return candidate >= key and (end == "\0" or candidate < end)
@@ -169,23 +179,33 @@ def evaluate(request: Request, view: View, revision: int) -> Effect:
     succeeded = all(compare.holds(view.lookup(compare.key)) for compare in request.compares)
     overlay = _Overlay(view)
     branch = request.success if succeeded else request.failure
-    results = tuple(_perform(op, overlay, revision) for op in branch)
+    results = tuple(_apply_operation(op, overlay, revision) for op in branch)
     return Effect(results, succeeded, overlay.changes)
 
 
-def _perform(op: Op, state: _Overlay, revision: int) -> OpResult:
-    if isinstance(op, Get):
-        view = state.view.past(op.revision) if op.revision else state
-        return tuple(view.within(op.key, op.end))
-    if isinstance(op, Put):
-        old = state.lookup(op.key)
-        create = revision if old is None else old.create
-        version = 1 if old is None else None if old.version is None else old.version + 1
-        state.changes[op.key] = KeyValue(op.key, op.value, create, revision, version, op.lease)
-        return None
-    doomed = state.leased(op.lease) if isinstance(op, Revoke) else state.within(op.key, op.end)
-    state.changes.update((found.key, None) for found in doomed)
-    return None if isinstance(op, Revoke) else len(doomed)
+def _apply_operation(op: Op, state: _Overlay, revision: int) -> OpResult:
+    match op:
+        case Get():
+            view = state.view.past(op.revision) if op.revision else state
+            return tuple(view.within(op.key, op.end))
+        case Put():
+            state.changes[op.key] = after_put(state.lookup(op.key), op.key, op.value, op.lease, revision)
+            return None
+        case Delete():
+            keys = state.within(op.key, op.end)
+            state.delete(keys)
+            return len(keys)
+        case Revoke():
+            state.delete(state.leased(op.lease))
+            return None
+
+
+def after_put(old: KeyValue | None, key: str, value: str, lease: int | None, revision: int) -> KeyValue:
+    """The key after a put at `revision`. What was unknown of `old` stays unknown."""
+    if old is None:
+        return KeyValue(key, value, create=revision, mod=revision, version=1, lease=lease)
+    version = None if old.version is None else old.version + 1
+    return KeyValue(key, value, create=old.create, mod=revision, version=version, lease=lease)
 
 
 class _Overlay:
@@ -213,6 +233,10 @@ class _Overlay:
             (new for new in self.changes.values() if new is not None and new.lease == lease),
         )
 
+    def delete(self, keys: Iterable[KeyValue]) -> None:
+        for found in keys:
+            self.changes[found.key] = None
+
     def _merge(self, old: Iterable[KeyValue], new: Iterable[KeyValue]) -> list[KeyValue]:
         kept = [one for one in old if one.key not in self.changes]
         return sorted([*kept, *new], key=lambda found: found.key)
@@ -222,21 +246,28 @@ def agrees(response: Response, effect: Effect) -> bool:
     """True if the response of etcd matches the effect of the request."""
     if response.succeeded != effect.succeeded or len(response.results) != len(effect.results):
         return False
-    return all(_same(got, wanted) for got, wanted in zip(response.results, effect.results, strict=True))
+    return all(
+        _same_result(got, wanted) for got, wanted in zip(response.results, effect.results, strict=True)
+    )
 
 
-def _same(said: OpResult, so: OpResult) -> bool:
-    if isinstance(said, tuple) and isinstance(so, tuple):
-        return len(said) == len(so) and all(a.agrees(b) for a, b in zip(said, so, strict=True))
-    return said == so
+def _same_result(reported: OpResult, expected: OpResult) -> bool:
+    if isinstance(reported, tuple) and isinstance(expected, tuple):
+        return len(reported) == len(expected) and all(
+            a.agrees(b) for a, b in zip(reported, expected, strict=True)
+        )
+    return reported == expected
 
 
 def same_changes(one: Changes, other: Changes) -> bool:
     """True if both have the same keys with the same values, as far as they are known."""
     if one.keys() != other.keys():
         return False
-    for key, a in one.items():
-        b = other[key]
-        if (a is None) != (b is None) or (a is not None and b is not None and not a.agrees(b)):
-            return False
-    return True
+    return all(same_value(value, other[key]) for key, value in one.items())
+
+
+def same_value(one: KeyValue | None, other: KeyValue | None) -> bool:
+    """True if the key is missing in both, or if no known field differs."""
+    if one is None or other is None:
+        return one is other
+    return one.agrees(other)

@@ -1,14 +1,29 @@
-"""Rebuilds every state of etcd from its log."""
+"""Rebuilds every state of etcd from its log.
+
+No state is copied. Each key has the list of its changes, and a state is only a revision at which to look.
+
+The log comes from the etcd under test, so it is a claim and no proof. Here it only has to agree with itself.
+`revisions` then holds it against the clients' requests and responses.
+"""
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from hardway.chaos.checker.history import Event
-from hardway.chaos.checker.model import Changes, KeyValue, covers
+from hardway.chaos.checker.model import Changes, KeyValue, after_put, covers, same_value
 from hardway.chaos.checker.violation import Violation, format_value
+
+
+class Change(NamedTuple):
+    """One change of the log. The value None means that the key was deleted."""
+
+    revision: int
+    key: str
+    value: KeyValue | None
 
 
 class Replay:
@@ -26,7 +41,7 @@ class Replay:
         for found in initial:
             self._append(base, found.key, found)
         for event in sorted(log, key=lambda event: event.revision):
-            self._add(event)
+            self._apply_event(event)
         self._keys = sorted(self._revisions)
         self.revisions: Sequence[int] = sorted(self._changes)  # all that have changes
 
@@ -34,35 +49,31 @@ class Replay:
         self._revisions.setdefault(key, []).append(revision)
         self._values.setdefault(key, []).append(value)
 
-    def _add(self, event: Event) -> None:
+    def _apply_event(self, event: Event) -> None:
         changes = self._changes.setdefault(event.revision, {})
         if event.key in changes:
             self._reject(event, "the key changes twice in one revision")
             return
-        old = (self._values.get(event.key) or [None])[-1]
-        if event.previous is not None and (old is None or not event.previous.agrees(old)):
+        earlier_values = self._values.get(event.key)
+        old = earlier_values[-1] if earlier_values else None
+        if event.previous is not None and not same_value(event.previous, old):
             self._reject(
                 event, f"previous value {format_value(event.previous)}, but it was {format_value(old)}"
             )
-        value = None if event.value is None else self._complete(event, event.value, old)
+        value = None if event.value is None else self._complete_value(event, event.value, old)
         if value is None and old is None:
             self._reject(event, "a key is deleted that does not exist")
         changes[event.key] = value
         self._append(event.revision, event.key, value)
 
-    def _complete(self, event: Event, value: KeyValue, old: KeyValue | None) -> KeyValue:
-        version = 1 if old is None else None if old.version is None else old.version + 1
-        truth = KeyValue(
-            event.key,
-            value.value,
-            event.revision if old is None else old.create,
-            event.revision,
-            version,
-            value.lease,
-        )
-        if not value.agrees(truth):
-            self._reject(event, f"{format_value(value)} must be {format_value(truth)}")
-        return replace(truth, version=value.version if version is None else version)
+    def _complete_value(self, event: Event, value: KeyValue, old: KeyValue | None) -> KeyValue:
+        """The value of a put with the revisions and the version that follow from the value before it."""
+        expected = after_put(old, event.key, value.value, value.lease, event.revision)
+        if not value.agrees(expected):
+            self._reject(event, f"{format_value(value)} must be {format_value(expected)}")
+        if expected.version is None:
+            return replace(expected, version=value.version)  # the initial state had none
+        return expected
 
     def _reject(self, event: Event, what: str) -> None:
         self.violations.append(Violation("log", f"revision {event.revision}, key {event.key}: {what}"))
@@ -93,15 +104,15 @@ class Replay:
         last = len(self._keys) if end == "\0" else bisect_left(self._keys, end)
         return self._keys[first:last]
 
-    def events(self, key: str, end: str, after: int, until: int) -> list[tuple[int, str, KeyValue | None]]:
+    def events(self, key: str, end: str, after: int, until: int) -> list[Change]:
         """The changes of a range with revisions in (after, until], in order."""
+        start = bisect_right(self.revisions, after)
+        stop = bisect_right(self.revisions, until)
         return [
-            (revision, name, value)
-            for revision in self.revisions[
-                bisect_right(self.revisions, after) : bisect_right(self.revisions, until)
-            ]
-            for name, value in sorted(self._changes[revision].items())
-            if covers(key, end, name)
+            Change(revision, changed_key, value)
+            for revision in self.revisions[start:stop]
+            for changed_key, value in sorted(self._changes[revision].items())
+            if covers(key, end, changed_key)
         ]
 
 

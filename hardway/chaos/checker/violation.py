@@ -5,14 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hardway.chaos.checker.history import Call
-from hardway.chaos.checker.model import Delete, Get, KeyValue, Op, OpResult, Put, Request, Response
+from hardway.chaos.checker.model import Changes, Delete, Get, KeyValue, Op, OpResult, Put, Request, Response
 
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """One violation. `rule` is the guarantee, `what` the problem, `calls` the requests that contradict each
-    other.
-    """
+    """`rule` is the guarantee, `what` the problem, and `calls` the requests that contradict each other."""
 
     rule: str
     what: str
@@ -36,39 +34,39 @@ def format_call(call: Call) -> str:
 def format_request(request: Request) -> str:
     """A request, written similarly to etcdctl."""
     mode = " (serializable)" if request.serializable else ""
-    success = "; ".join(_op(op) for op in request.success)
+    success = "; ".join(_format_operation(op) for op in request.success)
     if not request.compares and not request.failure:
         return success + mode
     conditions = " and ".join(
-        f"{one.target}({one.key}) {one.relation} {one.operand}" for one in request.compares
+        f"{compare.target}({compare.key}) {compare.relation} {compare.operand}"
+        for compare in request.compares
     )
-    failure = "; ".join(_op(op) for op in request.failure)
+    failure = "; ".join(_format_operation(op) for op in request.failure)
     return f"if {conditions} then {{{success}}} else {{{failure}}}{mode}"
 
 
 def format_response(response: Response) -> str:
     """The revision and the results of a response."""
     branch = "" if response.succeeded else " condition false"
-    return (
-        f"revision {response.revision}{branch} [{'; '.join(_result(result) for result in response.results)}]"
-    )
+    results = "; ".join(_format_result(result) for result in response.results)
+    return f"revision {response.revision}{branch} [{results}]"
 
 
-def _op(op: Op) -> str:
+def _format_operation(op: Op) -> str:
     if isinstance(op, Put):
         return f"put {op.key}={op.value}" + (f" with lease {op.lease:x}" if op.lease else "")
     if isinstance(op, Get):
-        return f"get {_range(op.key, op.end)}" + (f" at {op.revision}" if op.revision else "")
+        return f"get {_format_range(op.key, op.end)}" + (f" at {op.revision}" if op.revision else "")
     if isinstance(op, Delete):
-        return f"delete {_range(op.key, op.end)}"
+        return f"delete {_format_range(op.key, op.end)}"
     return f"revoke lease {op.lease:x}"
 
 
-def _range(key: str, end: str) -> str:
+def _format_range(key: str, end: str) -> str:
     return f"[{key}, {end!r})" if end else key
 
 
-def _result(result: OpResult) -> str:
+def _format_result(result: OpResult) -> str:
     if isinstance(result, tuple):
         return ", ".join(format_value(found) for found in result) or "nothing"
     return "done" if result is None else f"{result} deleted"
@@ -81,3 +79,11 @@ def format_value(found: KeyValue | None) -> str:
     known = (("created", found.create), ("modified", found.mod), ("version", found.version))
     details = " ".join(f"{name} {value}" for name, value in known if value is not None)
     return f"{found.key}={found.value}" + (f" ({details})" if details else "")
+
+
+def format_changes(changes: Changes) -> str:
+    """The changes of one revision, sorted by key."""
+    parts = [
+        f"{key} deleted" if value is None else format_value(value) for key, value in sorted(changes.items())
+    ]
+    return ", ".join(parts) or "no change at all"

@@ -1,22 +1,36 @@
 """Checks linearizability by search, for histories whose responses have no revisions.
 
-This is Wing and Gong's search with Lowe's cache ("Testing for linearizability", 2017). Each step takes a
-request that began before all pending ones ended, and lets the model respond to it. No pair (set of taken
-requests, state) is visited twice. The time grows exponentially with the number of overlapping requests, so
-keys that no request connects are checked separately. A request with unknown outcome may be taken at any time
-after it was sent, or never.
+The search builds an order of the calls, one at a time. A call may come next if no other remaining call had
+ended before it began, and if the model gives its response. At a dead end, the search goes back:
+
+    A   |------ put x=1 ------|
+    B      |-- put x=2 --|
+    C                            |-- get x: 1 --|
+
+C must be last. After "A, B" the model responds with 2, which is a dead end. "B, A, C" works.
+
+A call with unknown outcome never ends: it may be taken at any time after it was sent, or not at all.
+
+The number of orders grows exponentially with the overlapping calls. Two facts help. Orders of the same calls
+that lead to the same state have the same future, so only one is followed. And keys that no call connects can
+be checked separately.
+
+This is Wing and Gong's search with Lowe's cache ("Testing for linearizability", 2017). etcd's own tests use
+it through the library Porcupine.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from hardway.chaos.checker.history import Call
-from hardway.chaos.checker.model import KeyValue, Op, Revoke, agrees, covers, evaluate
+from hardway.chaos.checker.model import KeyValue, Put, Revoke, agrees, covers, evaluate
 from hardway.chaos.checker.violation import Violation
 
-Values = tuple[KeyValue, ...]
+KeyRange = tuple[str, str]  # key and end, as for `covers`
+_ALL_KEYS: KeyRange = ("", "\0")
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +38,7 @@ class Snapshot:
     """A hashable state, sorted by key."""
 
     revision: int
-    values: Values = ()
+    values: tuple[KeyValue, ...] = ()
 
     def lookup(self, key: str) -> KeyValue | None:
         return next((found for found in self.values if found.key == key), None)
@@ -39,7 +53,7 @@ class Snapshot:
         raise ValueError("a search checks reads of the present only")
 
 
-def step(state: Snapshot, call: Call, *, revisions: bool) -> Snapshot | None:
+def _apply_call(state: Snapshot, call: Call, *, revisions: bool) -> Snapshot | None:
     """The state after `call`, or None if this response is impossible in `state`.
 
     With `revisions`, the response must have the state's revision. Without, keys have no revisions at all.
@@ -55,35 +69,43 @@ def step(state: Snapshot, call: Call, *, revisions: bool) -> Snapshot | None:
     kept = {found.key: found for found in state.values if found.key not in effect.changes}
     for key, value in effect.changes.items():
         if value is not None:
-            kept[key] = (
-                value if revisions else KeyValue(key, value.value, version=value.version, lease=value.lease)
-            )
+            kept[key] = value if revisions else _without_revisions(value)
     return Snapshot(revision, tuple(kept[key] for key in sorted(kept)))
+
+
+def _without_revisions(found: KeyValue) -> KeyValue:
+    return KeyValue(found.key, found.value, version=found.version, lease=found.lease)
 
 
 def linearizable(calls: Sequence[Call], initial: Snapshot, *, revisions: bool) -> bool:
     """True if some order of the calls, consistent with their times, makes every response right."""
-    todo = sorted((call for call in calls if not call.refused), key=lambda call: call.invoked)
-    ends = [float("inf") if call.returned is None or call.unknown else call.returned for call in todo]
-    required = sum(1 << index for index, call in enumerate(todo) if not call.unknown)
-    seen: set[tuple[int, Snapshot]] = set()
+    by_start = sorted((call for call in calls if not call.refused), key=lambda call: call.invoked)
+    # Each call gets one bit. A set of calls is then an integer, which is cheap to copy and to hash.
+    numbered = [(1 << number, call, _end_of(call)) for number, call in enumerate(by_start)]
+    required = sum(bit for bit, call, _ in numbered if not call.unknown)
+    visited: set[tuple[int, Snapshot]] = set()
     stack: list[tuple[int, Snapshot]] = [(0, initial)]
     while stack:
         taken, state = stack.pop()
         if taken & required == required:
             return True
-        if (taken, state) in seen:
+        if (taken, state) in visited:
             continue
-        seen.add((taken, state))
-        limit = min(end for index, end in enumerate(ends) if not taken >> index & 1)
-        for index, call in enumerate(todo):
-            if call.invoked > limit:
-                break
-            if not taken >> index & 1:
-                after = step(state, call, revisions=revisions)
-                if after is not None:
-                    stack.append((taken | 1 << index, after))
+        visited.add((taken, state))
+        earliest_end = min(end for bit, _, end in numbered if not taken & bit)
+        for bit, call, _ in numbered:
+            if call.invoked > earliest_end:
+                break  # this call and all later ones must wait for the one that had ended
+            if taken & bit:
+                continue
+            next_state = _apply_call(state, call, revisions=revisions)
+            if next_state is not None:
+                stack.append((taken | bit, next_state))
     return False
+
+
+def _end_of(call: Call) -> float:
+    return math.inf if call.returned is None or call.unknown else call.returned
 
 
 def check(calls: Sequence[Call], initial: Iterable[KeyValue] = ()) -> list[Violation]:
@@ -92,70 +114,86 @@ def check(calls: Sequence[Call], initial: Iterable[KeyValue] = ()) -> list[Viola
     Each violation has a smallest set of calls that contradict each other. Raises ValueError if a call
     compares a revision with anything but 0; 0 tests whether the key exists.
     """
-    for compare in (one for call in calls for one in call.request.compares):
-        if compare.target in ("create", "mod") and (
-            compare.operand != 0 or compare.relation not in ("=", "!=")
-        ):
-            raise ValueError(f"without revisions, {compare} cannot be checked")
-    found = []
-    values = tuple(initial)
-    for group in partition(calls):
-        keys = {key for call in group for key, _ in spans(call)}
-        ends = [span for call in group for span in spans(call)]
-        start = Snapshot(
-            0,
-            tuple(
-                KeyValue(one.key, one.value, version=one.version, lease=one.lease)
-                for one in sorted(values, key=lambda one: one.key)
-                if any(covers(key, end, one.key) for key, end in ends)
-            ),
-        )
-        if not linearizable(group, start, revisions=False):
-            core = tuple(smallest(group, start))
-            what = f"no order of these responses of {len(group)} on {', '.join(sorted(keys))} is right"
-            found.append(Violation("linearizable", what, core))
-    return found
-
-
-def smallest(calls: Sequence[Call], initial: Snapshot) -> list[Call]:
-    """Remove calls as long as the rest is still not linearizable.
-
-    A removed call that may have written stays as one with unknown outcome, so that its removal cannot cause a
-    violation.
-    Such calls are not returned.
-    """
-    core = list(calls)
-    for call in list(calls):
-        at = core.index(call)
-        softer = core[:at] + ([_forget(call)] if call.request.may_write else []) + core[at + 1 :]
-        if not linearizable(softer, initial, revisions=False):
-            core = softer
-    return [call for call in core if not call.unknown or call in calls]
-
-
-def _forget(call: Call) -> Call:
-    return Call(client=call.client, request=call.request, invoked=call.invoked)
-
-
-def spans(call: Call) -> list[tuple[str, str]]:
-    """The (key, end) ranges that a call reads or writes."""
-    ops: tuple[Op, ...] = call.request.operations()
-    return [(one.key, "") for one in call.request.compares] + [
-        ("", "\0") if isinstance(op, Revoke) else (op.key, getattr(op, "end", "")) for op in ops
-    ]
-
-
-def partition(calls: Sequence[Call]) -> list[list[Call]]:
-    """Split calls into groups that have no key in common."""
-    groups: list[tuple[list[tuple[str, str]], list[Call]]] = []
     for call in calls:
-        mine = spans(call)
-        joined = [group for group in groups if any(_overlap(a, b) for a in mine for b in group[0])]
-        groups = [group for group in groups if group not in joined]
-        merged = sorted({*mine, *(span for group in joined for span in group[0])})
-        groups.append((merged, [*(one for group in joined for one in group[1]), call]))
-    return [group[1] for group in groups]
+        _refuse_comparison_of_revisions(call)
+    values = sorted(map(_without_revisions, initial), key=lambda found: found.key)
+    violations = []
+    for group in _independent_groups(calls):
+        start = Snapshot(0, tuple(found for found in values if group.overlaps((found.key, ""))))
+        if linearizable(group.calls, start, revisions=False):
+            continue
+        keys = ", ".join(sorted({key for key, _ in group.ranges}))
+        what = f"no order of these responses of {len(group.calls)} on {keys} is right"
+        violations.append(Violation("linearizable", what, _shrink_calls(group.calls, start)))
+    return violations
 
 
-def _overlap(one: tuple[str, str], other: tuple[str, str]) -> bool:
-    return covers(*one, other[0]) or covers(*other, one[0])
+def _refuse_comparison_of_revisions(call: Call) -> None:
+    for compare in call.request.compares:
+        tests_existence = compare.operand == 0 and compare.relation in ("=", "!=")
+        if compare.target in ("create", "mod") and not tests_existence:
+            raise ValueError(f"without revisions, {compare} cannot be checked")
+
+
+def _shrink_calls(calls: Sequence[Call], initial: Snapshot) -> tuple[Call, ...]:
+    """Leave out each call without which the rest is still not linearizable."""
+    kept = list(calls)
+    for call in calls:
+        position = kept.index(call)
+        trial = list(kept)
+        if call.request.may_write:
+            # Without the write, a right read of its value would look wrong. So it only loses its response.
+            trial[position] = Call(client=call.client, request=call.request, invoked=call.invoked)
+        else:
+            del trial[position]
+        if not linearizable(trial, initial, revisions=False):
+            kept = trial
+    return tuple(call for call in kept if call in calls)
+
+
+# -- keys that can be checked separately ---------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class _Group:
+    """Calls, and all ranges that they read or write."""
+
+    ranges: set[KeyRange]
+    calls: list[Call]
+
+    def overlaps(self, other: KeyRange) -> bool:
+        """Two ranges overlap if one of them holds the start of the other."""
+        other_key, other_end = other
+        return any(
+            covers(key, end, other_key) or covers(other_key, other_end, key) for key, end in self.ranges
+        )
+
+
+def _independent_groups(calls: Sequence[Call]) -> list[_Group]:
+    """Split calls into groups that have no key in common. Each call joins all groups that it touches."""
+    groups: list[_Group] = []
+    for call in calls:
+        ranges = _ranges_of(call)
+        joined = _Group(set(ranges), [])
+        untouched = []
+        for group in groups:
+            if any(map(group.overlaps, ranges)):
+                joined.ranges |= group.ranges
+                joined.calls += group.calls
+            else:
+                untouched.append(group)
+        joined.calls.append(call)
+        groups = [*untouched, joined]
+    return groups
+
+
+def _ranges_of(call: Call) -> list[KeyRange]:
+    ranges = [(compare.key, "") for compare in call.request.compares]
+    for op in call.request.operations():
+        if isinstance(op, Revoke):
+            ranges.append(_ALL_KEYS)  # any key may belong to the lease
+        elif isinstance(op, Put):
+            ranges.append((op.key, ""))
+        else:
+            ranges.append((op.key, op.end))
+    return ranges

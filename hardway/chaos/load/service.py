@@ -28,8 +28,9 @@ FAILURES = (errors.StatusError, ConnectionFailed, TimeoutError)
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """The state of the Deployment. `nodes` maps the uid of a ready pod to its node; None: the API gave no
-    respond.
+    """The state of the Deployment.
+
+    `nodes` maps the uid of a ready pod to its node. It is None if the API did not respond.
     """
 
     at: float

@@ -18,7 +18,8 @@ from hardway.chaos.checker.checks import check_history, explain
 from hardway.chaos.checker.history import Batch, Call, Event, History
 from hardway.chaos.checker.model import Get, KeyValue, Put, Request, Response, evaluate
 from hardway.chaos.checker.replay import Replay
-from hardway.chaos.checker.revisions import Seen, check
+from hardway.chaos.checker.revisions import check
+from hardway.chaos.checker.seen import Seen
 from hardway.chaos.checker.violation import Violation
 from tests.hardway.chaos.checker import etcd
 
