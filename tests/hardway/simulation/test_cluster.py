@@ -93,7 +93,7 @@ def test_dead_daemons_leave_no_memory_and_no_descriptors():
             for host in (CONTROLLER, WORKER):
                 for unit in cluster.units(host):
                     end(host, unit)
-            await asyncio.sleep(60)
+            await asyncio.sleep(120)  # beyond the first resync of the pod, so that all watches have begun
             cluster.disk(CONTROLLER).sync_all()
             after_each_round.append(usage(cluster))
         return after_each_round

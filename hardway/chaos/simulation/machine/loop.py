@@ -173,6 +173,8 @@ class SteppedLoop(BaseVirtualLoop):
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> asyncio.Handle:
         handle = asyncio.Handle(callback, args, self, context)
+        if self.dead:  # a late finalizer must not tie its objects to this loop
+            return handle
         self._callbacks.append(handle)
         if not self._has_turn:
             self.wake()

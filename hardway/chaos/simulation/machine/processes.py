@@ -42,7 +42,7 @@ USER_ADDRESS: Final = "192.0.2.1"
 USER_EXTRA_CHECKS: Final = 30  # the user's process checks a whole history in one turn
 MAX_TURNS_WITHOUT_REST: Final = 50_000
 TURNS_PER_COLLECTION: Final = 10_000
-TURNS_PER_FULL_COLLECTION: Final = 100_000
+TURNS_PER_FULL_COLLECTION: Final = 150_000
 
 
 class Stuck(Exception):
@@ -205,7 +205,8 @@ class Machine:
                 process.kill()
             host.disk.sync_all()
         self._free_dead()
-        self.collect_garbage()
+        with self._without_effects(self._collector):
+            gc.collect()  # no finalizer of a daemon may run after the patches have ended
 
     def _switch_to(self, process: Process) -> None:
         self.current = process
@@ -254,8 +255,10 @@ class Machine:
 
     def collect_garbage(self, *, full: bool = True) -> None:
         with self._without_effects(self._collector):
-            gc.collect(2 if full else 0)
-            self._collector.free()
+            # A finalizer that hands work to a dead loop revives its objects. A second pass frees those.
+            for generation in (2, 2) if full else (0,):
+                gc.collect(generation)
+                self._collector.free()
 
     @contextlib.contextmanager
     def _without_effects(self, dead: Process) -> Iterator[None]:
