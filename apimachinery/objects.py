@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     ObjectT = typing_extensions.TypeVar("ObjectT", bound=AnyObject, default=Object)
     Decoded = typing_extensions.TypeVar("Decoded", default=Object)
-    """A response has the type that the caller declares: `pod: Pod = await client.get(...)`."""
+    """A response whose type the caller declares: `page: PodList = await client.list(...)`."""
 else:
     ObjectT = TypeVar("ObjectT")
     Decoded = TypeVar("Decoded")

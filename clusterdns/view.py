@@ -42,9 +42,9 @@ class InformerView:
 
     def __init__(self, factory: InformerFactory, *, pods: bool = False) -> None:
         self._factory = factory
-        self._services = factory.informer(SERVICES)
-        self._slices = factory.informer(ENDPOINTSLICES)
-        self._namespaces = factory.informer(NAMESPACES)
+        self._services = factory.informer(SERVICES.untyped)
+        self._slices = factory.informer(ENDPOINTSLICES.untyped)
+        self._namespaces = factory.informer(NAMESPACES.untyped)
         self._services.add_index("ip", _cluster_ips)
         self._slices.add_index("ip", _addresses)
         self._slices.add_index("service", _owner)
@@ -53,7 +53,7 @@ class InformerView:
         self._slices.add_handler(lambda new: self._measure(None, new), self._measure, lambda _: None)
         informers = [self._services, self._slices, self._namespaces]
         if pods:
-            self._pods = factory.informer(PODS, field_selector=_RUNNING)
+            self._pods = factory.informer(PODS.untyped, field_selector=_RUNNING)
             self._pods.add_index("ip", _pod_address)
             informers.append(self._pods)
         for informer in informers:

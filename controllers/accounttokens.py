@@ -100,9 +100,9 @@ class TokensController(Controller):
         super().__init__(ctx, workers=ctx.options.concurrent_serviceaccount_token_syncs)
         self.key = load_signing_key(Path(ctx.options.service_account_private_key_file))
         self._deleted: dict[str, Object] = {}  # Secrets that their account may still list
-        self.secrets = self.watch(SECRETS, self._on_secret)
+        self.secrets = self.watch(SECRETS.untyped, self._on_secret)
         self.secrets.add_handler(on_delete=self._on_secret_deleted)
-        self.accounts = self.watch(SERVICEACCOUNTS, self._on_account)
+        self.accounts = self.watch(SERVICEACCOUNTS.untyped, self._on_account)
 
     async def sync(self, key: str) -> float | None:
         secret = self.secrets.store.get(key)
@@ -139,7 +139,7 @@ class TokensController(Controller):
     async def _live_account(self, namespace: str, name: str) -> Object | None:
         """The account from the cache, or else from the API: it may be newer than the cache."""
         cached = self.accounts.store.get(f"{namespace}/{name}")
-        return cached or await ignore_not_found(self.client.get(SERVICEACCOUNTS, name, namespace))
+        return cached or await ignore_not_found(self.client.get(SERVICEACCOUNTS.untyped, name, namespace))
 
     def _on_secret(self, secret: Object) -> None:
         if is_token(secret):

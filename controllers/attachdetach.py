@@ -165,16 +165,16 @@ class AttachDetachController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="attachdetach-controller")
-        self.nodes = self.watch(NODES, self.enqueue)
+        self.nodes = self.watch(NODES.untyped, self.enqueue)
         self._blocked: set[str] = set()  # nodes that wait for a volume of another node
         self._silent: dict[str, float] = {}  # attachment -> since when its unready node should unmount it
         self._granted: dict[str, set[str]] = {}  # node -> its iSCSI volumes, which the cache may not show yet
-        self.pods = self.watch(PODS, self._on_pod)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
-        self.volumes = self.watch(PERSISTENTVOLUMES, self._on_volume)
-        self.drivers = self.watch(CSIDRIVERS, self._on_driver)
+        self.pods = self.watch(PODS.untyped, self._on_pod)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
+        self.volumes = self.watch(PERSISTENTVOLUMES.untyped, self._on_volume)
+        self.drivers = self.watch(CSIDRIVERS.untyped, self._on_driver)
         self._created: list[tuple[Object, Write]] = []
-        self.attachments = ctx.informers.informer(VOLUMEATTACHMENTS)
+        self.attachments = ctx.informers.informer(VOLUMEATTACHMENTS.untyped)
         self.attachments.add_handler(self._on_attachment, self._on_attachment_update, self._on_detached)
 
     async def sync(self, key: str) -> float | None:
@@ -267,7 +267,7 @@ class AttachDetachController(Controller):
         }
         body = {"metadata": {"name": attachment_name(volume, node)}, "spec": spec}
         try:
-            created = await self.client.create(VOLUMEATTACHMENTS, body)
+            created = await self.client.create(VOLUMEATTACHMENTS.untyped, body)
             self._created.append((created, self.attachments.expect(created)))
             self.log.log(V2, "attacherDetacher.AttachVolume started", extra=_log_fields(body))
         except errors.StatusError as error:

@@ -106,8 +106,8 @@ class BootstrapSigner(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.configs = self.watch(CONFIGMAPS, self._on_config)
-        self.secrets = self.watch(SECRETS, self._on_secret)
+        self.configs = self.watch(CONFIGMAPS.untyped, self._on_config)
+        self.secrets = self.watch(SECRETS.untyped, self._on_secret)
 
     async def sync(self, key: str) -> float | None:
         config = self.configs.store.get(key)
@@ -141,7 +141,7 @@ class TokenCleaner(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.secrets = self.watch(SECRETS, self._on_secret)
+        self.secrets = self.watch(SECRETS.untyped, self._on_secret)
 
     async def sync(self, key: str) -> float | None:
         secret = self.secrets.store.get(key)

@@ -86,7 +86,7 @@ class Claimer(Generic[ObjectT]):
 
     client: RestClient
     owner_gvr: GVR
-    dependent_gvr: GVR
+    dependent_gvr: GVR[ObjectT]
     finalizer: str = ""  # for adopted objects: a Job must count each of its pods before it vanishes
     eligible: Predicate[ObjectT] = _always_eligible
 

@@ -7,18 +7,18 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.objects import Object
+from apimachinery.api import ClusterRole, PolicyRule
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import CLUSTERROLES
 
 
-def compute_rules(role: Object, everyone: Iterable[Object]) -> list[Object]:
+def compute_rules(role: ClusterRole, everyone: Iterable[ClusterRole]) -> list[PolicyRule]:
     """The rules of an aggregated role: those of the selected roles, each rule once.
 
     They are in the order of the selectors, and then of the roles' names. Its own rules are never included.
     """
     others = sorted((each for each in everyone if o.name(each) != o.name(role)), key=o.name)
-    out: list[Object] = []
+    out: list[PolicyRule] = []
     for selector in (role.get("aggregationRule") or {}).get("clusterRoleSelectors") or ():
         matches = selectors.label_selector_from(selector).matches
         for other in others:
@@ -51,7 +51,7 @@ class ClusterRoleAggregationController(Controller):
             await ignore_not_found(self.client.update(CLUSTERROLES, {**role, "rules": rules}))
         return None
 
-    def _on_role(self, _: Object) -> None:
+    def _on_role(self, _: ClusterRole) -> None:
         for role in self.roles.store.list():
             if role.get("aggregationRule"):
                 self.enqueue(role)

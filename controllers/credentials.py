@@ -91,7 +91,7 @@ class AccountToken:
 
     async def _request(self, request: o.Object) -> o.Object:
         return await self._root.create(
-            SERVICEACCOUNTS, request, NAMESPACE, name=self.account, subresource="token"
+            SERVICEACCOUNTS.untyped, request, NAMESPACE, name=self.account, subresource="token"
         )
 
     async def try_renew(self) -> None:

@@ -153,10 +153,10 @@ class DisruptionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="controllermanager")
-        self.budgets = self.watch(PODDISRUPTIONBUDGETS, self.enqueue)
-        self.pods = self.watch(PODS, self._on_pod)
+        self.budgets = self.watch(PODDISRUPTIONBUDGETS.untyped, self.enqueue)
+        self.pods = self.watch(PODS.untyped, self._on_pod)
         self.owners = {
-            (gvr.group, gvr.kind): self.watch(gvr, self._on_owner)
+            (gvr.group, gvr.kind): self.watch(gvr.untyped, self._on_owner)
             for gvr in (DEPLOYMENTS, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS)
         }
         self.scales = ScaleTargets(self.client)

@@ -116,10 +116,10 @@ class EndpointsController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_endpoint_syncs, component="endpoint-controller")
         self._deleted: set[str] = set()
-        self.services = self.watch(SERVICES, self.enqueue)
+        self.services = self.watch(SERVICES.untyped, self.enqueue)
         self.services.add_handler(on_delete=lambda service: self._deleted.add(o.key(service)))
-        self.endpoints = self.watch(ENDPOINTS, self._on_endpoints)
-        self.pods = ctx.informers.informer(PODS)
+        self.endpoints = self.watch(ENDPOINTS.untyped, self._on_endpoints)
+        self.pods = ctx.informers.informer(PODS.untyped)
         self.pods.add_handler(self._on_pod, self._on_pod_update, self._on_pod)
 
     async def sync(self, key: str) -> float | None:

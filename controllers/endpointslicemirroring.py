@@ -118,9 +118,9 @@ class EndpointSliceMirroringController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.mirroring_concurrent_service_endpoint_syncs)
-        self.endpoints = self.watch(ENDPOINTS, self.enqueue)
-        self.services = self.watch(SERVICES, self.enqueue)
-        self.slices = self.watch(ENDPOINTSLICES, self._on_slice)
+        self.endpoints = self.watch(ENDPOINTS.untyped, self.enqueue)
+        self.services = self.watch(SERVICES.untyped, self.enqueue)
+        self.slices = self.watch(ENDPOINTSLICES.untyped, self._on_slice)
         self.written = self.written_to(ENDPOINTSLICES)
         self.writer = SliceWriter(self.client, self.written)
 

@@ -300,11 +300,11 @@ class EndpointSliceController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_service_endpoint_syncs)
         self._auto: set[str] = set()  # the Services with topology aware routing
-        self.services = self.watch(SERVICES, self.enqueue)
-        self.slices = self.watch(ENDPOINTSLICES, self._on_slice)
-        self.pods = ctx.informers.informer(PODS)
+        self.services = self.watch(SERVICES.untyped, self.enqueue)
+        self.slices = self.watch(ENDPOINTSLICES.untyped, self._on_slice)
+        self.pods = ctx.informers.informer(PODS.untyped)
         self.pods.add_handler(self._on_pod, self._on_pod_update, self._on_pod)
-        self.nodes = ctx.informers.informer(NODES)
+        self.nodes = ctx.informers.informer(NODES.untyped)
         self.nodes.add_handler(self._on_node, self._on_node_update, self._on_node)
         self.written = self.written_to(ENDPOINTSLICES)
         self.writer = SliceWriter(self.client, self.written)

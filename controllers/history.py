@@ -143,9 +143,7 @@ async def ensure_current(
     except errors.StatusError as error:
         if not errors.is_already_exists(error):
             raise
-    found: ControllerRevision = await client.get(
-        CONTROLLERREVISIONS, objects.name(body), objects.namespace(owner)
-    )
+    found = await client.get(CONTROLLERREVISIONS, objects.name(body), objects.namespace(owner))
     if found.get("data") == body["data"]:  # whoever owns it: another hash would restart all pods
         return found
     raise NameCollision(objects.name(body))

@@ -108,13 +108,13 @@ class LegacyTokenCleaner(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=PERIOD)
         self.unused = ctx.options.legacy_service_account_token_clean_up_period
-        self.secrets = ctx.informers.informer(SECRETS)
-        self.accounts = ctx.informers.informer(SERVICEACCOUNTS)
-        self.pods = ctx.informers.informer(PODS)
+        self.secrets = ctx.informers.informer(SECRETS.untyped)
+        self.accounts = ctx.informers.informer(SERVICEACCOUNTS.untyped)
+        self.pods = ctx.informers.informer(PODS.untyped)
 
     async def step(self) -> None:
         self.period = RETRY
-        tracking = await ignore_not_found(self.client.get(CONFIGMAPS, TRACKING, "kube-system"))
+        tracking = await ignore_not_found(self.client.get(CONFIGMAPS.untyped, TRACKING, "kube-system"))
         since, now = counts_since(tracking), self.clock.now()
         if since is None:
             self.log.warning("no ConfigMap records since when tokens are tracked", extra={"key": TRACKING})

@@ -149,8 +149,8 @@ class NamespaceController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_namespace_syncs)
-        self.namespaces = self.watch(NAMESPACES, self._on_namespace)
-        self.pods = self.watch(PODS)
+        self.namespaces = self.watch(NAMESPACES.untyped, self._on_namespace)
+        self.pods = self.watch(PODS.untyped)
         self.pods.add_handler(on_delete=self._on_pod_gone)
 
     async def sync(self, key: str) -> float | None:
@@ -169,7 +169,7 @@ class NamespaceController(Controller):
         fresh = await self._read_if_still_due(namespace)
         if fresh is None:
             return None
-        call = self.client.update(NAMESPACES, without_finalizer(fresh), subresource="finalize")
+        call = self.client.update(NAMESPACES.untyped, without_finalizer(fresh), subresource="finalize")
         updated = await ignore_not_found(call)
         self.log.info("Namespace is empty, removed its finalizer", extra={"namespace": key})
         return RETRY if updated is not None and is_due(updated) else None
@@ -185,7 +185,7 @@ class NamespaceController(Controller):
 
     async def _read_if_still_due(self, cached: Object) -> Object | None:
         """This very namespace as the API has it now; None if it is gone, or needs no more work."""
-        fresh = await ignore_not_found(self.client.get(NAMESPACES, o.name(cached)))
+        fresh = await ignore_not_found(self.client.get(NAMESPACES.untyped, o.name(cached)))
         if fresh is None or o.uid(fresh) != o.uid(cached) or not is_due(fresh):
             return None
         return fresh

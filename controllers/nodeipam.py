@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import ClassVar
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import Node
 from controllers.runtime import Context, Controller, TryAgain, ignore_not_found
 from kubeclient.resources import NODES
 
@@ -140,7 +140,7 @@ class NodeIPAMController(Controller):
         self.log.info("pod CIDR assigned", extra={"node": key, "cidr": cidr})
         return None
 
-    def _occupy(self, nodes: Iterable[Object]) -> None:
+    def _occupy(self, nodes: Iterable[Node]) -> None:
         for node in nodes:
             for cidr in o.pod_cidrs(node):
                 if not self.cidrs.occupy(cidr, o.name(node)):

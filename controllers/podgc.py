@@ -81,7 +81,7 @@ async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Ob
     version = {"uid": o.uid(pod), "resourceVersion": o.meta(pod)["resourceVersion"]}
     body = {"metadata": version, "status": {part: status[part] for part in ("phase", "conditions")}}
     return await ignore_not_found(
-        client.patch(PODS, o.name(pod), body, o.namespace(pod), subresource="status")
+        client.patch(PODS.untyped, o.name(pod), body, o.namespace(pod), subresource="status")
     )
 
 
@@ -91,8 +91,8 @@ class PodGarbageCollector(Periodic):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=PERIOD)
-        self.pods = ctx.informers.informer(PODS)
-        self.nodes = ctx.informers.informer(NODES)
+        self.pods = ctx.informers.informer(PODS.untyped)
+        self.nodes = ctx.informers.informer(NODES.untyped)
         self._missing_since: dict[str, float] = {}
 
     async def step(self) -> None:

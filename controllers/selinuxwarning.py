@@ -121,10 +121,10 @@ class SELinuxWarningController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="selinux_warning")
-        self.pods = self.watch(PODS, self.enqueue)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
-        self.volumes = self.watch(PERSISTENTVOLUMES, self._on_volume)
-        self.drivers = self.watch(CSIDRIVERS, self._on_driver)
+        self.pods = self.watch(PODS.untyped, self.enqueue)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
+        self.volumes = self.watch(PERSISTENTVOLUMES.untyped, self._on_volume)
+        self.drivers = self.watch(CSIDRIVERS.untyped, self._on_driver)
         self._users: dict[str, dict[str, Use]] = defaultdict(dict)  # of each volume, by pod
         self._conflicts: dict[str, set[Conflict]] = defaultdict(set)  # of each volume
 

@@ -52,7 +52,7 @@ class ServiceAccountController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.namespaces = self.watch(NAMESPACES, self.enqueue)
+        self.namespaces = self.watch(NAMESPACES.untyped, self.enqueue)
         self.accounts = self.watch(SERVICEACCOUNTS, lambda account: self.queue.add(o.namespace(account)))
 
     async def sync(self, key: str) -> float | None:
@@ -79,8 +79,8 @@ class RootCAPublisher(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
         self.ca_pem = ctx.options.root_ca_pem
-        self.namespaces = self.watch(NAMESPACES, self.enqueue)
-        self.maps = self.watch(CONFIGMAPS, self._on_config_map)
+        self.namespaces = self.watch(NAMESPACES.untyped, self.enqueue)
+        self.maps = self.watch(CONFIGMAPS.untyped, self._on_config_map)
 
     async def sync(self, key: str) -> float | None:
         if not accepts_content(self.namespaces.store.get(key)):

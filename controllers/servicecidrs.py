@@ -101,8 +101,8 @@ class ServiceCIDRController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.cidrs = self.watch(SERVICECIDRS, self._on_cidr)
-        self.addresses = self.watch(IPADDRESSES, lambda _: self._wake_terminating())
+        self.cidrs = self.watch(SERVICECIDRS.untyped, self._on_cidr)
+        self.addresses = self.watch(IPADDRESSES.untyped, lambda _: self._wake_terminating())
 
     async def sync(self, key: str) -> float | None:
         cidr = self.cidrs.store.get(key)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import Node
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import NODES
 
@@ -51,7 +51,7 @@ class TTLController(Controller):
             await ignore_not_found(self.client.patch(NODES, key, body))
         return None
 
-    def _on_node(self, node: Object) -> None:
+    def _on_node(self, node: Node) -> None:
         step = next_step(self._step, len(self.nodes.store.list()))
         if step == self._step:
             self.enqueue(node)

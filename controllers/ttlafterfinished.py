@@ -6,13 +6,13 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import Job
 from componentbase.log import V2
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import JOBS
 
 
-def seconds_left(job: Object, now: float) -> float | None:
+def seconds_left(job: Job, now: float) -> float | None:
     """Seconds until the job is deleted, negative when overdue; None when it is not finished or has no TTL."""
     ttl = o.spec(job).get("ttlSecondsAfterFinished")
     if ttl is None or o.is_terminating(job):

@@ -68,8 +68,8 @@ class ClaimProtectionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self.enqueue)
-        self.pods = self.watch(PODS, self._on_pod)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self.enqueue)
+        self.pods = self.watch(PODS.untyped, self._on_pod)
 
     async def sync(self, key: str) -> float | None:
         claim = self.claims.store.get(key)
@@ -103,7 +103,7 @@ class VolumeProtectionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.volumes = self.watch(PERSISTENTVOLUMES, self.enqueue)
+        self.volumes = self.watch(PERSISTENTVOLUMES.untyped, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         volume = self.volumes.store.get(key)
@@ -134,8 +134,10 @@ class ClassProtectionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.classes = self.watch(VOLUMEATTRIBUTESCLASSES, self.enqueue)
-        self.users = [self.watch(gvr, self._on_user) for gvr in (PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES)]
+        self.classes = self.watch(VOLUMEATTRIBUTESCLASSES.untyped, self.enqueue)
+        self.users = [
+            self.watch(gvr.untyped, self._on_user) for gvr in (PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES)
+        ]
 
     async def sync(self, key: str) -> float | None:
         found = self.classes.store.get(key)

@@ -83,7 +83,7 @@ class Informer(Generic[ObjectT]):
     def __init__(
         self,
         client: RestClient,
-        gvr: GVR,
+        gvr: GVR[ObjectT],
         *,
         namespace: str | None = None,
         label_selector: str | None = None,
@@ -231,13 +231,13 @@ class InformerFactory:
 
     def informer(
         self,
-        gvr: GVR,
+        gvr: GVR[ObjectT],
         *,
         namespace: str | None = None,
         label_selector: str | None = None,
         field_selector: str | None = None,
     ) -> Informer[ObjectT]:
-        """The shared informer. Its type is the one that the caller declares: `pods: Informer[Pod] = ...`."""
+        """The shared informer. Its objects have the type of the resource."""
         selection = Selection(gvr, namespace, label_selector, field_selector)
         if selection not in self._informers:
             self._informers[selection] = self._borrow_or_create(selection)

@@ -274,9 +274,9 @@ class LeaderElector:
         if self._lease:
             wall = o.format_micro_time(self._clock.now())
             spec = self._observed.claim(self._identity, int(self._duration), wall)
-            self._see(await self._in_time(self._client.update(LEASES, {**self._lease, "spec": spec})))
+            self._see(await self._in_time(self._client.update(LEASES.untyped, {**self._lease, "spec": spec})))
         else:
-            self._see(await self._in_time(self._client.create(LEASES, self._new_lease())))
+            self._see(await self._in_time(self._client.create(LEASES.untyped, self._new_lease())))
         self.fence.renewed(now)
         return True
 
@@ -288,10 +288,10 @@ class LeaderElector:
         store. Older versions are ignored.
         """
         if not self._lease:
-            self._see(await self._in_time(self._client.get(LEASES, self._name, self._namespace)))
+            self._see(await self._in_time(self._client.get(LEASES.untyped, self._name, self._namespace)))
             return
         found = await self._in_time(
-            self._client.get(LEASES, self._name, self._namespace, params={"resourceVersion": "0"})
+            self._client.get(LEASES.untyped, self._name, self._namespace, params={"resourceVersion": "0"})
         )
         if _revision(found) >= _revision(self._lease):
             self._see(found)
@@ -355,7 +355,7 @@ class LeaderElector:
 
         async def release() -> None:
             """A renewal that was cancelled may have been written, or may still be. So this reads first."""
-            self._see(await self._client.get(LEASES, self._name, self._namespace))
+            self._see(await self._client.get(LEASES.untyped, self._name, self._namespace))
             if self._observed.holder == self._identity:
                 await self._client.update(LEASES, {**self._lease, "spec": spec})
 

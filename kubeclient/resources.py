@@ -2,11 +2,25 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar, cast
+
+if TYPE_CHECKING:
+    import typing_extensions  # Python's own TypeVar has no default before 3.13
+
+    from apimachinery import api
+    from apimachinery.objects import AnyObject, Object
+
+    _Object_co = typing_extensions.TypeVar("_Object_co", bound=AnyObject, covariant=True, default=Any)
+else:
+    _Object_co = TypeVar("_Object_co", covariant=True)
 
 
-class GVR(NamedTuple):
-    """Group, version and plural name of a resource, with its scope and kind."""
+class GVR(NamedTuple, Generic[_Object_co]):
+    """Group, version and plural name of a resource, with its scope and kind.
+
+    It also carries the type of its objects. `PODS` is a `GVR[Pod]`, so the client and the informers return a
+    `Pod` for it, and mypy refuses to take that for a `Node`. A plain `GVR` stands for any resource.
+    """
 
     group: str
     version: str
@@ -22,6 +36,11 @@ class GVR(NamedTuple):
     def qualified(self) -> str:
         """The name for messages, such as `deployments.apps` or `pods`."""
         return f"{self.resource}.{self.group}" if self.group else self.resource
+
+    @property
+    def untyped(self) -> GVR[Object]:
+        """The same resource, for code that handles its objects as plain dicts. mypy checks no field there."""
+        return cast("GVR[Object]", self)
 
     def path(
         self, namespace: str | None = None, name: str | None = None, subresource: str | None = None
@@ -59,86 +78,114 @@ def _of(group: str, resource: str, kind: str, *, namespaced: bool = True, versio
     return GVR(group, version, resource, namespaced, kind)
 
 
-BINDINGS = _core("bindings", "Binding")
-CONFIGMAPS = _core("configmaps", "ConfigMap")
-ENDPOINTS = _core("endpoints", "Endpoints")
-EVENTS = _core("events", "Event")
-LIMITRANGES = _core("limitranges", "LimitRange")
-NAMESPACES = _core("namespaces", "Namespace", namespaced=False)
-NODES = _core("nodes", "Node", namespaced=False)
-PERSISTENTVOLUMECLAIMS = _core("persistentvolumeclaims", "PersistentVolumeClaim")
-PERSISTENTVOLUMES = _core("persistentvolumes", "PersistentVolume", namespaced=False)
-PODS = _core("pods", "Pod")
-PODTEMPLATES = _core("podtemplates", "PodTemplate")
-REPLICATIONCONTROLLERS = _core("replicationcontrollers", "ReplicationController")
-RESOURCEQUOTAS = _core("resourcequotas", "ResourceQuota")
-SECRETS = _core("secrets", "Secret")
-SERVICEACCOUNTS = _core("serviceaccounts", "ServiceAccount")
-SERVICES = _core("services", "Service")
+BINDINGS: GVR[api.Binding] = _core("bindings", "Binding")
+CONFIGMAPS: GVR[api.ConfigMap] = _core("configmaps", "ConfigMap")
+ENDPOINTS: GVR[api.Endpoints] = _core("endpoints", "Endpoints")
+EVENTS: GVR[api.Event] = _core("events", "Event")
+LIMITRANGES: GVR[api.LimitRange] = _core("limitranges", "LimitRange")
+NAMESPACES: GVR[api.Namespace] = _core("namespaces", "Namespace", namespaced=False)
+NODES: GVR[api.Node] = _core("nodes", "Node", namespaced=False)
+PERSISTENTVOLUMECLAIMS: GVR[api.PersistentVolumeClaim] = _core(
+    "persistentvolumeclaims", "PersistentVolumeClaim"
+)
+PERSISTENTVOLUMES: GVR[api.PersistentVolume] = _core(
+    "persistentvolumes", "PersistentVolume", namespaced=False
+)
+PODS: GVR[api.Pod] = _core("pods", "Pod")
+PODTEMPLATES: GVR[api.PodTemplate] = _core("podtemplates", "PodTemplate")
+REPLICATIONCONTROLLERS: GVR[api.ReplicationController] = _core(
+    "replicationcontrollers", "ReplicationController"
+)
+RESOURCEQUOTAS: GVR[api.ResourceQuota] = _core("resourcequotas", "ResourceQuota")
+SECRETS: GVR[api.Secret] = _core("secrets", "Secret")
+SERVICEACCOUNTS: GVR[api.ServiceAccount] = _core("serviceaccounts", "ServiceAccount")
+SERVICES: GVR[api.Service] = _core("services", "Service")
 
-CONTROLLERREVISIONS = _of("apps", "controllerrevisions", "ControllerRevision")
-DAEMONSETS = _of("apps", "daemonsets", "DaemonSet")
-DEPLOYMENTS = _of("apps", "deployments", "Deployment")
-REPLICASETS = _of("apps", "replicasets", "ReplicaSet")
-STATEFULSETS = _of("apps", "statefulsets", "StatefulSet")
+CONTROLLERREVISIONS: GVR[api.ControllerRevision] = _of("apps", "controllerrevisions", "ControllerRevision")
+DAEMONSETS: GVR[api.DaemonSet] = _of("apps", "daemonsets", "DaemonSet")
+DEPLOYMENTS: GVR[api.Deployment] = _of("apps", "deployments", "Deployment")
+REPLICASETS: GVR[api.ReplicaSet] = _of("apps", "replicasets", "ReplicaSet")
+STATEFULSETS: GVR[api.StatefulSet] = _of("apps", "statefulsets", "StatefulSet")
 
-HORIZONTALPODAUTOSCALERS = _of(
+HORIZONTALPODAUTOSCALERS: GVR[api.HorizontalPodAutoscaler] = _of(
     "autoscaling", "horizontalpodautoscalers", "HorizontalPodAutoscaler", version="v2"
 )
-CRONJOBS = _of("batch", "cronjobs", "CronJob")
-JOBS = _of("batch", "jobs", "Job")
+CRONJOBS: GVR[api.CronJob] = _of("batch", "cronjobs", "CronJob")
+JOBS: GVR[api.Job] = _of("batch", "jobs", "Job")
 
-CERTIFICATESIGNINGREQUESTS = _of(
+CERTIFICATESIGNINGREQUESTS: GVR[api.CertificateSigningRequest] = _of(
     "certificates.k8s.io", "certificatesigningrequests", "CertificateSigningRequest", namespaced=False
 )
-LEASES = _of("coordination.k8s.io", "leases", "Lease")
-ENDPOINTSLICES = _of("discovery.k8s.io", "endpointslices", "EndpointSlice")
-NEW_EVENTS = _of("events.k8s.io", "events", "Event")
-INGRESSCLASSES = _of("networking.k8s.io", "ingressclasses", "IngressClass", namespaced=False)
-INGRESSES = _of("networking.k8s.io", "ingresses", "Ingress")
-IPADDRESSES = _of("networking.k8s.io", "ipaddresses", "IPAddress", namespaced=False)
-NETWORKPOLICIES = _of("networking.k8s.io", "networkpolicies", "NetworkPolicy")
-SERVICECIDRS = _of("networking.k8s.io", "servicecidrs", "ServiceCIDR", namespaced=False)
-RUNTIMECLASSES = _of("node.k8s.io", "runtimeclasses", "RuntimeClass", namespaced=False)
-PODDISRUPTIONBUDGETS = _of("policy", "poddisruptionbudgets", "PodDisruptionBudget")
-PRIORITYCLASSES = _of("scheduling.k8s.io", "priorityclasses", "PriorityClass", namespaced=False)
-CSIDRIVERS = _of("storage.k8s.io", "csidrivers", "CSIDriver", namespaced=False)
-CSINODES = _of("storage.k8s.io", "csinodes", "CSINode", namespaced=False)
-CSISTORAGECAPACITIES = _of("storage.k8s.io", "csistoragecapacities", "CSIStorageCapacity")
-DEVICECLASSES = _of("resource.k8s.io", "deviceclasses", "DeviceClass", namespaced=False)
-RESOURCESLICES = _of("resource.k8s.io", "resourceslices", "ResourceSlice", namespaced=False)
-RESOURCECLAIMS = _of("resource.k8s.io", "resourceclaims", "ResourceClaim")
-RESOURCECLAIMTEMPLATES = _of("resource.k8s.io", "resourceclaimtemplates", "ResourceClaimTemplate")
-STORAGECLASSES = _of("storage.k8s.io", "storageclasses", "StorageClass", namespaced=False)
-VOLUMEATTACHMENTS = _of("storage.k8s.io", "volumeattachments", "VolumeAttachment", namespaced=False)
-VOLUMEATTRIBUTESCLASSES = _of(
+LEASES: GVR[api.Lease] = _of("coordination.k8s.io", "leases", "Lease")
+ENDPOINTSLICES: GVR[api.EndpointSlice] = _of("discovery.k8s.io", "endpointslices", "EndpointSlice")
+NEW_EVENTS: GVR[api.EventsV1Event] = _of("events.k8s.io", "events", "Event")
+INGRESSCLASSES: GVR[api.IngressClass] = _of(
+    "networking.k8s.io", "ingressclasses", "IngressClass", namespaced=False
+)
+INGRESSES: GVR[api.Ingress] = _of("networking.k8s.io", "ingresses", "Ingress")
+IPADDRESSES: GVR[api.IPAddress] = _of("networking.k8s.io", "ipaddresses", "IPAddress", namespaced=False)
+NETWORKPOLICIES: GVR[api.NetworkPolicy] = _of("networking.k8s.io", "networkpolicies", "NetworkPolicy")
+SERVICECIDRS: GVR[api.ServiceCIDR] = _of("networking.k8s.io", "servicecidrs", "ServiceCIDR", namespaced=False)
+RUNTIMECLASSES: GVR[api.RuntimeClass] = _of("node.k8s.io", "runtimeclasses", "RuntimeClass", namespaced=False)
+PODDISRUPTIONBUDGETS: GVR[api.PodDisruptionBudget] = _of(
+    "policy", "poddisruptionbudgets", "PodDisruptionBudget"
+)
+PRIORITYCLASSES: GVR[api.PriorityClass] = _of(
+    "scheduling.k8s.io", "priorityclasses", "PriorityClass", namespaced=False
+)
+CSIDRIVERS: GVR[api.CSIDriver] = _of("storage.k8s.io", "csidrivers", "CSIDriver", namespaced=False)
+CSINODES: GVR[api.CSINode] = _of("storage.k8s.io", "csinodes", "CSINode", namespaced=False)
+CSISTORAGECAPACITIES: GVR[api.CSIStorageCapacity] = _of(
+    "storage.k8s.io", "csistoragecapacities", "CSIStorageCapacity"
+)
+DEVICECLASSES: GVR[api.DeviceClass] = _of("resource.k8s.io", "deviceclasses", "DeviceClass", namespaced=False)
+RESOURCESLICES: GVR[api.ResourceSlice] = _of(
+    "resource.k8s.io", "resourceslices", "ResourceSlice", namespaced=False
+)
+RESOURCECLAIMS: GVR[api.ResourceClaim] = _of("resource.k8s.io", "resourceclaims", "ResourceClaim")
+RESOURCECLAIMTEMPLATES: GVR[api.ResourceClaimTemplate] = _of(
+    "resource.k8s.io", "resourceclaimtemplates", "ResourceClaimTemplate"
+)
+STORAGECLASSES: GVR[api.StorageClass] = _of(
+    "storage.k8s.io", "storageclasses", "StorageClass", namespaced=False
+)
+VOLUMEATTACHMENTS: GVR[api.VolumeAttachment] = _of(
+    "storage.k8s.io", "volumeattachments", "VolumeAttachment", namespaced=False
+)
+VOLUMEATTRIBUTESCLASSES: GVR[api.VolumeAttributesClass] = _of(
     "storage.k8s.io", "volumeattributesclasses", "VolumeAttributesClass", namespaced=False
 )
 
-CLUSTERROLEBINDINGS = _of(
+CLUSTERROLEBINDINGS: GVR[api.ClusterRoleBinding] = _of(
     "rbac.authorization.k8s.io", "clusterrolebindings", "ClusterRoleBinding", namespaced=False
 )
-CLUSTERROLES = _of("rbac.authorization.k8s.io", "clusterroles", "ClusterRole", namespaced=False)
-ROLEBINDINGS = _of("rbac.authorization.k8s.io", "rolebindings", "RoleBinding")
-ROLES = _of("rbac.authorization.k8s.io", "roles", "Role")
+CLUSTERROLES: GVR[api.ClusterRole] = _of(
+    "rbac.authorization.k8s.io", "clusterroles", "ClusterRole", namespaced=False
+)
+ROLEBINDINGS: GVR[api.RoleBinding] = _of("rbac.authorization.k8s.io", "rolebindings", "RoleBinding")
+ROLES: GVR[api.Role] = _of("rbac.authorization.k8s.io", "roles", "Role")
 
-TOKENREVIEWS = _of("authentication.k8s.io", "tokenreviews", "TokenReview", namespaced=False)
-SUBJECTACCESSREVIEWS = _of(
+TOKENREVIEWS: GVR[api.TokenReview] = _of(
+    "authentication.k8s.io", "tokenreviews", "TokenReview", namespaced=False
+)
+SUBJECTACCESSREVIEWS: GVR[api.SubjectAccessReview] = _of(
     "authorization.k8s.io", "subjectaccessreviews", "SubjectAccessReview", namespaced=False
 )
-MUTATINGWEBHOOKCONFIGURATIONS = _of(
+MUTATINGWEBHOOKCONFIGURATIONS: GVR[api.MutatingWebhookConfiguration] = _of(
     "admissionregistration.k8s.io",
     "mutatingwebhookconfigurations",
     "MutatingWebhookConfiguration",
     namespaced=False,
 )
-VALIDATINGWEBHOOKCONFIGURATIONS = _of(
+VALIDATINGWEBHOOKCONFIGURATIONS: GVR[api.ValidatingWebhookConfiguration] = _of(
     "admissionregistration.k8s.io",
     "validatingwebhookconfigurations",
     "ValidatingWebhookConfiguration",
     namespaced=False,
 )
-CUSTOMRESOURCEDEFINITIONS = _of(
+CUSTOMRESOURCEDEFINITIONS: GVR[api.CustomResourceDefinition] = _of(
     "apiextensions.k8s.io", "customresourcedefinitions", "CustomResourceDefinition", namespaced=False
 )
-APISERVICES = _of("apiregistration.k8s.io", "apiservices", "APIService", namespaced=False)
+APISERVICES: GVR[api.APIService] = _of(
+    "apiregistration.k8s.io", "apiservices", "APIService", namespaced=False
+)

@@ -25,7 +25,7 @@ import orjson
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
-from apimachinery.objects import AnyObject, Decoded
+from apimachinery.objects import AnyObject, Decoded, ObjectT
 from componentbase import tracing, version
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
@@ -160,15 +160,18 @@ class RestClient:
 
     # -- verbs -----------------------------------------------------------------------------------------------
 
+    # A response has the type of its resource. Some subresources, such as `scale` and `token`, return another
+    # kind. Read those through `gvr.untyped`.
+
     async def get(
         self,
-        gvr: GVR,
+        gvr: GVR[ObjectT],
         name: str,
         namespace: str | None = None,
         *,
         subresource: str | None = None,
         params: Params | None = None,
-    ) -> Decoded:
+    ) -> ObjectT:
         return await self._call("GET", gvr.path(namespace, name, subresource), params)
 
     async def list(
@@ -189,14 +192,14 @@ class RestClient:
 
     async def create(
         self,
-        gvr: GVR,
+        gvr: GVR[ObjectT],
         obj: AnyObject,
         namespace: str | None = None,
         *,
         name: str | None = None,
         subresource: str | None = None,
         params: Params | None = None,
-    ) -> Decoded:
+    ) -> ObjectT:
         """POST `obj`, or with `name` and `subresource` to a subresource (`binding`, `eviction`, `token`)."""
         namespace = namespace or obj.get("metadata", {}).get("namespace")
         if gvr.namespaced and not namespace:
@@ -204,8 +207,13 @@ class RestClient:
         return await self._call("POST", gvr.path(namespace, name, subresource), params, obj)
 
     async def update(
-        self, gvr: GVR, obj: AnyObject, *, subresource: str | None = None, params: Params | None = None
-    ) -> Decoded:
+        self,
+        gvr: GVR[ObjectT],
+        obj: AnyObject,
+        *,
+        subresource: str | None = None,
+        params: Params | None = None,
+    ) -> ObjectT:
         """PUT `obj` in place of the stored object.
 
         If it has a resourceVersion, that must still be current.
@@ -216,7 +224,7 @@ class RestClient:
 
     async def patch(
         self,
-        gvr: GVR,
+        gvr: GVR[ObjectT],
         name: str,
         patch: Any,
         namespace: str | None = None,
@@ -224,7 +232,7 @@ class RestClient:
         content_type: str = MERGE,
         subresource: str | None = None,
         params: Params | None = None,
-    ) -> Decoded:
+    ) -> ObjectT:
         path = gvr.path(namespace, name, subresource)
         return await self._call("PATCH", path, params, patch, content_type)
 

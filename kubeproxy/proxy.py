@@ -264,9 +264,9 @@ def _log_endpoints(ports: Iterable[ServicePort]) -> None:
 def _informers(factory: InformerFactory, node: str) -> tuple[Informer, Informer, Informer]:
     """The informers for the Services of this proxy, for their EndpointSlices, and for its Node."""
     return (
-        factory.informer(SERVICES, label_selector=f"!{PROXY_NAME_LABEL}"),
-        factory.informer(ENDPOINTSLICES, label_selector=f"!{PROXY_NAME_LABEL},!{HEADLESS_LABEL}"),
-        factory.informer(NODES, field_selector=f"metadata.name={node}"),
+        factory.informer(SERVICES.untyped, label_selector=f"!{PROXY_NAME_LABEL}"),
+        factory.informer(ENDPOINTSLICES.untyped, label_selector=f"!{PROXY_NAME_LABEL},!{HEADLESS_LABEL}"),
+        factory.informer(NODES.untyped, field_selector=f"metadata.name={node}"),
     )
 
 

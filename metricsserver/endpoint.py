@@ -82,7 +82,7 @@ class Endpoint:
         """Run until cancelled."""
         only, key = f"metadata.name={self._name}", f"{self._namespace}/{self._name}"
         slices, services = (
-            Informer(self._client, kind, namespace=self._namespace, field_selector=only)
+            Informer(self._client, kind.untyped, namespace=self._namespace, field_selector=only)
             for kind in (ENDPOINTSLICES, SERVICES)
         )
         changed = asyncio.Event()

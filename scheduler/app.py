@@ -205,7 +205,7 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
     pods.add_handler(
         before_list=cluster.before_pod_list, after_list=partial(cluster.after_pod_list, pods.store.get)
     )
-    factory.informer(PODDISRUPTIONBUDGETS).add_handler(
+    factory.informer(PODDISRUPTIONBUDGETS.untyped).add_handler(
         cluster.set_budget, lambda _, new: cluster.set_budget(new), cluster.delete_budget
     )
     _watch_workloads(factory, cluster.columns.workloads)
@@ -219,7 +219,7 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
         (CSISTORAGECAPACITIES, cluster.set_capacity, cluster.delete_capacity),
         (VOLUMEATTACHMENTS, cluster.set_attachment, cluster.delete_attachment),
     ):
-        factory.informer(gvr).add_handler(seen, partial(_second, seen), gone)
+        factory.informer(gvr.untyped).add_handler(seen, partial(_second, seen), gone)
     return factory
 
 
@@ -236,7 +236,7 @@ def _watch_devices(factory: InformerFactory, devices: Inventory) -> None:
 
 
 def _watch_workloads(factory: InformerFactory, workloads: Workloads) -> None:
-    factory.informer(SERVICES).add_handler(
+    factory.informer(SERVICES.untyped).add_handler(
         workloads.set_service, lambda _, new: workloads.set_service(new), workloads.remove_service
     )
     for gvr in (REPLICASETS, STATEFULSETS, REPLICATIONCONTROLLERS):

@@ -27,7 +27,7 @@ class NodeController(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.node_status_update_frequency)
         self.cloud = ctx.options.cloud
-        self.nodes = ctx.informers.informer(NODES)
+        self.nodes = ctx.informers.informer(NODES.untyped)
         self.nodes.add_handler(self.wake, self._on_update, lambda _: None)
 
     def _on_update(self, old: Object, new: Object) -> None:
@@ -54,7 +54,7 @@ class NodeController(Periodic):
         if addresses is not None:
             # This must be a merge patch: a strategic one would merge the list with the old one.
             change = {"status": {"addresses": addresses}}
-            node = await self.client.patch(NODES, name, change, subresource="status")
+            node = await self.client.patch(NODES.untyped, name, change, subresource="status")
         if body := plan.initialisation(node, instance):
             # The whole list of taints is replaced, so this must fail if somebody has changed it. The
             # conflict means that there is a new event, and so another pass.
@@ -75,7 +75,7 @@ class NodeLifecycleController(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.node_monitor_period)
         self.cloud = ctx.options.cloud
-        self.nodes = ctx.informers.informer(NODES)
+        self.nodes = ctx.informers.informer(NODES.untyped)
 
     async def step(self) -> None:
         for node in self.nodes.store.list():

@@ -25,7 +25,7 @@ class RouteController(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.route_reconciliation_period, component="route_controller")
         self.cloud = ctx.options.cloud
-        self.nodes = ctx.informers.informer(NODES)
+        self.nodes = ctx.informers.informer(NODES.untyped)
         self.nodes.add_handler(self.wake, self._on_update, self.wake)
 
     async def step(self) -> None:

@@ -34,8 +34,8 @@ class ServiceController(Controller):
         workers = ctx.options.concurrent_service_syncs
         super().__init__(ctx, workers=workers, component="service-controller", limiter=limiter)
         self.cloud = ctx.options.cloud
-        self.nodes = self.watch(NODES, self._nodes_changed)
-        self.services = self.watch(SERVICES, self.enqueue)
+        self.nodes = self.watch(NODES.untyped, self._nodes_changed)
+        self.services = self.watch(SERVICES.untyped, self.enqueue)
         self.written = self.written_to(SERVICES)
         self._taken: dict[str, str] = {}  # address -> key of the Service
         self._targets: tuple[str, ...] = ()
@@ -147,7 +147,7 @@ class ServiceController(Controller):
 
     async def _patch(self, service: Object, body: Object, subresource: str | None = None) -> Object:
         name, namespace = o.name(service), o.namespace(service)
-        written = await self.client.patch(SERVICES, name, body, namespace, subresource=subresource)
+        written = await self.client.patch(SERVICES.untyped, name, body, namespace, subresource=subresource)
         self.written.wrote(o.key(service), written)
         return written
 

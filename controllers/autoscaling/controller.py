@@ -48,8 +48,8 @@ class HorizontalPodAutoscalerController(Controller):
     def __init__(self, ctx: Context) -> None:
         workers = ctx.options.concurrent_horizontal_pod_autoscaler_syncs
         super().__init__(ctx, workers=workers, component="horizontal-pod-autoscaler")
-        self.scalers = self.watch(HORIZONTALPODAUTOSCALERS, self.enqueue)
-        self.pods = ctx.informers.informer(PODS)
+        self.scalers = self.watch(HORIZONTALPODAUTOSCALERS.untyped, self.enqueue)
+        self.pods = ctx.informers.informer(PODS.untyped)
         self.targets = ScaleTargets(self.client)
         self.metrics = MetricsClient(self.client, self.targets)
         self._memory: dict[str, Memory] = {}

@@ -49,7 +49,7 @@ class CSRApprover(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS, self.enqueue)
+        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS.untyped, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         csr = self.requests.store.get(key)
@@ -106,7 +106,7 @@ class CSRSigner(Controller):
         self.authority = load_signer(
             Path(options.cluster_signing_cert_file), Path(options.cluster_signing_key_file)
         )
-        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS, self.enqueue)
+        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS.untyped, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         csr = self.requests.store.get(key)
@@ -154,7 +154,7 @@ class CSRCleaner(Periodic):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=PERIOD)
-        self.requests = ctx.informers.informer(CERTIFICATESIGNINGREQUESTS)
+        self.requests = ctx.informers.informer(CERTIFICATESIGNINGREQUESTS.untyped)
 
     async def step(self) -> None:
         now = self.clock.now()

@@ -36,8 +36,8 @@ class CronJobController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_cron_job_syncs)
-        self.crons = self.watch(CRONJOBS, self.enqueue)
-        self.jobs = self.watch(JOBS, enqueue_owner(self, CRONJOBS.kind, lambda _: None))
+        self.crons = self.watch(CRONJOBS.untyped, self.enqueue)
+        self.jobs = self.watch(JOBS.untyped, enqueue_owner(self, CRONJOBS.kind, lambda _: None))
         self.wrote_jobs = self.written_to(JOBS)
         self.wrote_crons = self.written_to(CRONJOBS)
 
@@ -134,14 +134,14 @@ class CronJobController(Controller):
         """
         body = cp.build_job(cj, at, zone)
         try:
-            job = await self.client.create(JOBS, body, o.namespace(cj))
+            job = await self.client.create(JOBS.untyped, body, o.namespace(cj))
         except errors.StatusError as error:
             if namespace_terminating(error):
                 return None
             if not errors.is_already_exists(error):
                 self.warn(cj, CRONJOBS, "FailedCreate", f"Error creating job: {error}")
                 raise
-            job = await self.client.get(JOBS, o.name(body), o.namespace(cj))
+            job = await self.client.get(JOBS.untyped, o.name(body), o.namespace(cj))
             return job if o.is_controlled_by(job, cj) else None
         self.wrote_jobs.wrote(o.key(cj), job)
         _creation_skew.observe(o.created_at(job) - at)
@@ -164,7 +164,7 @@ class CronJobController(Controller):
 
     async def _write_status(self, cj: Object, status: Object) -> Object | None:
         written = await ignore_not_found(
-            self.client.update(CRONJOBS, o.with_status(cj, status), subresource="status")
+            self.client.update(CRONJOBS.untyped, o.with_status(cj, status), subresource="status")
         )
         if written is not None:
             self.wrote_crons.wrote(o.key(cj), written)

@@ -55,7 +55,7 @@ class CapacityController(Periodic):
         self.classes.add_handler(self.wake, self.wake, self.wake)
 
     async def step(self) -> None:
-        node = await ignore_not_found(self.client.get(NODES, self.node))
+        node = await ignore_not_found(self.client.get(NODES.untyped, self.node))
         if node is None:
             return
         response = await invoke(self.driver, "GetCapacity", pb.GetCapacityRequest(), 15.0)

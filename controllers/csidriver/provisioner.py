@@ -34,11 +34,11 @@ class ProvisionerController(Controller):
     ) -> None:
         super().__init__(ctx, workers=4, component=settings.provisioner)
         self.settings, self.driver, self.node, self.topology = settings, driver, node, topology
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
         self.claims.add_index("volume", lambda claim: (shared.volume_name(claim),))
-        self.informer = self.watch(PERSISTENTVOLUMES, self.enqueue)
+        self.informer = self.watch(PERSISTENTVOLUMES.untyped, self.enqueue)
         self.volumes = MutationCache(self.informer)
-        self.classes = ctx.informers.informer(STORAGECLASSES)
+        self.classes = ctx.informers.informer(STORAGECLASSES.untyped)
 
     def _on_claim(self, claim: Object) -> None:
         if o.annotations_of(claim).get(m.SELECTED_NODE) == self.node:
@@ -72,7 +72,7 @@ class ProvisionerController(Controller):
             return
         volume = p.new_volume(claim, storage_class, made.volume, self.settings)
         try:
-            self.volumes.wrote(await self.client.create(PERSISTENTVOLUMES, volume))
+            self.volumes.wrote(await self.client.create(PERSISTENTVOLUMES.untyped, volume))
         except errors.StatusError as error:
             if not errors.is_already_exists(error):
                 raise
@@ -97,7 +97,7 @@ class ProvisionerController(Controller):
         """Delete a released volume with its data, or give up one whose data is to be kept."""
         if not shared.must_go(cached) and not shared.may_go(cached):
             return
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(cached)))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, o.name(cached)))
         if live is None or o.uid(live) != o.uid(cached):
             return
         if shared.must_go(live):
@@ -110,7 +110,7 @@ class ProvisionerController(Controller):
             if not o.is_terminating(live):
                 options = {"preconditions": {"uid": o.uid(live)}}
                 await ignore_not_found(self.client.delete(PERSISTENTVOLUMES, o.name(live), options=options))
-                live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(live)))
+                live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, o.name(live)))
         elif not shared.may_go(live):
             return
         if live is not None and FINALIZER in o.finalizers(live):

@@ -31,8 +31,8 @@ class ResizerController(Controller):
     def __init__(self, ctx: Context, settings: Settings, driver: Any, topology: pb.Topology) -> None:
         super().__init__(ctx, component=f"external-resizer {settings.provisioner}")
         self.settings, self.driver, self.topology = settings, driver, topology
-        self.claims = MutationCache(self.watch(PERSISTENTVOLUMECLAIMS, self.enqueue))
-        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES)
+        self.claims = MutationCache(self.watch(PERSISTENTVOLUMECLAIMS.untyped, self.enqueue))
+        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES.untyped)
 
     async def sync(self, key: str) -> float | None:
         claim = self.claims.get(key)
@@ -79,4 +79,6 @@ class ResizerController(Controller):
 
     async def _write(self, claim: Object, status: Object) -> Object:
         new = o.with_status(claim, status)
-        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status"))
+        return self.claims.wrote(
+            await self.client.update(PERSISTENTVOLUMECLAIMS.untyped, new, subresource="status")
+        )

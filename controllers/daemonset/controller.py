@@ -24,7 +24,6 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
-from kubeclient.informer import Informer
 from kubeclient.resources import CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS
 
 FAILED_POD_BACKOFF = (1.0, 900.0)  # shortest and longest seconds before a failed daemon pod is replaced
@@ -38,16 +37,16 @@ class DaemonSetController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_daemonset_syncs)
-        self.sets = self.watch(DAEMONSETS, self.enqueue)
+        self.sets = self.watch(DAEMONSETS.untyped, self.enqueue)
         wake = enqueue_owner(self, DAEMONSETS.kind, self._enqueue_adopters)
-        self.pods: Informer = self.watch(PODS, wake)
-        self.nodes = self.ctx.informers.informer(NODES)
+        self.pods = self.watch(PODS.untyped, wake)
+        self.nodes = self.ctx.informers.informer(NODES.untyped)
         self.nodes.add_handler(self._all, self._on_node_update, self._all)
-        self.revisions: Informer[ControllerRevision] = self.watch(CONTROLLERREVISIONS, wake)
+        self.revisions = self.watch(CONTROLLERREVISIONS, wake)
         self.written = self.written_to(PODS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
         self.control = PodControl(self, DAEMONSETS, self.written)
-        self.claimer = Claimer(self.client, DAEMONSETS, PODS)
+        self.claimer = Claimer(self.client, DAEMONSETS, PODS.untyped)
         self._failed: dict[tuple[str, str], tuple[Backoff, float]] = {}
 
     async def sync(self, key: str) -> float | None:

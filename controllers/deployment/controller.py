@@ -41,13 +41,13 @@ class DeploymentController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_deployment_syncs)
-        self.deployments: Informer[Deployment] = self.watch(DEPLOYMENTS, self.enqueue)
+        self.deployments = self.watch(DEPLOYMENTS, self.enqueue)
         # This drives a rollout: pods become available, their set's status changes, and the next step follows.
         on_replica_set = enqueue_owner(self, DEPLOYMENTS.kind, self._enqueue_adopters)
-        self.replica_sets: Informer[ReplicaSet] = self.watch(REPLICASETS, on_replica_set)
-        self.pods: Informer[Pod] = self.watch(PODS, self._enqueue_if_recreating)
+        self.replica_sets = self.watch(REPLICASETS, on_replica_set)
+        self.pods = self.watch(PODS, self._enqueue_if_recreating)
         self.written = self.written_to(REPLICASETS)
-        self.claimer: Claimer[ReplicaSet] = Claimer(self.client, DEPLOYMENTS, REPLICASETS)
+        self.claimer = Claimer(self.client, DEPLOYMENTS, REPLICASETS)
 
     async def sync(self, key: str) -> float | None:
         """Claim the ReplicaSets, and take one step with them (`syncDeployment`)."""

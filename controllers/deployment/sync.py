@@ -197,7 +197,7 @@ class DeploymentSync:
         )
         name = objects.name(wanted)
         try:
-            created: ReplicaSet = await self._client.create(REPLICASETS, wanted)
+            created = await self._client.create(REPLICASETS, wanted)
         except errors.StatusError as error:
             if errors.is_already_exists(error):
                 return await self._resolve_name_collision(wanted)
@@ -214,9 +214,7 @@ class DeploymentSync:
 
         Otherwise we need another name. `collisionCount` is part of the hash, so this raises it and gives up.
         """
-        existing: ReplicaSet = await self._client.get(
-            REPLICASETS, objects.name(wanted), objects.namespace(wanted)
-        )
+        existing = await self._client.get(REPLICASETS, objects.name(wanted), objects.namespace(wanted))
         same_template = revisions.same_template(existing["spec"]["template"], wanted["spec"]["template"])
         if same_template and objects.is_controlled_by(existing, self.deployment):
             return existing
@@ -244,7 +242,7 @@ class DeploymentSync:
         changed = self.deployment.copy()
         changed["metadata"] = {**changed["metadata"], "annotations": annotations}
         # An ordinary update of annotations would raise the Deployment's generation.
-        stored: Deployment = await self._client.update(DEPLOYMENTS, changed, subresource="status")
+        stored = await self._client.update(DEPLOYMENTS, changed, subresource="status")
         # The last write of this sync needs the new resourceVersion.
         self.deployment = {**self.deployment, "metadata": stored["metadata"]}
 
@@ -267,7 +265,7 @@ class DeploymentSync:
 
     async def _update_set(self, changed: ReplicaSet) -> ReplicaSet:
         """Write the set, and make both the rest of this sync and the next one see the result."""
-        stored: ReplicaSet = await self._client.update(REPLICASETS, changed)
+        stored = await self._client.update(REPLICASETS, changed)
         self._sets_by_name[objects.name(stored)] = stored
         self._written.wrote(self._key, stored)
         return stored

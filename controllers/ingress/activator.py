@@ -94,7 +94,7 @@ class Activator:
         if found is None or o.annotations_of(found).get(MADE_FROM) != o.annotations_of(wanted)[MADE_FROM]:
             params = {"fieldManager": AGENT, "force": "true"}
             found = await self._client.patch(
-                r.DEPLOYMENTS, NAME, wanted, NAMESPACE, content_type=APPLY, params=params
+                r.DEPLOYMENTS.untyped, NAME, wanted, NAMESPACE, content_type=APPLY, params=params
             )
         if self._certified != o.uid(found):
             secret = await asyncio.to_thread(_fallback_secret, found)

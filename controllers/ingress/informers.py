@@ -79,7 +79,7 @@ class Informers:
     async def _follow_custom(self, gvr: GVR) -> None:
         """Follow a kind while its CRD is established."""
         crds = Informer(
-            self._client, CUSTOMRESOURCEDEFINITIONS, field_selector=f"metadata.name={gvr.qualified}"
+            self._client, CUSTOMRESOURCEDEFINITIONS.untyped, field_selector=f"metadata.name={gvr.qualified}"
         )
         redefined = asyncio.Event()
         crds.add_handler(*[lambda *_: redefined.set()] * 3)

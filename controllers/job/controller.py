@@ -42,7 +42,6 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
-from kubeclient.informer import Informer
 from kubeclient.resources import JOBS, PODS
 from kubeclient.rest import ConnectionFailed
 from kubeclient.workqueue import FailureLimiter
@@ -68,8 +67,8 @@ class JobController(Controller):
     def __init__(self, ctx: Context) -> None:
         limiter: FailureLimiter[str] = FailureLimiter(maximum=LONGEST_RETRY)
         super().__init__(ctx, workers=ctx.options.concurrent_job_syncs, limiter=limiter)
-        self.jobs: Informer[Job] = ctx.informers.informer(JOBS)
-        self.pods: Informer[Pod] = ctx.informers.informer(PODS)
+        self.jobs = ctx.informers.informer(JOBS)
+        self.pods = ctx.informers.informer(PODS)
         self._failures: dict[str, backoff.Failures] = {}  # by the UID of the job
         self._enqueue_jobs_of_pod = enqueue_owner(self, JOBS.kind, self._enqueue_adopters)
         self.watch(JOBS, self._on_job)
@@ -77,7 +76,7 @@ class JobController(Controller):
         self.wrote_jobs = self.written_to(JOBS)
         self.wrote_pods = self.written_to(PODS)
         self.pod_control = PodControl(self, JOBS, self.wrote_pods)
-        self.claimer: Claimer[Pod] = Claimer(self.client, JOBS, PODS, tracking.FINALIZER)
+        self.claimer = Claimer(self.client, JOBS, PODS, tracking.FINALIZER)
 
     async def sync(self, key: str) -> float | None:
         if key.startswith(ORPHAN):

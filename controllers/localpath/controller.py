@@ -22,15 +22,17 @@ class LocalPathController(Controller):
     def __init__(self, ctx: Context, settings: Settings) -> None:
         super().__init__(ctx, workers=4, component=settings.provisioner)
         self.settings = settings
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, lambda claim: self.queue.add(p.volume_name(claim)))
+        self.claims = self.watch(
+            PERSISTENTVOLUMECLAIMS.untyped, lambda claim: self.queue.add(p.volume_name(claim))
+        )
         self.claims.add_index("volume", lambda claim: (p.volume_name(claim),))
-        self.volume_informer = self.watch(PERSISTENTVOLUMES, self.enqueue)
+        self.volume_informer = self.watch(PERSISTENTVOLUMES.untyped, self.enqueue)
         self.volumes = MutationCache(self.volume_informer)
-        self.classes = ctx.informers.informer(STORAGECLASSES)
-        self.nodes = ctx.informers.informer(NODES)
+        self.classes = ctx.informers.informer(STORAGECLASSES.untyped)
+        self.nodes = ctx.informers.informer(NODES.untyped)
         self.nodes.add_index("hostname", lambda node: (o.labels(node).get(p.HOSTNAME, ""),))
         self.helpers = ctx.informers.informer(
-            PODS, namespace=settings.namespace, label_selector=p.VOLUME_LABEL
+            PODS.untyped, namespace=settings.namespace, label_selector=p.VOLUME_LABEL
         )
         self.helpers.add_index("volume", lambda pod: (o.labels(pod).get(p.VOLUME_LABEL, ""),))
         self.helpers.add_handler(self._on_helper, lambda _, new: self._on_helper(new), self._on_helper)
@@ -132,7 +134,7 @@ class LocalPathController(Controller):
 
     async def _still_must_go(self, cached: Object) -> bool:
         """Reads from the API once more, because deleted data cannot be restored."""
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(cached)))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, o.name(cached)))
         return live is not None and o.uid(live) == o.uid(cached) and p.must_go(live)
 
     async def _drop_volume(self, key: str, volume: Object) -> None:
@@ -140,12 +142,12 @@ class LocalPathController(Controller):
             options = {"preconditions": {"uid": o.uid(volume)}}
             await ignore_not_found(self.client.delete(PERSISTENTVOLUMES, key, options=options))
             self.written[PERSISTENTVOLUMES].deleted(key, volume)
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, key))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, key))
         if live is None or p.FINALIZER not in o.finalizers(live):
             return
         left = [name for name in o.finalizers(live) if name != p.FINALIZER]
         body = {**live, "metadata": {**o.meta(live), "finalizers": left}}
-        updated = await ignore_not_found(self.client.update(PERSISTENTVOLUMES, body))
+        updated = await ignore_not_found(self.client.update(PERSISTENTVOLUMES.untyped, body))
         if updated is not None:
             self.volumes.wrote(updated)
 
@@ -163,7 +165,7 @@ class LocalPathController(Controller):
             return
         if m.capacity(volume) < m.size(size):
             body = {**volume, "spec": {**o.spec(volume), "capacity": {"storage": size}}}
-            self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, body))
+            self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES.untyped, body))
         status = {**o.status(claim), "capacity": {"storage": size}}
         await self.client.update(PERSISTENTVOLUMECLAIMS, o.with_status(claim, status), subresource="status")
         text = "Resize volume succeeded"

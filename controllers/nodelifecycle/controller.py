@@ -28,13 +28,12 @@ from functools import partial
 from typing import ClassVar
 
 from apimachinery import errors, objects
-from apimachinery.api import Lease, Node, NodeCondition
+from apimachinery.api import Node, NodeCondition
 from componentbase.log import V1, V2
 from controllers.nodelifecycle import health, metrics, nodetaints, zones
 from controllers.nodelifecycle.readiness import PodReadinessController
 from controllers.nodelifecycle.tainting import NodeTaintController
 from controllers.runtime import Context, Periodic, gather_limited
-from kubeclient.informer import Informer
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import ConnectionFailed
@@ -61,8 +60,8 @@ class NodeLifecycleController(Periodic):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.node_monitor_period, component="node-controller")
-        self.nodes: Informer[Node] = ctx.informers.informer(NODES)
-        self.leases: Informer[Lease] = ctx.informers.informer(LEASES, namespace=LEASE_NAMESPACE)
+        self.nodes = ctx.informers.informer(NODES)
+        self.leases = ctx.informers.informer(LEASES, namespace=LEASE_NAMESPACE)
         self.parts = (NodeTaintController(ctx), PodReadinessController(ctx))
         options = ctx.options
         self.grace = health.GracePeriods(options.node_monitor_grace_period, options.node_startup_grace_period)
@@ -104,7 +103,7 @@ class NodeLifecycleController(Periodic):
                 if not errors.is_conflict(error):
                     raise
                 # Our copy is outdated, and the kubelet may be back. So `write` decides again.
-                current: Node = await self.client.get(NODES, objects.name(node))
+                current = await self.client.get(NODES, objects.name(node))
                 return await write(current)
         except (errors.StatusError, ConnectionFailed) as error:
             self.log.warning("node not written, trying again: %s", error, extra={"node": objects.name(node)})
@@ -193,7 +192,7 @@ class NodeLifecycleController(Periodic):
         taints = nodetaints.compute_no_execute(node, self.clock.now(), evicting=evicting)
         if taints is None:
             return node
-        stored: Node = await self.client.update(NODES, nodetaints.with_taints(node, taints))
+        stored = await self.client.update(NODES, nodetaints.with_taints(node, taints))
         if nodetaints.is_tainted_for_eviction(stored) and not nodetaints.is_tainted_for_eviction(node):
             metrics.count_eviction(node)
         self.log.log(V2, _describe_taints(stored), extra={"node": objects.name(node)})

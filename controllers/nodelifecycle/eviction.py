@@ -30,7 +30,6 @@ from controllers.podgc import failed_status, patch_status
 from controllers.runtime import Context, Controller, ignore_not_found, on_node
 from controllers.taints import NO_EXECUTE
 from controllers.taints import taints as taints_of
-from kubeclient.informer import Informer
 from kubeclient.resources import NODES, PODS
 
 
@@ -79,9 +78,9 @@ class TaintEvictionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=8)
-        self.nodes: Informer[Node] = ctx.informers.informer(NODES)
+        self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_handler(self._on_node, self._on_node_update, self._on_node_gone)
-        self.pods: Informer[Pod] = ctx.informers.informer(PODS)
+        self.pods = ctx.informers.informer(PODS)
         self.pods.add_handler(self.enqueue, self._on_pod_update, self._on_pod_gone)
         self._waiting_since: dict[str, float] = {}  # by the key of the pod, in monotonic time
         self._started = self.clock.monotonic()

@@ -15,7 +15,6 @@ from apimachinery.api import Node, Pod, PodCondition
 from componentbase.log import V2
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, on_node
-from kubeclient.informer import Informer
 from kubeclient.resources import NODES, PODS
 
 WORKERS = 8
@@ -47,9 +46,9 @@ class PodReadinessController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="node-controller")
-        self.nodes: Informer[Node] = ctx.informers.informer(NODES)
+        self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_handler(self._on_node, lambda _, new: self._on_node(new))
-        self.pods: Informer[Pod] = ctx.informers.informer(PODS)
+        self.pods = ctx.informers.informer(PODS)
         self.pods.add_handler(self._on_pod, lambda _, new: self._on_pod(new))
 
     async def sync(self, key: str) -> float | None:

@@ -78,7 +78,7 @@ class ResourceQuotaController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_resource_quota_syncs)
         self._charged: dict[str, float] = {}  # quota -> time of its last status change
-        self.quotas = self.watch(RESOURCEQUOTAS)
+        self.quotas = self.watch(RESOURCEQUOTAS.untyped)
         self.quotas.add_handler(self.enqueue, self._on_quota_update, self._on_quota_gone)
         self.pods = self._watch_usage(PODS, lambda pod: qu.pod_usage(pod, self.clock.now()))
         self.services = self._watch_usage(SERVICES, qu.service_usage)

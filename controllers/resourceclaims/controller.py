@@ -24,10 +24,10 @@ class ResourceClaimController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="resource_claim")
-        self.pods = self.watch(PODS, self._on_pod)
+        self.pods = self.watch(PODS.untyped, self._on_pod)
         self.pods.add_index("resourceclaim", _keys_of_claims)
-        self.claims = self.watch(RESOURCECLAIMS, self._on_claim)
-        self.templates = self.watch(RESOURCECLAIMTEMPLATES, self._on_template)
+        self.claims = self.watch(RESOURCECLAIMS.untyped, self._on_claim)
+        self.templates = self.watch(RESOURCECLAIMTEMPLATES.untyped, self._on_template)
         self.written = self.written_to(RESOURCECLAIMS)
 
     async def sync(self, key: str) -> float | None:
@@ -123,7 +123,7 @@ class ResourceClaimController(Controller):
         for uid, name in wanted.items():
             pod = self.pods.store.get(f"{namespace}/{name}")
             if pod is None or o.uid(pod) != uid:
-                pod = await ignore_not_found(self.client.get(PODS, name, namespace))
+                pod = await ignore_not_found(self.client.get(PODS.untyped, name, namespace))
             if pod is not None and o.uid(pod) == uid:
                 found[uid] = pod
         if owner is not None and owner["uid"] not in wanted:
@@ -133,7 +133,9 @@ class ResourceClaimController(Controller):
         return found
 
     async def _write_status(self, claim: Object, status: Object) -> Object:
-        return await self.client.update(RESOURCECLAIMS, o.with_status(claim, status), subresource="status")
+        return await self.client.update(
+            RESOURCECLAIMS.untyped, o.with_status(claim, status), subresource="status"
+        )
 
     # -- waking up -------------------------------------------------------------------------------------------
 

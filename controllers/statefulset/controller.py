@@ -44,7 +44,6 @@ from controllers.runtime import (
 )
 from controllers.statefulset import claims, identity
 from controllers.statefulset.plan import Plan, View, compute_plan, compute_status, revision_for
-from kubeclient.informer import Informer
 from kubeclient.resources import CONTROLLERREVISIONS, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS
 from kubeclient.rest import ConnectionFailed
 
@@ -81,7 +80,7 @@ class StatefulSetController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_statefulset_syncs)
-        self.sets: Informer[StatefulSet] = self.watch(STATEFULSETS, self.enqueue)
+        self.sets = self.watch(STATEFULSETS, self.enqueue)
         self.pods = self.watch(PODS, enqueue_owner(self, STATEFULSETS.kind, self._enqueue_adopters))
         self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._enqueue_sets_of_claim)
         self.revisions = self.watch(
@@ -90,7 +89,7 @@ class StatefulSetController(Controller):
         self.wrote_pods = self.written_to(PODS)
         self.wrote_claims = self.written_to(PERSISTENTVOLUMECLAIMS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
-        self.claimer: Claimer[Pod] = Claimer(self.client, STATEFULSETS, PODS)
+        self.claimer = Claimer(self.client, STATEFULSETS, PODS)
 
     async def sync(self, key: str) -> float | None:
         """Claim the pods, store the template, take one step, and report it (`UpdateStatefulSet`)."""

@@ -31,15 +31,17 @@ class VolumeBinderController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="persistentvolume-controller")
         self._assumed: dict[str, Object] = {}  # the volumes that are being bound, as they will be
-        self.claim_informer = ctx.informers.informer(PERSISTENTVOLUMECLAIMS)
-        self.volume_informer = ctx.informers.informer(PERSISTENTVOLUMES)
+        self.claim_informer = ctx.informers.informer(PERSISTENTVOLUMECLAIMS.untyped)
+        self.volume_informer = ctx.informers.informer(PERSISTENTVOLUMES.untyped)
         self.claim_informer.add_index("volumeName", lambda claim: (o.spec(claim).get("volumeName") or "",))
         self.volume_informer.add_index("claim", _promised_to)
         self.claims, self.volumes = MutationCache(self.claim_informer), MutationCache(self.volume_informer)
-        self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
-        self.watch(PERSISTENTVOLUMES, self._on_volume)
-        self.classes = self.watch(STORAGECLASSES, lambda each: self._enqueue_unbound(o.name(each), ""))
-        self.pods = ctx.informers.informer(PODS)
+        self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
+        self.watch(PERSISTENTVOLUMES.untyped, self._on_volume)
+        self.classes = self.watch(
+            STORAGECLASSES.untyped, lambda each: self._enqueue_unbound(o.name(each), "")
+        )
+        self.pods = ctx.informers.informer(PODS.untyped)
 
     async def sync(self, key: str) -> float | None:
         if "/" in key:
@@ -90,7 +92,7 @@ class VolumeBinderController(Controller):
         Each write adds only what is missing, so the next sync continues after an interruption.
         """
         if (new := p.promised(volume, claim)) is not None:
-            volume = self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, new))
+            volume = self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES.untyped, new))
         volume = await self._set_phase(volume, "Bound", "")
         if (new := p.named(claim, volume)) is not None:
             claim = await self._update_claim(new)
@@ -107,11 +109,11 @@ class VolumeBinderController(Controller):
         return await self._update_claim(m.annotated(claim, **notes))
 
     async def _update_claim(self, claim: Object) -> Object:
-        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, claim))
+        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS.untyped, claim))
 
     async def _set_claim_status(self, claim: Object, status: Object) -> None:
         new = o.with_status(claim, status)
-        self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status"))
+        self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS.untyped, new, subresource="status"))
 
     def _all_volumes(self) -> dict[str, Object]:
         cached = {o.name(each): each for each in self.volume_informer.store.list()}
@@ -133,7 +135,9 @@ class VolumeBinderController(Controller):
             return
         decided = p.plan_volume(volume, await self._claim_of(volume))
         if decided.unbind:
-            volume = self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, p.unbound(volume)))
+            volume = self.volumes.wrote(
+                await self.client.update(PERSISTENTVOLUMES.untyped, p.unbound(volume))
+            )
             decided = p.VolumePlan(phase="Available")
         if decided.sync_claim:
             self._enqueue_claim(volume)
@@ -156,7 +160,7 @@ class VolumeBinderController(Controller):
         cached = self.claims.get(f"{namespace}/{name}")
         if cached is not None and o.uid(cached) == ref["uid"]:
             return cached
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMECLAIMS, name, namespace))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMECLAIMS.untyped, name, namespace))
         return live if live is not None and o.uid(live) == ref["uid"] else None
 
     async def _set_phase(self, volume: Object, phase: str, message: str) -> Object:
@@ -165,7 +169,9 @@ class VolumeBinderController(Controller):
         if status is None:
             return volume
         new = o.with_status(volume, status)
-        return self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, new, subresource="status"))
+        return self.volumes.wrote(
+            await self.client.update(PERSISTENTVOLUMES.untyped, new, subresource="status")
+        )
 
     # -- event handlers --------------------------------------------------------------------------------------
 

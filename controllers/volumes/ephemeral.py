@@ -38,8 +38,8 @@ class EphemeralVolumeController(Controller):
         super().__init__(
             ctx, workers=ctx.options.concurrent_ephemeralvolume_syncs, component="ephemeral_volume"
         )
-        self.pods = self.watch(PODS, self._on_pod)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
+        self.pods = self.watch(PODS.untyped, self._on_pod)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
 
     async def sync(self, key: str) -> float | None:
         pod = self.pods.store.get(key)
@@ -69,7 +69,7 @@ class EphemeralVolumeController(Controller):
             except errors.StatusError as error:
                 if not errors.is_already_exists(error):
                     raise
-            found = await self.client.get(PERSISTENTVOLUMECLAIMS, name, namespace)
+            found = await self.client.get(PERSISTENTVOLUMECLAIMS.untyped, name, namespace)
         if not o.is_controlled_by(found, pod):
             text = (
                 f"PVC {namespace}/{name} was not created for pod {namespace}/{o.name(pod)} (pod is not owner)"

@@ -34,8 +34,8 @@ class VolumeExpanderController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="volume_expand")
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self.enqueue)
-        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self.enqueue)
+        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES.untyped)
 
     async def sync(self, key: str) -> float | None:
         claim = self.claims.store.get(key)

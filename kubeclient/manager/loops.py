@@ -177,7 +177,7 @@ class Controller(Loop[OptionsT]):
         """Ask for a sync of this object. It is the handler for the controller's own resource."""
         self.queue.add(objects.key(obj))
 
-    def watch(self, gvr: GVR, handle: Callable[[ObjectT], None] | None = None) -> Informer[ObjectT]:
+    def watch(self, gvr: GVR[ObjectT], handle: Callable[[ObjectT], None] | None = None) -> Informer[ObjectT]:
         """The shared informer of `gvr`; `handle` is called with every added, changed or deleted object."""
         informer: Informer[ObjectT] = self.ctx.informers.informer(gvr)
         if handle is None:

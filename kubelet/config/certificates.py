@@ -248,11 +248,11 @@ async def obtain(client: RestClient, store: CertificateStore, node: str, clock: 
 
 async def _find_or_create(client: RestClient, wanted: dict[str, Any]) -> dict[str, Any]:
     try:
-        return await client.get(CERTIFICATESIGNINGREQUESTS, wanted["metadata"]["name"])
+        return await client.get(CERTIFICATESIGNINGREQUESTS.untyped, wanted["metadata"]["name"])
     except StatusError as error:
         if error.code != 404:
             raise
-    return await client.create(CERTIFICATESIGNINGREQUESTS, wanted)
+    return await client.create(CERTIFICATESIGNINGREQUESTS.untyped, wanted)
 
 
 def write_kubeconfig(bootstrap: Path, kubeconfig: Path, store: CertificateStore) -> None:

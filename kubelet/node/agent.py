@@ -90,7 +90,7 @@ class NodeAgent:
     async def refresh(self) -> None:
         """Read the Node. Otherwise it is as old as the last report. Without a response it stays as it is."""
         try:
-            self._node = await self._client.get(NODES, self._spec.name)
+            self._node = await self._client.get(NODES.untyped, self._spec.name)
         except Exception as error:
             log.warning("node not read: %s", reason(error))
 
@@ -110,9 +110,9 @@ class NodeAgent:
 
     async def _create_or_adopt(self, wanted: Object) -> Object:
         if not self._registers:  # someone else creates the Node and sets its labels
-            return await self._client.get(NODES, self._spec.name)
+            return await self._client.get(NODES.untyped, self._spec.name)
         try:
-            created = await self._client.create(NODES, wanted)
+            created = await self._client.create(NODES.untyped, wanted)
             log.info("Successfully registered node", extra={"node": self._spec.name})
             return created
         except StatusError as error:
@@ -126,7 +126,7 @@ class NodeAgent:
                 "annotations": {NOT_ISOLATED: None, **metadata["annotations"]},
             }
         }
-        return await self._client.patch(NODES, self._spec.name, patch, content_type=STRATEGIC)
+        return await self._client.patch(NODES.untyped, self._spec.name, patch, content_type=STRATEGIC)
 
     async def run(self) -> None:
         """Register the node, then report its status until cancelled."""
@@ -209,7 +209,9 @@ class NodeAgent:
         try:
             # From the server's cache. If the response is old, this costs only one unnecessary patch.
             async with asyncio.timeout(self._heartbeat_timeout):
-                self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
+                self._node = await self._client.get(
+                    NODES.untyped, self._spec.name, params={"resourceVersion": "0"}
+                )
             status = await self._status()
             held = self._node.get("status") or {}
             before = held.get("conditions") or []
@@ -219,7 +221,11 @@ class NodeAgent:
                 return
             async with asyncio.timeout(self._heartbeat_timeout):
                 self._node = await self._client.patch(
-                    NODES, self._spec.name, {"status": status}, content_type=STRATEGIC, subresource="status"
+                    NODES.untyped,
+                    self._spec.name,
+                    {"status": status},
+                    content_type=STRATEGIC,
+                    subresource="status",
                 )
         except StatusError as error:
             if error.code == 404:
@@ -275,7 +281,7 @@ class NodeAgent:
         spec = {"holderIdentity": name, "leaseDurationSeconds": self._lease_seconds, "renewTime": moment}
         try:
             async with asyncio.timeout(self._heartbeat_timeout):
-                self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
+                self._lease = await self._client.update(LEASES.untyped, {**self._lease, "spec": spec})
         except (StatusError, TimeoutError):
             self._lease = None
             raise
@@ -283,7 +289,7 @@ class NodeAgent:
     async def _find_lease(self, moment: str) -> Object:
         name = self._spec.name
         try:
-            return await self._client.get(LEASES, name, LEASE_NAMESPACE)
+            return await self._client.get(LEASES.untyped, name, LEASE_NAMESPACE)
         except StatusError as error:
             if error.code != 404:
                 raise
@@ -298,4 +304,4 @@ class NodeAgent:
                 "renewTime": moment,
             },
         }
-        return await self._client.create(LEASES, lease, LEASE_NAMESPACE)
+        return await self._client.create(LEASES.untyped, lease, LEASE_NAMESPACE)

@@ -201,7 +201,7 @@ class Objects:
             },
         }
         response = await self._client.create(
-            SERVICEACCOUNTS, request, metadata["namespace"], name=account, subresource="token"
+            SERVICEACCOUNTS.untyped, request, metadata["namespace"], name=account, subresource="token"
         )
         status = response["status"]
         expires = o.parse_time(status["expirationTimestamp"])

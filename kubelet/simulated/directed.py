@@ -45,7 +45,7 @@ class Directions:
     def __init__(self, client: RestClient, shared: Shared) -> None:
         self._client, self._shared = client, shared
         self._namespaces: dict[str, Object] = {}
-        self._informer = Informer(client, NAMESPACES)
+        self._informer = Informer(client, NAMESPACES.untyped)
         self._informer.add_handler(self._changed, lambda _, new: self._changed(new), self._gone)
         self._next = asyncio.Event()
 
@@ -76,7 +76,7 @@ class Directions:
         """
         namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
         with contextlib.suppress(StatusError):
-            self._keep(await self._client.get(NAMESPACES, namespace))
+            self._keep(await self._client.get(NAMESPACES.untyped, namespace))
         while not self.of(namespace, name).run:
             await self._next.wait()
 

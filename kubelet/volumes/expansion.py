@@ -132,7 +132,7 @@ class Expansion:
     async def _read(self, gvr: GVR, name: str, namespace: str | None = None) -> Object | None:
         """An object; None if it is gone, or if this node has no pod left that uses it."""
         try:
-            return await self._client.get(gvr, name, namespace)
+            return await self._client.get(gvr.untyped, name, namespace)
         except StatusError as error:
             if error.code in (403, 404):
                 return None
@@ -143,7 +143,7 @@ class Expansion:
         if status == o.status(claim):
             return claim
         new = o.with_status(claim, status)
-        return await self._client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status")
+        return await self._client.update(PERSISTENTVOLUMECLAIMS.untyped, new, subresource="status")
 
 
 def _with_kind(claim: Object) -> Object:

@@ -107,7 +107,7 @@ class Controller:
         self._device, self._ends, self._cni = device, ends, cni
         self._open = ""  # the reason why pods can send into the tunnels
         self._factory = InformerFactory(client)
-        self._nodes = self._factory.informer(NODES)
+        self._nodes = self._factory.informer(NODES.untyped)
         self._nodes.add_handler(self._touch, self._compare, self._touch)
         self._changed = asyncio.Event()
 

@@ -59,6 +59,20 @@ def use(pod: Pod, node: Node) -> ReplicaSet:
     if ready := objects.condition(pod, "Ready"):
         ready.get("lastHeartbeatTime")  # wrong
     return pod  # wrong
+
+from apimachinery import api
+from kubeclient.informer import Informer, InformerFactory
+from kubeclient.resources import PODS
+from kubeclient.rest import RestClient
+
+async def fetch(client: RestClient, factory: InformerFactory) -> None:
+    pod = await client.get(PODS, "web", "default")
+    pod["spec"]["nodeName"]
+    pod["spec"]["replicas"]  # wrong
+    node: api.Node = await client.update(PODS, pod)  # wrong
+    nodes: Informer[api.Node] = factory.informer(PODS)  # wrong
+    factory.informer(PODS).store.list()[0]["data"]  # wrong
+    factory.informer(PODS.untyped).store.list()[0]["data"]
 """
 
 

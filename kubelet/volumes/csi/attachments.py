@@ -83,7 +83,7 @@ class Attachments:
         name = attachment_name(volume, self._node)
         await self.until_attached(uid, volume.name, volume.unique_name, name if limited else "")
         try:
-            found = await self._client.get(VOLUMEATTACHMENTS, name)
+            found = await self._client.get(VOLUMEATTACHMENTS.untyped, name)
         except (StatusError, ConnectionFailed, TimeoutError) as error:
             raise VolumeError(f"attachment of volume {volume.name} not read: {error}") from error
         status: dict[str, Any] = found.get("status") or {}

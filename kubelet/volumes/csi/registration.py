@@ -138,10 +138,10 @@ class Drivers:
             await self._client.patch(NODES, node["metadata"]["name"], patch)
         csi_node = await self._csi_node(node)
         if adopted := with_present_owner(csi_node, node):
-            csi_node = await self._client.update(CSINODES, adopted)
+            csi_node = await self._client.update(CSINODES.untyped, adopted)
         if changed := renamed(csi_node, present):
             kept = listed(csi_node, {}, changed)
-            csi_node = await self._client.update(CSINODES, {**csi_node, "spec": {"drivers": kept}})
+            csi_node = await self._client.update(CSINODES.untyped, {**csi_node, "spec": {"drivers": kept}})
         drivers = listed(csi_node, present, gone)
         if drivers != drivers_of(csi_node):
             await self._client.update(CSINODES, {**csi_node, "spec": {"drivers": drivers}})
@@ -149,11 +149,11 @@ class Drivers:
 
     async def _csi_node(self, node: Mapping[str, Any]) -> dict[str, Any]:
         try:
-            return await self._client.get(CSINODES, node["metadata"]["name"])
+            return await self._client.get(CSINODES.untyped, node["metadata"]["name"])
         except StatusError as error:
             if error.code != 404:
                 raise
-        return await self._client.create(CSINODES, new_csi_node(node))
+        return await self._client.create(CSINODES.untyped, new_csi_node(node))
 
 
 def check(about: rpb.PluginInfo) -> None:

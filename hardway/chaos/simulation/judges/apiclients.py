@@ -132,10 +132,12 @@ class ApiClients:
         async with _attempt():
             client = self._servers[server]
             if method == "update":
-                result = await client.update(CONFIGMAPS, {**probe, "data": probe.get("data", {}) | data})
+                result = await client.update(
+                    CONFIGMAPS.untyped, {**probe, "data": probe.get("data", {}) | data}
+                )
             else:
                 result = await client.patch(
-                    CONFIGMAPS, PROBE, {"metadata": metadata, "data": data}, NAMESPACE
+                    CONFIGMAPS.untyped, PROBE, {"metadata": metadata, "data": data}, NAMESPACE
                 )
             self._acknowledged = max(self._acknowledged, o.revision_of(result))
             self._waiting.append(Write(server, data, replaces, result))
@@ -167,7 +169,7 @@ class ApiClients:
     async def _get_probe(self, server: str) -> None:
         floor = self._floor
         try:
-            found: Object = await self._servers[server].get(CONFIGMAPS, PROBE, NAMESPACE)
+            found: Object = await self._servers[server].get(CONFIGMAPS.untyped, PROBE, NAMESPACE)
             self._waiting.append(Read(server, THE_PROBE, floor, o.revision_of(found), [found]))
         except errors.StatusError as error:
             if errors.is_not_found(error):
