@@ -11,13 +11,12 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 from apimachinery import meta
 from componentbase import commonflags, features, logconfig, sdnotify, tracing, wellknown
 from componentbase import log as logs
 from componentbase.clock import RealClock
-from componentbase.flags import Flags
+from componentbase.flags import Flags, Values
 from componentbase.tasks import Background, run
 from componentbase.version import VERSION_LINE
 from kubeclient.rest import RestClient
@@ -89,7 +88,7 @@ def declare_flags() -> Flags:
     return made
 
 
-def settings_from(values: Any) -> Settings:
+def settings_from(values: Values) -> Settings:
     """The settings: flags take priority over the file, and the file over defaults.
 
     Raises `ConfigurationError`.
@@ -127,7 +126,7 @@ def _node_labels(pairs: Sequence[str]) -> dict[str, str]:
     return labels
 
 
-def hollow_nodes_from(values: Any) -> HollowNodes:
+def hollow_nodes_from(values: Values) -> HollowNodes:
     """The hollow nodes that the flags describe. Raises `ConfigurationError`."""
     config = flags.configuration(values)
     if not values.kubeconfig:

@@ -15,7 +15,7 @@ import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from pathlib import Path
-from typing import Protocol, cast
+from typing import Protocol
 
 from apimachinery import objects as o
 from apimachinery.api import Node, Pod, Service
@@ -314,9 +314,9 @@ class Parts(ABC):
         ttl = 0.0 if strategy == "Get" else TTL
         return Objects(self.client, self.clock, watched, ttl)
 
-    def downward_sources(self, pod: AnyObject) -> Sources:
+    def downward_sources(self, pod: Pod) -> Sources:
         """What a pod can learn about itself and its cluster through variables and downwardAPI volumes."""
-        status = self.statuses.latest_status(cast(Pod, pod))
+        status = self.statuses.latest_status(pod)
         return Sources(
             services=self.service_informer.store.list(),
             pod_ips=tuple(entry["ip"] for entry in status.get("podIPs") or []),

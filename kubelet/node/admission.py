@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from apimachinery.api import Pod
 from apimachinery.nodeaffinity import pod_matches_node
-from apimachinery.objects import ObjectT
 from apimachinery.qos import BEST_EFFORT, BURSTABLE, GUARANTEED, qos_class
 from apimachinery.tolerations import untolerated
 from kubelet.node.eviction import critical
@@ -24,7 +24,7 @@ def capacity(node: Object, own: Mapping[str, str]) -> dict[str, str]:
     return {**extended((node.get("status") or {}).get("capacity") or {}), **own}
 
 
-def misfit(pod: Object, others: Sequence[Object], node: Object, own: Mapping[str, str]) -> Refusal | None:
+def misfit(pod: Pod, others: Sequence[Pod], node: Object, own: Mapping[str, str]) -> Refusal | None:
     """The reason and message if the pod cannot run beside the others. `node` is empty until it is known."""
     if missing := insufficient(pod, others, capacity(node, own)):
         return Refusal(f"OutOf{missing.name}", f"Node didn't have enough resource: {missing}")
@@ -43,7 +43,7 @@ def _failed(predicate: str, text: str) -> Refusal:
     return Refusal(predicate, f"Predicate {predicate} failed: node(s) {text}")
 
 
-def victims(pod: Object, others: Sequence[ObjectT], allocatable: Mapping[str, str]) -> list[ObjectT]:
+def victims(pod: Pod, others: Sequence[Pod], allocatable: Mapping[str, str]) -> list[Pod]:
     """The pods that must go for a critical pod; none if it fits, or if it would not fit without them.
 
     Pods of a better QoS class are spared first, and within a class the larger ones.
@@ -54,17 +54,17 @@ def victims(pod: Object, others: Sequence[ObjectT], allocatable: Mapping[str, st
     spared = [each for each in others if critical(each) and _priority(each) >= _priority(pod)]
     if insufficient(pod, spared, allocatable):
         return []
-    chosen: list[ObjectT] = []
+    chosen: list[Pod] = []
     for each in sorted(weaker, key=_worth, reverse=True):
         (chosen if insufficient(pod, [*spared, each], allocatable) else spared).append(each)
     return chosen
 
 
-def _priority(pod: Object) -> int:
+def _priority(pod: Pod) -> int:
     return int(pod["spec"].get("priority") or 0)
 
 
-def _worth(pod: Object) -> tuple[int, int, int]:
+def _worth(pod: Pod) -> tuple[int, int, int]:
     spec = pod["spec"]
     rank = (BEST_EFFORT, BURSTABLE, GUARANTEED).index(qos_class(pod))
     return rank, pod_request(spec, "memory"), pod_request(spec, "cpu")

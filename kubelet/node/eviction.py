@@ -13,9 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from apimachinery import quantity
+from apimachinery.api import Pod
 from apimachinery.qos import BEST_EFFORT, qos_class
 from apimachinery.tolerations import tolerates
 from kubelet.config.thresholds import DISK, MEMORY, SIGNALS, amount
@@ -29,7 +30,6 @@ from kubelet.pods.resources import (
     whole,
 )
 
-Pod = Mapping[str, Any]
 MEASURED = ("memory", "ephemeral-storage")  # resources for which the usage of containers is known
 SYSTEM_PRIORITY = 2_000_000_000
 STATIC = ("kubernetes.io/config.source", "kubernetes.io/config.mirror")

@@ -12,8 +12,9 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
+from apimachinery.api import Pod
 from componentbase.clock import Clock
 from componentbase.flags import parse_duration
 from kubelet.base import metrics
@@ -47,7 +48,6 @@ log = logging.getLogger(__name__)
 
 PERIOD = 10.0
 MINIMUM_GRACE = 1.0  # grace period in seconds of a pod that exceeded its storage limits
-Pod = Mapping[str, Any]
 
 
 RecordEvent = Callable[[str, str], None]

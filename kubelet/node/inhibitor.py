@@ -15,9 +15,10 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
+from apimachinery.api import Pod
 from componentbase.clock import Clock
 from kubelet.config.graceperiods import GracePeriod
-from kubelet.node.shutdown import MESSAGE, Pod, Step, compute_steps
+from kubelet.node.shutdown import MESSAGE, Step, compute_steps
 from kubelet.pods.lifecycle import NODE_SHUTDOWN
 
 log = logging.getLogger(__name__)

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from apimachinery.api import Pod
 from kubelet.config.graceperiods import GracePeriod
 from kubelet.pods.lifecycle import Refusal
 
 MESSAGE = "Pod was terminated in response to imminent node shutdown."
 REFUSED = Refusal("NodeShutdown", "Pod was rejected as the node is shutting down.")
 NOT_READY = "node is shutting down"
-
-Pod = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
 from apimachinery import errors, meta
-from apimachinery.api import ObjectMeta
+from apimachinery.api import ObjectMeta, OwnerReference, Pod
 from apimachinery.kinds.pod.defaults import default_pod
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pods import KINDS
@@ -27,8 +27,6 @@ CONFIG_MIRROR = "kubernetes.io/config.mirror"
 ANYWHERE = {"effect": "NoExecute", "operator": "Exists"}
 API_VOLUMES = ("secret", "configMap", "serviceAccountToken", "persistentVolumeClaim", "ephemeral")
 (POD,) = KINDS
-
-Pod = dict[str, Any]
 
 
 class ManifestError(Exception):
@@ -58,10 +56,10 @@ def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
     found = (*meta.validate_object_meta(pod, POD), *validate_pod(pod))
     if causes := [cause for cause in found if not gates.VALUES.get(cause.gate)]:  # with the default gates
         raise ManifestError(str(errors.invalid("", "Pod", metadata["name"], causes)))
-    return {**pod, "status": {}}, warnings
+    return cast(Pod, {**pod, "status": {}}), warnings
 
 
-def _decoded(content: bytes) -> tuple[Pod, list[str]]:
+def _decoded(content: bytes) -> tuple[dict[str, Any], list[str]]:
     repeated: list[nodes.Invalid] = []
     try:
         documents = nodes.documents(content, for_api=True, repeated=repeated)
@@ -94,12 +92,18 @@ def _refuse_api_objects(spec: Mapping[str, Any]) -> None:
             )
 
 
-def mirror_of(pod: Mapping[str, Any], node: Mapping[str, Any]) -> Pod:
-    metadata = {name: value for name, value in pod["metadata"].items() if name != "uid"}
-    metadata["annotations"] = {**metadata["annotations"], CONFIG_MIRROR: pod["metadata"]["uid"]}
-    named = node["metadata"]
-    owner = {"apiVersion": "v1", "kind": "Node", "name": named["name"], "uid": named["uid"]}
-    metadata["ownerReferences"] = [{**owner, "controller": True}]
+def mirror_of(pod: Pod, node: Mapping[str, Any]) -> Pod:
+    metadata = pod["metadata"].copy()
+    static_uid = metadata.pop("uid")
+    metadata["annotations"] = {**metadata["annotations"], CONFIG_MIRROR: static_uid}
+    owner: OwnerReference = {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "name": node["metadata"]["name"],
+        "uid": node["metadata"]["uid"],
+        "controller": True,
+    }
+    metadata["ownerReferences"] = [owner]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}
 
 
@@ -109,16 +113,16 @@ def with_origin(metadata: ObjectMeta, seen: str) -> ObjectMeta:
     return {**metadata, "annotations": annotations}
 
 
-def is_mirror(pod: Mapping[str, Any]) -> bool:
+def is_mirror(pod: Pod) -> bool:
     return CONFIG_MIRROR in (pod["metadata"].get("annotations") or {})
 
 
-def is_static(pod: Mapping[str, Any]) -> bool:
+def is_static(pod: Pod) -> bool:
     source = (pod["metadata"].get("annotations") or {}).get(CONFIG_SOURCE, "api")
     return source != "api" and not is_mirror(pod)
 
 
-def mirrors(mirror: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
+def mirrors(mirror: Pod, pod: Pod) -> bool:
     """True if this is the mirror of that static pod and is not being deleted."""
     metadata = mirror["metadata"]
     return metadata["annotations"][CONFIG_MIRROR] == pod["metadata"]["uid"] and not metadata.get(

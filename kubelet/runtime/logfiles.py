@@ -9,16 +9,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import shutil
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
+from apimachinery.api import Pod
 from kubelet.pods.config import log_directory
 from kubelet.pods.observed import ContainerView
 
 log = logging.getLogger(__name__)
 
-Pod = Mapping[str, Any]
 LONGEST_STEM = 251  # a file name has at most 255 bytes
 
 

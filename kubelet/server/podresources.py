@@ -6,14 +6,14 @@ memory managers have the policy `none`, so containers hold only devices.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any
 
 import grpc
 import grpc.aio
 from google.protobuf.message import DecodeError
 
+from apimachinery.api import Pod
 from componentbase import metrics
 from componentbase.clock import Clock
 from kubeclient.ratelimit import TokenBucket
@@ -21,8 +21,6 @@ from kubelet.base import unixgrpc
 from kubelet.devices.manager import DeviceManager
 from kubelet.dra.manager import ClaimManager
 from kubelet.pb import podresources_pb2 as pb
-
-Pod = Mapping[str, Any]
 
 RATE, BURST = 100.0, 10
 """Requests per second and at once, over all clients. More are refused."""

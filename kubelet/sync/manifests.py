@@ -10,7 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
@@ -113,7 +113,7 @@ class Manifests:
             return None
         for warning in warnings:
             log.warning("manifest: %s", warning, extra={"file": str(path)})
-        return cast(Pod, pod)
+        return pod
 
     def _take(self, found: dict[Name, Pod]) -> None:
         """Start and stop static pods. A changed manifest stops the old pod and starts a new one.

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
+from apimachinery.api import Pod
 from componentbase import tracing
 from componentbase.log import V2, kobj
 from kubelet.base import metrics
@@ -44,7 +45,6 @@ from kubelet.volumes.intree.volumes import InTreeVolumes, PodVolume
 
 log = logging.getLogger(__name__)
 
-Pod = Mapping[str, Any]
 OWN_DIRECTORIES = {
     "emptyDir": "empty-dir",
     "configMap": "configmap",

@@ -22,6 +22,7 @@ from weakref import WeakValueDictionary
 import orjson
 
 from apimachinery import objects as o
+from apimachinery.api import Pod
 from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
 from componentbase.csi.pb import csi_pb2 as pb
@@ -39,7 +40,6 @@ from kubelet.volumes.host import give_to_group
 
 log = logging.getLogger(__name__)
 
-Pod = Mapping[str, Any]
 REPUBLISH = 50.0  # seconds between two NodePublishVolume for drivers with requiresRepublish; pods sync at 60
 
 
