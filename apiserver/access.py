@@ -22,6 +22,7 @@ from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.request.user import User
 from apiserver.storage import codec
 from componentbase import tlsutil
+from componentbase.flags import Values
 
 
 class Access:
@@ -29,7 +30,7 @@ class Access:
 
     def __init__(
         self,
-        values: Any,
+        values: Values,
         registry: Registry,
         scheme: Scheme,
         hooks: WebhookConnections,

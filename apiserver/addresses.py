@@ -12,7 +12,8 @@ import re
 import socket
 import struct
 from pathlib import Path
-from typing import Any
+
+from componentbase.flags import Values
 
 ROUTES = Path("/proc/net/route")
 SIOCGIFADDR = 0x8915  # the ioctl that returns an interface's IPv4 address
@@ -32,7 +33,7 @@ def choose_advertise_address(given: str, bind_address: str) -> str:
     return bind_address
 
 
-def external_address(values: Any) -> str:
+def external_address(values: Values) -> str:
     """The host and port for URLs that lead to this server."""
     host: str = values.external_hostname or values.advertise_address or socket.gethostname()
     if _HOST_WITH_PORT.fullmatch(host):

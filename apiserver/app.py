@@ -55,6 +55,7 @@ from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import PREFIX, StorageError, Store
 from componentbase import features, linux, log, sdnotify, tasks, tlsutil, tracingflags
+from componentbase.flags import Values
 from componentbase.health import Health
 from componentbase.http.server import serve
 from componentbase.zpages import Pages
@@ -74,7 +75,7 @@ class Server:
 
     def __init__(
         self,
-        values: Any,
+        values: Values,
         store: Store,
         authenticator: Authenticates | None = None,
         signer: ExternalSigner | None = None,
@@ -332,7 +333,7 @@ def key_transformer(transformers: transform.Transformers) -> Any:
 
 
 @contextlib.asynccontextmanager
-async def _signer(values: Any) -> AsyncIterator[ExternalSigner | None]:
+async def _signer(values: Values) -> AsyncIterator[ExternalSigner | None]:
     """The process that signs tokens, if there is one. Raises SignerFailure."""
     if not values.service_account_signing_endpoint:
         yield None
@@ -343,7 +344,7 @@ async def _signer(values: Any) -> AsyncIterator[ExternalSigner | None]:
         yield signer
 
 
-async def run(values: Any) -> None:
+async def run(values: Values) -> None:
     """Serve until cancelled. Then readyz fails, watches are closed, and requests in flight are completed."""
     transformers = (
         encryptionconfig.load(values.encryption_provider_config)
@@ -368,7 +369,7 @@ async def run(values: Any) -> None:
             await _serve(server, values, context)
 
 
-async def _serve(server: Server, values: Any, context: ssl.SSLContext) -> None:
+async def _serve(server: Server, values: Values, context: ssl.SSLContext) -> None:
     def listening(port: int) -> None:
         logger.info("serving securely on %s:%s", values.bind_address, port)
         sdnotify.ready()
@@ -401,12 +402,12 @@ async def _serve(server: Server, values: Any, context: ssl.SSLContext) -> None:
             raise
 
 
-def _admission_settings(values: Any) -> dict[str, Any]:
+def _admission_settings(values: Values) -> dict[str, Any]:
     file = values.admission_control_config_file
     return plugins.read_settings(values.enable_admission_plugins, values.disable_admission_plugins, file)
 
 
-def _file_flaws(values: Any) -> list[str]:
+def _file_flaws(values: Values) -> list[str]:
     """The faults in the files that flags name."""
     checks: list[tuple[str, Callable[[str], object]]] = [
         ("authentication-config", lambda path: configuration.load(path, "AuthenticationConfiguration")),

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from apiserver import addresses
 from componentbase import ciphers, commonflags, features, gates, tracingflags, wellknown
-from componentbase.flags import Flags
+from componentbase.flags import Flags, Values
 from componentbase.version import VERSION_LINE
 
 AUTHORIZATION_MODES = ("Node", "RBAC", "Webhook", "AlwaysAllow", "AlwaysDeny")
@@ -91,10 +91,9 @@ def _admission(out: Flags, plugin_names: str) -> None:
     out.strings("disable-admission-plugins", [], "Default admission plugins to disable.")
     out.string("admission-control-config-file", "", "AdmissionConfiguration file.")
     out.boolean("allow-privileged", False, "Allow privileged containers.")
-    for state in ("not-ready", "unreachable"):
-        out.integer(
-            f"default-{state}-toleration-seconds", TOLERATION_SECONDS, "How long pods stay on such a node."
-        )
+    how_long = "How long pods stay on such a node."
+    out.integer("default-not-ready-toleration-seconds", TOLERATION_SECONDS, how_long)
+    out.integer("default-unreachable-toleration-seconds", TOLERATION_SECONDS, how_long)
 
 
 def _not_implemented(out: Flags) -> None:
@@ -166,7 +165,7 @@ def _audit_backend(out: Flags, name: str, mode: str, *, most: int, wait: float, 
     out.string(f"{start}-version", AUDIT, "Version of the events.", choices=(AUDIT,))
 
 
-def _audit_flaws(values: Any) -> Iterator[str]:
+def _audit_flaws(values: Values) -> Iterator[str]:
     """Faults in the flags of each backend that is used."""
     for name, used in (("log", values.audit_log_path), ("webhook", values.audit_webhook_config_file)):
         if not used:
@@ -190,7 +189,7 @@ def _audit_flaws(values: Any) -> Iterator[str]:
             yield f"--{start}-truncate-max-batch-size must not be less than --{start}-truncate-max-event-size"
 
 
-def _value(values: Any, flag: str) -> Any:
+def _value(values: Values, flag: str) -> Any:
     return getattr(values, flag.replace("-", "_"))
 
 
@@ -319,7 +318,7 @@ def _elsewhere(out: Flags) -> None:
     out.string("authorization-webhook-version", "v1beta1", "Version of its reviews.", choices=versions)
 
 
-def _elsewhere_flaws(values: Any) -> Iterator[str]:
+def _elsewhere_flaws(values: Values) -> Iterator[str]:
     if bool(values.oidc_issuer_url) != bool(values.oidc_client_id):
         yield "--oidc-issuer-url and --oidc-client-id go together"
     if values.oidc_issuer_url and not values.oidc_issuer_url.startswith("https://"):
@@ -340,18 +339,18 @@ def _elsewhere_flaws(values: Any) -> Iterator[str]:
         yield "--authorization-mode=Webhook and --authorization-webhook-config-file go together"
 
 
-def _account_flaws(values: Any) -> Iterator[str]:
+def _account_flaws(values: Values) -> Iterator[str]:
     """Faults in the flags for the tokens of service accounts."""
     endpoint, signing = values.service_account_signing_endpoint, values.service_account_signing_key_file
     for name, used in (("signing-key-file", signing), ("signing-endpoint", endpoint)):
         if used and not values.service_account_issuer:
             yield f"--service-account-issuer must be specified with --service-account-{name}"
-    for name, used in (("signing-key-file", signing), ("key-file", values.service_account_key_file)):
-        if used and endpoint:
+    for name, files in (("signing-key-file", signing), ("key-file", values.service_account_key_file)):
+        if files and endpoint:
             yield f"--service-account-signing-endpoint and --service-account-{name} are mutually exclusive"
 
 
-def check(values: Any) -> list[str]:
+def check(values: Values) -> list[str]:
     """The faults in the combination of flags. Each text names its flag."""
     wrong = [
         f"--{name} must be specified"
@@ -380,22 +379,21 @@ def check(values: Any) -> list[str]:
     return [*wrong, *_gate_flaws(values), *_api_flaws(values.runtime_config)]
 
 
-def complete(values: Any) -> list[str]:
+def complete(values: Values) -> list[str]:
     """Fill in the defaults that depend on the machine or on other flags. Returns lines for the log."""
-    values.advertise_address = addresses.choose_advertise_address(
-        values.advertise_address, values.bind_address
-    )
+    address = addresses.choose_advertise_address(values.advertise_address, values.bind_address)
+    values.override("advertise-address", address)
     notes = warnings(values)
     allows_all = "AlwaysAllow" in values.authorization_mode and not values.authorization_config
     if allows_all and values.anonymous_auth:  # or a server without flags would be open to everyone
-        values.anonymous_auth = False
+        values.override("anonymous-auth", False)
         notes.append(
             "AnonymousAuth is not allowed with the AlwaysAllow authorizer. Resetting AnonymousAuth to false"
         )
     return notes
 
 
-def warnings(values: Any) -> list[str]:
+def warnings(values: Values) -> list[str]:
     """Lines for the log about settings that are accepted, but may not do what was meant."""
     found = gates.notes(gates.parse(values.feature_gates))
     for name, is_on in _api_states(values.runtime_config).items():
@@ -414,7 +412,7 @@ def warnings(values: Any) -> list[str]:
     return found
 
 
-def _store_flaws(values: Any) -> Iterator[str]:
+def _store_flaws(values: Values) -> Iterator[str]:
     """Faults in the flags for etcd and encryption."""
     if values.encryption_provider_config_automatic_reload and not values.encryption_provider_config:
         yield "--encryption-provider-config-automatic-reload must be set with --encryption-provider-config"
@@ -430,7 +428,7 @@ def _store_flaws(values: Any) -> Iterator[str]:
             yield f"--etcd-servers: {server} needs --etcd-cafile"
 
 
-def _gate_flaws(values: Any) -> Iterator[str]:
+def _gate_flaws(values: Values) -> Iterator[str]:
     given = gates.parse(values.feature_gates)
     for name, state in given.items():
         if not gates.accepts(name, state, in_apiserver=True):
@@ -477,7 +475,7 @@ def _api_states(given: Sequence[str]) -> dict[str, bool]:
     return {name: state != "false" for name, _, state in (each.partition("=") for each in given)}
 
 
-def _range_flaws(values: Any) -> list[str]:
+def _range_flaws(values: Values) -> list[str]:
     wrong = []
     try:
         ipaddress.ip_address(values.advertise_address or "0.0.0.0")

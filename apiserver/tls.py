@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import ciphers, tlsutil
+from componentbase.flags import Values
 from componentbase.tlserrors import ServerConnection
 
 SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc")
@@ -41,7 +42,7 @@ class _ServingContext(tlsutil.ReloadingContext):
         return connection
 
 
-def serving_context(values: Any) -> ssl.SSLContext:
+def serving_context(values: Values) -> ssl.SSLContext:
     """The context of the listener. It accepts client certificates of all configured CAs."""
     pair = _find_or_make_serving_pair(values)
     ca_files = [name for name in (values.client_ca_file, values.requestheader_client_ca_file) if name]
@@ -60,7 +61,7 @@ def serving_context(values: Any) -> ssl.SSLContext:
     return _ServingContext(build, *pair, *ca_files)
 
 
-def kubelet_context(values: Any) -> ssl.SSLContext:
+def kubelet_context(values: Values) -> ssl.SSLContext:
     """The context for kubelets. As upstream, it verifies them only if it is given their CA."""
     authority = values.kubelet_certificate_authority or None
     pair = [name for name in (values.kubelet_client_certificate, values.kubelet_client_key) if name]
@@ -71,7 +72,7 @@ def kubelet_context(values: Any) -> ssl.SSLContext:
     return tlsutil.ReloadingContext(build, *filter(None, [authority, *pair]))
 
 
-def _find_or_make_serving_pair(values: Any) -> tuple[str, str]:
+def _find_or_make_serving_pair(values: Values) -> tuple[str, str]:
     """The files of the certificate and its key. Without flags they are in --cert-dir, and self-signed."""
     if values.tls_cert_file:
         return values.tls_cert_file, values.tls_private_key_file

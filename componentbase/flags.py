@@ -164,7 +164,10 @@ def _type_of(default: str) -> tuple[str, Callable[[str], Any]]:
 
 
 class Values:
-    """Values of all flags, one attribute per flag, with underscores for dashes."""
+    """Values of all flags, one attribute per flag, with underscores for dashes.
+
+    mypy takes their names and types from the declarations, by the plugin tests/fieldnames/flagtypes.py.
+    """
 
     def __init__(self, values: dict[str, Any], changed: frozenset[str], flags: Sequence[_Flag] = ()) -> None:
         self._values = values
@@ -176,6 +179,10 @@ class Values:
             return self.__dict__["_values"][attribute]
         except KeyError:
             raise AttributeError(f"no flag is called {attribute!r}") from None
+
+    def override(self, name: str, value: object) -> None:
+        """Set a flag's attribute to a computed value. `texts` and `as_dict` still give the parsed one."""
+        setattr(self, name.replace("-", "_"), value)
 
     def texts(self) -> dict[str, str]:
         """All flags by name, with their values as text."""

@@ -28,7 +28,7 @@ async def run(app: Any, values: Values, name: str, client_ca: tlsutil.PemSource 
 
 def serving_context(values: Values, name: str, client_ca: tlsutil.PemSource | None) -> ssl.SSLContext:
     """Uses the given certificate, or a self-signed one made for this run, which only provides encryption."""
-    pair = values.tls_cert_file, values.tls_private_key_file
+    pair: tuple[str | bytes, str | bytes] = values.tls_cert_file, values.tls_private_key_file
     if not values.tls_cert_file:
         from pki.selfsigned import serving_pair
 

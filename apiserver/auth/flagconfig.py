@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 from apimachinery.objects import Object
 from apiserver.auth.oidc import JwtIssuer
 from apiserver.auth.webhookauthorizer import Settings, WebhookAuthorizer, poster
 from apiserver.auth.webhooktokens import WebhookTokens
 from apiserver.registry.webhookconnections import WebhookConnections
+from componentbase.flags import Values
 from kubeclient.transport import from_kubeconfig
 
 WEBHOOK_SECONDS = 30.0
 
 
-def issuer(values: Any) -> JwtIssuer | None:
+def issuer(values: Values) -> JwtIssuer | None:
     """The issuer of `--oidc-*`, if there is one. Raises OSError."""
     if not values.oidc_issuer_url:
         return None
     return JwtIssuer(issuer_entry(values), algorithms=values.oidc_signing_algs)
 
 
-def issuer_entry(values: Any) -> Object:
+def issuer_entry(values: Values) -> Object:
     """The entry of an AuthenticationConfiguration that means the same as `--oidc-*`."""
     url, claim, prefix = values.oidc_issuer_url, values.oidc_username_claim, values.oidc_username_prefix
     if not prefix and claim != "email":
@@ -39,7 +39,7 @@ def issuer_entry(values: Any) -> Object:
     }
 
 
-def token_webhook(values: Any, connections: WebhookConnections) -> WebhookTokens | None:
+def token_webhook(values: Values, connections: WebhookConnections) -> WebhookTokens | None:
     """The server of `--authentication-token-webhook-*`, if there is one. Raises KubeconfigError, OSError."""
     file = values.authentication_token_webhook_config_file
     if not file:
@@ -52,7 +52,7 @@ def token_webhook(values: Any, connections: WebhookConnections) -> WebhookTokens
     )
 
 
-def authorizer(values: Any, connections: WebhookConnections) -> WebhookAuthorizer:
+def authorizer(values: Values, connections: WebhookConnections) -> WebhookAuthorizer:
     """The server of `--authorization-webhook-*`. Raises KubeconfigError, OSError."""
     settings = Settings(
         "default",

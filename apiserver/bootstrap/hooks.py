@@ -14,7 +14,6 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from apimachinery import errors
 from apimachinery import objects as o
@@ -34,6 +33,7 @@ from apiserver.request.options import ListOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import StorageError, Store
 from componentbase.backoff import Backoff
+from componentbase.flags import Values
 from componentbase.tasks import all_of
 
 logger = logging.getLogger("apiserver.bootstrap")
@@ -53,7 +53,7 @@ PRIORITY_TEXT = {
 class Bootstrap:
     """All hooks of one server. `run()` runs them once, then repeats the periodic ones."""
 
-    def __init__(self, registry: Registry, scheme: Scheme, store: Store, values: Any) -> None:
+    def __init__(self, registry: Registry, scheme: Scheme, store: Store, values: Values) -> None:
         self._registry = registry
         self._scheme = scheme
         self._values = values
@@ -291,7 +291,7 @@ class Bootstrap:
         return Call(verb, kind, namespace, name, LOOPBACK)
 
 
-def authentication_data(values: Any) -> dict[str, str]:
+def authentication_data(values: Values) -> dict[str, str]:
     """The settings with which extension API servers authenticate clients like this server does."""
     data: dict[str, str] = {}
     if values.client_ca_file:

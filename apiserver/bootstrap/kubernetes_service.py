@@ -13,7 +13,6 @@ import asyncio
 import contextlib
 import ipaddress
 import logging
-from typing import Any
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
@@ -25,6 +24,7 @@ from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK
 from apiserver.storage import codec
 from apiserver.storage.interface import PREFIX, KeyExists, RevisionMismatch, StorageError, Store
+from componentbase.flags import Values
 
 logger = logging.getLogger("apiserver.bootstrap")
 
@@ -37,7 +37,7 @@ MANAGED = "endpointslice.kubernetes.io/skip-mirror"
 
 
 class KubernetesService:
-    def __init__(self, registry: Registry, scheme: Scheme, store: Store, values: Any) -> None:
+    def __init__(self, registry: Registry, scheme: Scheme, store: Store, values: Values) -> None:
         self._registry = registry
         self._scheme = scheme
         self._store = store

@@ -24,6 +24,7 @@ from apiserver.rest.auditbackends import (
 )
 from apiserver.rest.auditlog import AuditLog
 from componentbase import tasks
+from componentbase.flags import Values
 from kubeclient.http1.message import ConnectionFailed, Request
 from kubeclient.transport import Target, from_kubeconfig, open_transport
 
@@ -33,7 +34,7 @@ POST_SECONDS = 30.0
 class Auditing:
     """The audit, its queues and its connections. `run` must run while requests are served."""
 
-    def __init__(self, values: Any) -> None:
+    def __init__(self, values: Values) -> None:
         """Raises PolicyError, KubeconfigError, OSError."""
         self._queues: list[Batches] = []
         self._closing = contextlib.AsyncExitStack()
@@ -57,7 +58,7 @@ class Auditing:
         policy = auditpolicy.load(file) if file else auditpolicy.METADATA
         self.audit = Audit(policy, Every(backends)) if backends else None
 
-    def _limited(self, plugin: str, backend: Backend, values: Any) -> Backend:
+    def _limited(self, plugin: str, backend: Backend, values: Values) -> Backend:
         """The backend with the queue and the limits that its flags give it."""
 
         def of(name: str) -> Any:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from apimachinery import api
-from tests.fieldnames import literals, plant
+from tests.fieldnames import flagtypes, literals, plant
 
 
 @pytest.mark.parametrize(
@@ -74,14 +74,32 @@ async def fetch(client: RestClient, factory: InformerFactory) -> None:
     factory.informer(PODS).store.list()[0]["data"]  # wrong
     factory.informer(PODS.untyped).store.list()[0]["data"]
 """
+FLAGS = """
+from componentbase.flags import Values
+
+def use(values: Values) -> int:
+    values.changed("secure-port")
+    values.secure_prot  # wrong
+    values.secure_port.upper()  # wrong
+    values.bind_address.upper()
+    values.feature_gates[0].upper()
+    values.feature_gates.upper()  # wrong
+    return values.leader_elect_lease_duration  # wrong
+"""
+
+
+def test_a_daemon_knows_no_flag_of_another() -> None:
+    assert ("etcd_servers", "list") in flagtypes.known_to("apiserver/app.py")
+    assert "etcd_servers" not in dict(flagtypes.known_to("scheduler/app.py"))
 
 
 @pytest.mark.slow
-def test_a_field_of_another_type_fails_mypy(tmp_path: Path) -> None:
-    (tmp_path / "typed.py").write_text(TYPED)
+@pytest.mark.parametrize("source", [TYPED, FLAGS], ids=["fields", "flags"])
+def test_a_wrong_name_or_type_fails_mypy(source: str, tmp_path: Path) -> None:
+    (tmp_path / "typed.py").write_text(source)
     command = [sys.executable, "-m", "mypy", f"--cache-dir={tmp_path}/cache", str(tmp_path / "typed.py")]
     output = subprocess.run(command, capture_output=True, text=True, timeout=100).stdout
-    wrong = {number for number, line in enumerate(TYPED.splitlines(), 1) if line.endswith("# wrong")}
+    wrong = {number for number, line in enumerate(source.splitlines(), 1) if line.endswith("# wrong")}
     assert {int(number) for number in re.findall(r":(\d+): error", output)} == wrong, output
 
 
