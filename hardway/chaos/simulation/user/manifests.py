@@ -44,7 +44,13 @@ def pod_template(name: str, image: str, traits: Sequence[str]) -> Object:
 
 def _pod_fields(name: str, trait: str) -> Object:
     siblings = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {ORIGIN: name}}}
-    briefly = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 10}
+    # A brief toleration of the user's taint would let pods be scheduled and evicted for ever.
+    briefly = {
+        "key": "node.kubernetes.io/unreachable",
+        "operator": "Exists",
+        "effect": "NoExecute",
+        "tolerationSeconds": 10,
+    }
     fields: dict[str, Object] = {
         "node selector": {"nodeSelector": {"disk": "ssd"}},
         "anti-affinity": {
