@@ -1,4 +1,4 @@
-"""Finds the files that each distribution keeps in another place: a static busybox, and the CNI plugins."""
+"""Finds the files that each distribution keeps in another place: a static busybox, CNI plugins, CAs."""
 
 from __future__ import annotations
 
@@ -17,6 +17,12 @@ CNI_FOLDERS = (
     "/usr/local/libexec/cni",
 )
 CNI_PLUGINS = ("bridge", "host-local", "loopback", "portmap")
+CA_BUNDLES = (
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+)
 _PT_INTERP = 3
 
 
@@ -56,3 +62,9 @@ def cni_folder() -> Path:
 def has_cni_plugins(folder: Path) -> bool:
     """True if the folder has all plugins that a node uses."""
     return all(os.access(folder / name, os.X_OK) for name in CNI_PLUGINS)
+
+
+def ca_bundle() -> Path | None:
+    """The file with the CAs that this machine trusts. Not every Python knows its path."""
+    paths = map(Path, (os.environ.get("SSL_CERT_FILE", ""), *CA_BUNDLES))
+    return next((path for path in paths if path.is_file()), None)

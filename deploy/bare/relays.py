@@ -13,6 +13,7 @@ from starlette.requests import Request
 from starlette.responses import StreamingResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from componentbase import proxies
 from deploy.bare import layout
 from deploy.gateway import online, relay
 from deploy.gateway.localregistry import OF_THE_CONNECTION, PULL_TIMEOUT
@@ -52,7 +53,8 @@ class RealRegistries:
         asked = {name: value for name, value in request.headers.items() if name not in OF_THE_CONNECTION}
         asked.setdefault("accept-encoding", "identity")
         async with contextlib.AsyncExitStack() as stack:
-            client = httpx.AsyncClient(verify=self._trusted, timeout=PULL_TIMEOUT)
+            transport = proxies.ByEnvironment(self._trusted, proxies.with_all_proxy(os.environ))
+            client = httpx.AsyncClient(transport=transport, timeout=PULL_TIMEOUT, trust_env=False)
             await stack.enter_async_context(client)
             try:
                 far = await stack.enter_async_context(client.stream(request.method, url, headers=asked))

@@ -24,7 +24,7 @@ from deploy.system import debs, invoker, rootless
 
 # The user of a cluster gets these paths below its state folder.
 SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*", f"hosts/*{ADDONS}/**/*")
-PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH", "DOCKER_")
+PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH", "DOCKER_", "SSL_CERT_")
 
 
 class Denied(PermissionError):

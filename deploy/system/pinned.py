@@ -9,12 +9,18 @@ from __future__ import annotations
 import hashlib
 import os
 import platform
+import ssl
 import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from componentbase import installed
 from deploy.system import debs
+
+if TYPE_CHECKING:
+    import httpx
 
 FETCH_SECONDS = 1800
 MAX_MEBIBYTES = 1024  # of one download
@@ -22,6 +28,8 @@ SILENCE_SECONDS = 30
 CONNECT_SECONDS = 10
 CONDA_MACHINE = "x86_64"
 KEYRING = "usr/share/keyrings/debian-archive-keyring.gpg"
+UNKNOWN_CA = "add the CA of your proxy or mirror to the system's, or name its file in SSL_CERT_FILE"
+NO_CONNECTION = "HTTPS_PROXY can name an HTTP proxy, and HARDWAY_CONDA_CHANNEL a mirror"
 
 
 @dataclass(frozen=True)
@@ -124,17 +132,32 @@ def _from_conda(source: Conda, scratch: Path, root: Path) -> None:
     package_streaming.extract(archive, root)
 
 
-def _download(url: str, sha256: str, file: Path) -> None:
+def _client() -> httpx.Client:
+    """A client with the system's CAs and the user's proxies. Raises OSError."""
     import httpx  # most commands download nothing, and should start quickly
 
+    from componentbase import proxies
+
+    context = httpx.create_ssl_context(trust_env=False)  # the public CAs, which a small system may lack
+    context.load_default_certs()
+    if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
+        context.load_verify_locations(bundle)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13 refuses the CAs of many proxies with it
+    return httpx.Client(
+        transport=proxies.BlockingByEnvironment(context, proxies.with_all_proxy(os.environ)),
+        timeout=httpx.Timeout(SILENCE_SECONDS, connect=CONNECT_SECONDS),
+        follow_redirects=True,
+        trust_env=False,
+    )
+
+
+def _download(url: str, sha256: str, file: Path) -> None:
+    import httpx
+
     digest = hashlib.sha256()
-    timeout = httpx.Timeout(SILENCE_SECONDS, connect=CONNECT_SECONDS)
     deadline = time.monotonic() + FETCH_SECONDS
     try:
-        with (
-            httpx.stream("GET", url, follow_redirects=True, timeout=timeout) as response,
-            file.open("wb") as out,
-        ):
+        with _client() as client, client.stream("GET", url) as response, file.open("wb") as out:
             if response.status_code != 200:
                 raise FetchError(f"{url}: status {response.status_code}")
             for chunk in response.iter_bytes():
@@ -145,7 +168,8 @@ def _download(url: str, sha256: str, file: Path) -> None:
                 if time.monotonic() > deadline:
                     raise FetchError(f"{url} did not arrive in {FETCH_SECONDS} s")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise FetchError(f"{url}: {error}; HARDWAY_CONDA_CHANNEL can name a mirror") from error
+        remedy = UNKNOWN_CA if "CERTIFICATE_VERIFY_FAILED" in str(error) else NO_CONNECTION
+        raise FetchError(f"{url}: {error}; {remedy}") from error
     if digest.hexdigest() != sha256:
         raise FetchError(f"{url} has the SHA-256 {digest.hexdigest()}, not {sha256}")
 

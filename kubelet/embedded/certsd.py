@@ -5,11 +5,11 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from componentbase.loopback import is_local
 from kubelet.cri.interface import RuntimeFailure
 
 CERTS_D = Path("/etc/containerd/certs.d")
@@ -81,11 +81,3 @@ def _server(registry: str) -> str:
     """A registry's address without any configuration. On the node itself, registries use plain HTTP."""
     scheme = "http" if is_local(urlsplit(f"//{registry}").hostname or "") else "https"
     return f"{scheme}://{SERVERS.get(registry, registry)}"
-
-
-def is_local(host: str) -> bool:
-    """True for names and addresses of the node's loopback."""
-    try:
-        return host == "localhost" or ip_address(host).is_loopback
-    except ValueError:
-        return False

@@ -14,22 +14,19 @@ import socket
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
-from pathlib import Path
 from typing import NamedTuple, Self
 
 import httpx
 
+from componentbase import installed, proxies
 from componentbase.tlsutil import client_context
 from kubelet.cri.interface import NotFound, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.embedded import proxies
 from kubelet.embedded.certsd import Endpoint
 from kubelet.embedded.pulled import Interrupted
 from ociimage.layout import INDEXES, MANIFESTS
 
 ACCEPT = ", ".join([*INDEXES, *MANIFESTS, "*/*"])
-AUTHORITIES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
-"""The machine's CAs, where distributions keep them. Not every Python knows the path."""
 TIMEOUT = httpx.Timeout(30.0)  # between two bytes, not for a whole layer
 BUSY = (408, 429, 500, 502, 503, 504)
 HUNG_UP = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
@@ -227,10 +224,7 @@ class Registry:
 
 def tls_context(endpoint: Endpoint) -> ssl.SSLContext:
     """Trusts the machine's authorities and the endpoint's own. Raises OSError."""
-    paths = map(Path, (os.environ.get("SSL_CERT_FILE", ""), *AUTHORITIES))
-    context = client_context(
-        next((path for path in paths if path.is_file()), None), insecure=not endpoint.verify
-    )
+    context = client_context(installed.ca_bundle(), insecure=not endpoint.verify)
     for authority in endpoint.authorities:
         context.load_verify_locations(authority)
     for certificate, key in endpoint.certificates:

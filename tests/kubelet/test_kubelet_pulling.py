@@ -15,6 +15,7 @@ import httpx
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from componentbase.proxies import proxy_for
 from deploy.images import standard
 from kubelet.cri.interface import NotFound, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
@@ -22,7 +23,6 @@ from kubelet.embedded import registry as client
 from kubelet.embedded import views
 from kubelet.embedded.certsd import ALL, Endpoint, endpoints
 from kubelet.embedded.images import ImageStore
-from kubelet.embedded.proxies import proxy_for
 from kubelet.embedded.pulling import Puller
 from ociimage import layers
 from pki.ca import Authority, certificate_pem, key_pem, utc_now

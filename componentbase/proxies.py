@@ -1,18 +1,31 @@
-"""The proxy for a request, from the usual variables: HTTPS_PROXY, HTTP_PROXY and NO_PROXY."""
+"""The proxy for a request, from the usual variables: HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
+
+httpx reads them too, but fails at a range of IPv6 in NO_PROXY, and at a SOCKS proxy that no request uses.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import ssl
 from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 
 import httpx
 
-from kubelet.embedded.certsd import is_local
+from componentbase.loopback import is_local
+
+
+def with_all_proxy(environment: Mapping[str, str]) -> dict[str, str]:
+    """The variables with ALL_PROXY as the default for both schemes. curl and pip read it, and Go does not."""
+    default = environment.get("ALL_PROXY") or environment.get("all_proxy") or ""
+    return {
+        **environment,
+        **{name: environment.get(name) or default for name in ("http_proxy", "https_proxy")},
+    }
 
 
 def proxy_for(url: httpx.URL, environment: Mapping[str, str]) -> str | None:
-    """The URL of the proxy, or None for a direct request. The node's own loopback never has one."""
+    """The URL of the proxy, or None for a direct request. Loopback never has one."""
     name = f"{url.scheme}_proxy"
     proxy = environment.get(name.upper()) or environment.get(name)
     if not proxy or is_local(url.host):
@@ -37,6 +50,14 @@ def _covers(exception: str, url: httpx.URL) -> bool:
     return port in ("", str(own)) and f".{url.host}".endswith(f".{domain}")
 
 
+def _supported_proxy(request: httpx.Request, environment: Mapping[str, str]) -> str | None:
+    """Raises ProxyError without the proxy's URL, which may contain a password."""
+    proxy = proxy_for(request.url, environment)
+    if proxy is not None and not proxy.lower().startswith(("http://", "https://")):
+        raise httpx.ProxyError(f"a {proxy.partition(':')[0]} proxy is not supported", request=request)
+    return proxy
+
+
 class ByEnvironment(httpx.AsyncBaseTransport):
     """Sends each request directly or through its proxy."""
 
@@ -45,7 +66,7 @@ class ByEnvironment(httpx.AsyncBaseTransport):
         self._ways: dict[str | None, httpx.AsyncHTTPTransport] = {}
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        proxy = proxy_for(request.url, self._environment)
+        proxy = _supported_proxy(request, self._environment)
         if proxy not in self._ways:
             self._ways[proxy] = httpx.AsyncHTTPTransport(verify=self._context, proxy=proxy)
         return await self._ways[proxy].handle_async_request(request)
@@ -53,3 +74,19 @@ class ByEnvironment(httpx.AsyncBaseTransport):
     async def aclose(self) -> None:
         for way in self._ways.values():
             await way.aclose()
+
+
+class BlockingByEnvironment(httpx.BaseTransport):
+    """The same for a client without an event loop."""
+
+    def __init__(self, context: ssl.SSLContext, environment: Mapping[str, str]) -> None:
+        self._context, self._environment = context, environment
+        self._transports = contextlib.ExitStack()
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        proxy = _supported_proxy(request, self._environment)
+        transport = self._transports.enter_context(httpx.HTTPTransport(verify=self._context, proxy=proxy))
+        return transport.handle_request(request)
+
+    def close(self) -> None:
+        self._transports.close()
