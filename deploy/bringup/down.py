@@ -102,6 +102,7 @@ def stop(state: State, topology: Topology) -> Stopped:
         storage.log_out(state.host(name))
     network.close_router(state.router_netns)
     leftovers = cgroups.remove(groups, state.cgroup)
+    cgroups.update_weights(groups)
     state.forget()
     return Stopped(tuple(stopped), tuple(leftovers))
 

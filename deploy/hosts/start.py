@@ -19,7 +19,7 @@ from typing import NoReturn
 from componentbase import installed, linux, mountinfo
 from deploy import systemd
 from deploy.access.control import Control, HostDown
-from deploy.hosts import files, network, programs, shares, started, storage, sysctls
+from deploy.hosts import environment, files, network, programs, shares, started, storage, sysctls
 from deploy.hosts.staticpods import MANIFESTS
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
@@ -179,6 +179,8 @@ def _pid_one(
     keep = {listener.fileno(), report, table, *lent, *(sock.fileno() for sock in plan.sockets.values())}
     _close_all_but(keep)
     os.chdir("/")
+    # Planned services get the proxies that they need. The router and the empty hosts of the labs have none.
+    environment.clean(with_proxies=not plan.has_services)
     cgroups.join(groups, state.host_cgroup(plan.host.name))
     _redirect(state.log(plan.host.name, "supervisor"))
     tree = _mount_tree(state, plan, table)
@@ -325,6 +327,7 @@ def start_hosts(
     for plan in plans:
         started.remember(state, topology, plan.host)
     starting = [begin(state, plan, groups) for plan in plans]
+    cgroups.update_weights(groups)
     deadline, balancers = time.monotonic() + START_TIMEOUT, topology.network.load_balancers
     for one in starting:
         pid = one.await_ready(deadline)

@@ -10,6 +10,7 @@ import contextlib
 import os
 import signal
 import time
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,6 +20,8 @@ DAEMONS = "system"
 LIMITS = ("cpu", "memory", "pids")  # the controllers that the limits of pods need
 # In a container, the group for the processes that were at its top. Docker's own images use this name too.
 EVACUATED = "init"
+CLUSTERS = "hardway"  # the group that has all clusters
+SHARES_OF_A_PROCESS = 1024
 
 
 @dataclass(frozen=True)
@@ -58,9 +61,13 @@ def parse_mounts(mounts: str) -> Hierarchies:
     return Hierarchies(2, tuple(unified[:1]), tuple(named))
 
 
+def mounted() -> Hierarchies:
+    return parse_mounts(Path("/proc/self/mounts").read_text())
+
+
 def find() -> Hierarchies:
     """The mounted hierarchies in which this process may make groups. A user without root has none."""
-    found = parse_mounts(Path("/proc/self/mounts").read_text())
+    found = mounted()
     writable = [tuple(r for r in part if os.access(r, os.W_OK)) for part in (found.roots, found.others)]
     return Hierarchies(found.version, *writable)
 
@@ -133,6 +140,22 @@ def make(hierarchies: Hierarchies, path: str, *, controllers: bool = True) -> No
         (root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
 
 
+def update_weights(hierarchies: Hierarchies) -> None:
+    """Version 1: give each host the CPU weight of one process of the machine.
+
+    The user's processes are usually in the top group there, where each weighs as much as a whole group. In
+    version 2 they share one group, so the clusters get their part without this.
+    """
+    for root in hierarchies.roots:
+        top = root / CLUSTERS
+        with contextlib.suppress(OSError):  # another cluster goes down, and then updates the weights itself
+            hosts = Counter(file.parents[1] for file in top.glob("*/*/cpu.shares"))
+            for cluster, count in hosts.items():
+                (cluster / "cpu.shares").write_text(str(count * SHARES_OF_A_PROCESS))
+            if hosts:
+                (top / "cpu.shares").write_text(str(hosts.total() * SHARES_OF_A_PROCESS))
+
+
 def join(hierarchies: Hierarchies, path: str) -> None:
     """Move the calling process into the daemons' group below `path`. Its future children start there."""
     for root in hierarchies.roots:
@@ -156,6 +179,12 @@ def processes(hierarchies: Hierarchies, path: str) -> set[int]:
             with contextlib.suppress(OSError):
                 found.update(int(pid) for pid in (Path(directory) / "cgroup.procs").read_text().split())
     return found - {0}
+
+
+def is_empty(hierarchies: Hierarchies, path: str) -> bool:
+    """True if the group `path` exists, and no process is at or below it."""
+    exists = any(os.access(root / path.lstrip("/"), os.R_OK) for root in hierarchies.roots)
+    return exists and not processes(hierarchies, path)
 
 
 def kill(hierarchies: Hierarchies, path: str) -> int:

@@ -85,6 +85,8 @@ def enter(pid: int, *, processes: bool = True) -> None:
     for descriptor in descriptors:
         setns(descriptor)
         os.close(descriptor)
+    for variable in ("TMPDIR", "XDG_RUNTIME_DIR"):  # a host has its own /tmp and /run
+        os.environ.pop(variable, None)
 
 
 def search_path() -> str:

@@ -10,7 +10,7 @@ from deploy import topology
 from deploy.bringup.clusters import KEPT
 from deploy.plan import folder, state
 from deploy.plan.state import State
-from deploy.system import rootless
+from deploy.system import cgroups, rootless
 
 HEADER = ("NAME", "STATE", "HOSTS", "FOLDER")
 Row = tuple[str, str, str, str]
@@ -24,8 +24,16 @@ def rows(roots: Iterable[Path]) -> list[Row]:
             cluster = State(_name(root), root)
             found[cluster.id] = _row(cluster)
     for pinned in state.RUN.glob("*/router.netns"):
-        found.setdefault(pinned.parent.name, (pinned.parent.name.rpartition("-")[0], "up", "-", "-"))
+        cluster_id = pinned.parent.name
+        if cluster_id not in found and _is_up(pinned):
+            found[cluster_id] = (cluster_id.rpartition("-")[0], "up", "-", "-")
     return sorted(found.values())
+
+
+def _is_up(router_netns: Path) -> bool:
+    """The network of a cluster stays when all its processes are killed, so it alone proves nothing."""
+    cgroup = f"{cgroups.CLUSTERS}/{router_netns.parent.name}"
+    return router_netns.exists() and not cgroups.is_empty(cgroups.mounted(), cgroup)
 
 
 def _name(root: Path) -> str:
@@ -40,5 +48,5 @@ def _row(cluster: State) -> Row:
     if folder.examine(cluster.root).machines:
         return cluster.name, "on machines", "-", str(cluster.root)
     hosts = [path for path in cluster.root.glob("hosts/*") if path.name != topology.ROUTER]
-    is_up = cluster.router_netns.exists() or rootless.Handle(cluster.root).holder()
+    is_up = _is_up(cluster.router_netns) or rootless.Handle(cluster.root).holder()
     return cluster.id.rpartition("-")[0], "up" if is_up else "down", str(len(hosts)), str(cluster.root)

@@ -1,0 +1,40 @@
+"""The variables that a host's daemons inherit: as under systemd, almost none of the user's shell.
+
+Those describe the machine. `TMPDIR` and `XDG_RUNTIME_DIR` name folders that a host does not have, and
+`ETCD_NAME` or `NOTIFY_SOCKET` would configure a daemon by accident. docs/install.md lists the exceptions.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
+
+INHERITED = (
+    "HARDWAY_*",
+    "TZ",
+    # The places of programs, and of the packages that the user has unpacked.
+    *("PATH", "CNI_PATH", "HOME", "XDG_CACHE_HOME", "SUDO_UID", "APT_CONFIG"),
+    # A daemon in a new interpreter must run as a forked one does.
+    *("PYTHON*", "LD_LIBRARY_PATH", "*_NUM_THREADS"),
+    # The CAs for pulls.
+    *("SSL_CERT_FILE", "SSL_CERT_DIR"),
+)
+PROXIES = ("*_PROXY", "*_proxy")
+FIXED = {"LANG": "C.UTF-8"}
+
+
+def for_host(of_shell: Mapping[str, str], *, with_proxies: bool) -> dict[str, str]:
+    """The environment of a host's pid 1. Pure."""
+    patterns = INHERITED + PROXIES if with_proxies else INHERITED
+    names = (name for name in of_shell if any(fnmatchcase(name, pattern) for pattern in patterns))
+    return {name: of_shell[name] for name in names} | FIXED
+
+
+def clean(*, with_proxies: bool) -> None:
+    """Give this process the environment of a host."""
+    variables = for_host(os.environ, with_proxies=with_proxies)
+    os.environ.clear()
+    os.environ.update(variables)
+    tempfile.tempdir = None  # Python remembers the folder that TMPDIR has named
