@@ -26,8 +26,7 @@ from componentbase.http import server
 from deploy.bare import apt, downloads, images, layout, relays
 from deploy.bare.openpgp import Signer
 from deploy.gateway import prepare, pulls, resolver, substitutes
-from deploy.images.python import PackingError
-from deploy.images.standard import ImageError
+from deploy.images.errors import ImageError
 from deploy.plan.state import IMAGES
 from deploy.plan.units import OUTSIDE_FD_VARIABLE
 
@@ -62,7 +61,7 @@ class Names:
 async def _build(repository: str) -> Path:
     try:
         return await asyncio.to_thread(images.build, repository, prepare.SUBSTITUTES)
-    except (ImageError, PackingError, OSError) as error:
+    except (ImageError, OSError) as error:
         raise prepare.NotPrepared(str(error)) from error
 
 

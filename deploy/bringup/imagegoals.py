@@ -13,6 +13,7 @@ from deploy import ROOT
 from deploy.access.control import HostDown
 from deploy.bringup.plan import Plan
 from deploy.images import nodes, standard
+from deploy.images.errors import ImageError
 from deploy.images.standard import Archive
 from deploy.plan.state import IMAGES
 from deploy.system.background import Background
@@ -38,7 +39,7 @@ class Images:
     def check(self) -> None:
         """Raises ImageError if a build is known to have failed. Nobody tries it again."""
         if error := self.basic.work.error or self.dns.work.error:
-            raise standard.ImageError(error)
+            raise ImageError(error)
 
 
 def build_daemons_image(plan: Plan) -> None:

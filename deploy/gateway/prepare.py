@@ -11,7 +11,7 @@ from pathlib import Path
 
 from componentbase import programs, tasks
 from deploy.images import substitutes
-from deploy.images.standard import ImageError
+from deploy.images.errors import ImageError
 from deploy.system import debs
 
 TIMEOUT = 600.0

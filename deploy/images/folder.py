@@ -14,9 +14,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from deploy.images import oci, stored, substitutes
-from deploy.images.errors import LoadError
+from deploy.images.errors import ImageError, LoadError
 from deploy.images.oci import Entry
-from deploy.images.standard import ImageError
 from ociimage.files import Tar
 from ociimage.layout import LAYER, MANIFEST, Blob, Image, descriptor, encoded, read_images
 from ociimage.reference import full_name

@@ -9,8 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy import ROOT
-from deploy.images import python, standard
-from deploy.images.oci import Entry, Image, write_archive
+from deploy.images import python, selftest, standard
+from deploy.images.oci import Entry, Image
 from deploy.system import searchpath
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -71,7 +71,7 @@ def build(folder: Path) -> Path:
     with _building:
         archive = folder / f"kubeadm-{python.fingerprint((*PACKAGES, 'deploy/images'), ROOT)}.tar"
         if not archive.exists():
-            write_archive([image()], archive)
+            selftest.write_tested([image()], archive)
             for older in set(folder.glob("kubeadm-*.tar")) - {archive}:
                 older.unlink()
     return archive

@@ -52,6 +52,7 @@ class Image:
     working_dir: str = "/"
     ports: tuple[str, ...] = ()
     stop_signal: str = ""
+    test: tuple[str, ...] = ("/bin/sh", "-c", ":")  # a command that succeeds if the image is complete
 
 
 def _info(entry: Entry) -> tarfile.TarInfo:

@@ -26,14 +26,15 @@ from importlib import metadata
 from pathlib import Path
 
 from deploy.images import elf
+from deploy.images.errors import ImageError
 from deploy.images.oci import Entry, Image
 from deploy.system import proctitle, searchpath, statedir
 from deploy.system.sources import SUFFIXES
 
 HOME = "/usr/lib/hardway"
 VERSION = f"python{sys.version_info.major}.{sys.version_info.minor}"
-STDLIB = f"{HOME}/lib/{VERSION}"
-STDLIB_ZIP = f"{HOME}/lib/{VERSION.replace('.', '')}.zip"  # Python looks here by itself
+STDLIB = f"{HOME}/{sys.platlibdir}/{VERSION}"  # `lib`, or `lib64` on Fedora and openSUSE
+STDLIB_ZIP = f"{HOME}/{sys.platlibdir}/{VERSION.replace('.', '')}.zip"  # Python looks here by itself
 SITE = f"{HOME}/site"
 # Large parts of the standard library that no daemon imports.
 LEFT_OUT = frozenset(
@@ -47,6 +48,8 @@ UNUSED = re.compile(r"(_tkinter|_test\w*|_ctypes_test|_xx\w*|xx\w*)\.cpython-")
 # Parts of the standard library that no daemon in a pod needs. Most bring large shared libraries.
 NOT_IN_PODS = re.compile(rf"{STDLIB}/(distutils/|lib-dynload/(_g?dbm|nis|readline|_curses\w*|_crypt)\.)")
 LIBRARY = re.compile(r"\.so(\.\d+)*$")
+DYNAMIC_LINKER = re.compile(r"ld(64)?[-.]")
+LDD_LINE = re.compile(r"^\s+(.+) \(0x[0-9a-f]+\)$", re.MULTILINE)
 TIMEOUT = 60.0
 # The kernel drops a signal for which a container's first process has no handler. So a daemon that still
 # imports would miss SIGTERM, and stay for the whole grace period. Python runs this before all other code.
@@ -66,7 +69,7 @@ print(json.dumps(sorted({getattr(m, "__file__", None) or "" for m in list(sys.mo
 """
 
 
-class PackingError(Exception):
+class PackingError(ImageError):
     """An image could not be packed; the message says what is missing."""
 
 
@@ -178,9 +181,12 @@ def _stdlib_entries() -> Iterator[Entry]:
 
 
 def parse_ldd(output: str) -> list[Path]:
-    """The libraries in the output of `ldd`, including the dynamic linker."""
-    found = re.findall(r"(?:=>\s+)?(/\S+)\s+\(0x[0-9a-f]+\)", output)
-    return [Path(name) for name in found]
+    """The libraries in the output of `ldd`, including the dynamic linker.
+
+    A line is `NAME => PATH` or `PATH`. On Arch the linker has two paths, and programs ask for the first.
+    """
+    names = (name for line in LDD_LINE.findall(output) for name in line.split(" => ", 1))
+    return [Path(name) for name in names if name.startswith("/")]
 
 
 def libraries(binaries: Sequence[Path], *, needed_from: Sequence[Path] | None = None) -> list[Path]:
@@ -188,29 +194,29 @@ def libraries(binaries: Sequence[Path], *, needed_from: Sequence[Path] | None = 
 
     With `needed_from`, those folders are searched first, and a missing library raises PackingError.
     """
-    environment = dict(os.environ)
+    environment = {**os.environ, "LC_ALL": "C"}
+    environment.pop("LD_PRELOAD", None)
     if needed_from is not None:
         environment["LD_LIBRARY_PATH"] = os.pathsep.join(map(str, needed_from))
     command = ["ldd", *map(str, binaries)]
-    done = subprocess.run(
-        command, env=environment, capture_output=True, text=True, timeout=TIMEOUT, check=False
-    )
-    if needed_from is not None and (absent := re.findall(r"(\S+) => not found", done.stdout)):
+    done = subprocess.run(command, env=environment, capture_output=True, timeout=TIMEOUT, check=False)
+    output = os.fsdecode(done.stdout)
+    if needed_from is not None and (absent := re.findall(r"(\S+) => not found", output)):
         raise PackingError(f"library {absent[0]} is not on this machine")
-    return sorted(set(parse_ldd(done.stdout)))
+    return sorted(set(parse_ldd(output)))
 
 
 def _library_entries(binaries: Sequence[Path], packed: set[Path]) -> Iterator[Entry]:
     """The shared libraries as entries of the image.
 
-    System libraries keep their path, so that the linker finds them. Others go to HOME/lib, which is in
-    LD_LIBRARY_PATH.
+    The dynamic linker and the system's libraries keep their path, so that they are found. Others go to
+    HOME/lib, which is in LD_LIBRARY_PATH.
     """
     for library in libraries(binaries):
         resolved = library.resolve()
         if resolved in packed:
             continue
-        system = str(library).startswith(("/lib", "/usr/lib"))
+        system = str(library).startswith(("/lib", "/usr/lib")) or DYNAMIC_LINKER.match(library.name)
         place = str(library) if system else f"{HOME}/lib/{library.name}"
         yield Entry(place, 0o755, source=resolved)
 
@@ -391,6 +397,7 @@ def daemon_image(
         entries=entries,
         machine=platform.machine(),
         entrypoint=(f"{HOME}/bin/python3", "-m", package),
+        test=(f"{HOME}/bin/python3", "-c", f"import ssl, {package}.app"),
         environment={
             "PATH": f"{HOME}/bin:/bin",
             "PYTHONHOME": HOME,

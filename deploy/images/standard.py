@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import platform
 import subprocess
+import sys
 import tempfile
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import installed
-from deploy.images import python, shared
-from deploy.images.oci import Entry, Image, write_archive
+from deploy.images import python, selftest, shared
+from deploy.images.errors import ImageError
+from deploy.images.oci import Entry, Image
 from deploy.plan.configs import PAUSE_IMAGE
 
 WGET = Path(__file__).parent / "wget.sh"
@@ -60,10 +62,6 @@ PAUSE_SCRIPT = b"""#!/bin/busybox sh
 trap 'exit 0' TERM INT
 while :; do /bin/busybox sleep 2147483647 & wait $!; done
 """
-
-
-class ImageError(Exception):
-    """An image cannot be built; the message says what is missing."""
 
 
 def busybox() -> Path:
@@ -140,6 +138,7 @@ def pause_image() -> Image:
         ],
         machine=platform.machine(),
         entrypoint=("/pause",),
+        test=("/pause", "-v"),
         environment={"PATH": "/bin"},
     )
 
@@ -179,7 +178,7 @@ def build_basic(directory: Path) -> None:
     """Write the basic archive if it is absent. Raises ImageError, OSError."""
     archive = basic(directory)
     if not archive.path.exists():
-        write_archive([pause_image(), busybox_image()], archive.path)
+        selftest.write_tested([pause_image(), busybox_image()], archive.path)
 
 
 def build_dns(archive: Archive, root: Path) -> None:
@@ -188,7 +187,7 @@ def build_dns(archive: Archive, root: Path) -> None:
         image = python.daemon_image(
             archive.references[0], "clusterdns", DNS_PACKAGES, root, others=DNS_MODULES
         )
-        write_archive([image], archive.path)
+        selftest.write_tested([image], archive.path)
         shared.keep(archive.path)
 
 
@@ -207,7 +206,7 @@ def build_daemons(archive: Archive, root: Path) -> None:
             programs=ROUTER_PROGRAMS,
             named=DAEMONS_PROGRAMS,
         )
-        write_archive([image], archive.path)
+        selftest.write_tested([image], archive.path)
         shared.keep(archive.path)
 
 
@@ -230,4 +229,7 @@ def remove_others(archive: Archive, in_use: Collection[str] = ()) -> None:
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder:
         sources = Path(__file__).resolve().parents[2]
-        build_dns(dns(Path(folder), sources), sources)
+        try:
+            build_dns(dns(Path(folder), sources), sources)
+        except (ImageError, OSError) as error:
+            sys.exit(f"hardway: {error}")

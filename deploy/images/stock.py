@@ -21,7 +21,8 @@ from pathlib import Path
 from componentbase import installed
 from deploy import UMASK
 from deploy.images import nodes, shared, standard
-from deploy.images.standard import Archive, ImageError
+from deploy.images.errors import ImageError
+from deploy.images.standard import Archive
 from deploy.system import packages
 
 TIMEOUT = 120.0  # seconds for each program

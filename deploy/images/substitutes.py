@@ -15,9 +15,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from deploy.images import python, standard
-from deploy.images.oci import Entry, Image, write_archive
-from deploy.images.standard import ImageError
+from deploy.images import python, selftest, standard
+from deploy.images.errors import ImageError
+from deploy.images.oci import Entry, Image
 from deploy.system import debs
 
 NGINX = Path(__file__).parent / "nginx"
@@ -49,6 +49,8 @@ def _common() -> list[Entry]:
 
 def _nginx(spare: Path) -> Image:
     tree = debs.unpacked("nginx", "nginx-common", spare=spare)
+    if not (tree / "usr/sbin/nginx").exists():  # on Ubuntu 22.04, `nginx` only depends on this package
+        tree = debs.unpacked("nginx-core", "nginx-common", spare=spare)
     included = ("mime.types", "fastcgi_params", "scgi_params", "uwsgi_params")
     entries = [
         *python.unpacked_entries(tree, {"usr/lib/nginx/nginx": "usr/sbin/nginx"}),
@@ -69,6 +71,7 @@ def _nginx(spare: Path) -> Image:
         standard.busybox_image(),
         entries=[*entries, *_common()],
         command=("nginx", "-g", "daemon off;"),
+        test=("/usr/lib/nginx/nginx", "-v"),
         ports=("80/tcp",),
         stop_signal="SIGQUIT",
     )
@@ -80,14 +83,21 @@ def _toolbox(spare: Path) -> Image:
     programs = python.unpacked_entries(
         tree, {"bin/dig": "usr/bin/dig", "bin/nslookup": "usr/bin/nslookup", "bin/nc": nc}
     )
-    return replace(standard.busybox_image(), entries=[*programs, *_common()], command=("bash",))
+    return replace(
+        standard.busybox_image(),
+        entries=[*programs, *_common()],
+        command=("bash",),
+        test=("/bin/bash", "-c", "dig -v && curl --version"),
+    )
 
 
 def _haproxy(_: Path) -> Image:
     """The proxy of Ingresses. It is the machine's HAProxy, which the cluster's balancer needs anyway."""
     small = standard.busybox_image()
     entries = [*python.program_entries(["haproxy"]), *small.entries]
-    return replace(small, entries=entries, command=("haproxy", "-v"), stop_signal="SIGUSR1")
+    return replace(
+        small, entries=entries, command=("haproxy", "-v"), test=("/bin/haproxy", "-v"), stop_signal="SIGUSR1"
+    )
 
 
 @dataclass(frozen=True)
@@ -169,5 +179,5 @@ def _write(image: Image, archive: Path) -> None:
     # Two processes may build one image at once, so each keeps its layers in a folder of its own.
     with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as folder:
         made = Path(folder) / archive.name
-        write_archive([image], made)
+        selftest.write_tested([image], made)
         made.replace(archive)

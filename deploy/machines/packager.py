@@ -11,7 +11,8 @@ from deploy import ROOT
 from deploy.access.goals import Reporter
 from deploy.bringup.plan import Plan
 from deploy.images import standard, substitutes
-from deploy.images.standard import Archive, ImageError
+from deploy.images.errors import ImageError
+from deploy.images.standard import Archive
 from deploy.machines import addonfolders, environment, joined, plan
 from deploy.machines.package import Package
 from deploy.plan.state import State

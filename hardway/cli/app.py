@@ -22,8 +22,7 @@ from deploy.gateway import router
 from deploy.gateway.urls import NotReachable
 from deploy.hosts.network import NetworkError
 from deploy.hosts.start import HostError
-from deploy.images.errors import LoadError
-from deploy.images.standard import ImageError
+from deploy.images.errors import ImageError, LoadError
 from deploy.machines.ssh import MachineError
 from deploy.plan.state import Busy
 from deploy.system import packages, rootless

@@ -19,6 +19,7 @@ from deploy.bringup.imagegoals import building
 from deploy.bringup.plan import Plan
 from deploy.hosts.restarts import Life, Phase
 from deploy.images import standard
+from deploy.images.errors import ImageError
 from deploy.plan.state import State
 from deploy.topology import ROUTER, TOPOLOGIES, load
 from tests.deploy.test_goals import Time
@@ -98,7 +99,7 @@ def test_an_image_that_cannot_be_built_ends_the_wait(tmp_path: Path, monkeypatch
     monkeypatch.setattr(standard, "build_dns", lambda archive, root: None)
     with building(Plan(load(TOPOLOGIES / "lab.yaml"), State("lab", tmp_path))) as images:
         goal = Goal("imported", images.basic.work.lacking)
-        with pytest.raises(standard.ImageError, match="no static busybox"):
+        with pytest.raises(ImageError, match="no static busybox"):
             pursue([goal], timeout=60, on_reached=lambda _: None, checks=[images.check])
 
 

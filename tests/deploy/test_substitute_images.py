@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from deploy.images import python, substitutes
-from deploy.images.standard import ImageError
+from deploy.images.errors import ImageError
 from deploy.system import debs
 from ociimage import layers
 from ociimage.files import Tar

@@ -1,0 +1,75 @@
+"""Runs a new image once, before its archive is written.
+
+Our images are packed from this machine's files, and each distribution has another layout. Without this test,
+a missing library would show only as a pod that crashes, minutes later.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from deploy.images import oci
+from deploy.images.oci import Image
+from deploy.images.python import PackingError
+
+TIMEOUT = 300.0  # seconds; an emulated processor is slow
+
+
+def write_tested(images: Sequence[Image], archive: Path) -> None:
+    """Write the archive, if the `test` command of each image succeeds. Raises PackingError, OSError."""
+    archive.parent.mkdir(parents=True, exist_ok=True)
+    if unshare := _unshare_command(archive.parent):
+        for image in images:
+            with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as root:
+                _unpack(image, root)
+                _run_test(image, [*unshare, f"--root={root}"])
+    oci.write_archive(images, archive)
+
+
+def _unshare_command(folder: Path) -> list[str] | None:
+    """The command that can change its root to a place in `folder`. None if this user cannot do that."""
+    program = shutil.which("unshare")
+    if program is None or os.statvfs(folder).f_flag & os.ST_NOEXEC:
+        return None
+    command = [program] if os.geteuid() == 0 else [program, "--map-root-user"]
+    tried = subprocess.run([*command, "--root=/", "true"], capture_output=True, timeout=TIMEOUT, check=False)
+    return command if tried.returncode == 0 else None
+
+
+def _unpack(image: Image, root: str) -> None:
+    for entry in oci.with_parents(image.entries):
+        path = Path(root, entry.path.lstrip("/"))
+        if not path.parent.resolve().is_relative_to(Path(root).resolve()):
+            raise PackingError(f"image {image.references[0]}: {entry.path} leads out of the image")
+        if entry.link is not None:
+            path.symlink_to(entry.link)
+            continue
+        if entry.hard_link is not None:
+            path.hardlink_to(Path(root, entry.hard_link.lstrip("/")))
+        elif entry.content is not None:
+            path.write_bytes(entry.content)
+        elif entry.source is not None:
+            shutil.copyfile(entry.source, path)
+        else:
+            path.mkdir(exist_ok=True)
+        path.chmod(entry.mode)
+
+
+def _run_test(image: Image, chroot: Sequence[str]) -> None:
+    # There is no /proc, where the dynamic linker would look up the folder that `$ORIGIN` stands for.
+    environment = {**image.environment, "LD_ORIGIN_PATH": str(Path(image.test[0]).parent)}
+    failure = f"image {image.references[0]} does not run as it was packed on this machine"
+    try:
+        done = subprocess.run(
+            [*chroot, *image.test], env=environment, capture_output=True, timeout=TIMEOUT, check=False
+        )
+    except subprocess.TimeoutExpired:
+        raise PackingError(f"{failure}: {image.test[0]} has not exited within {TIMEOUT:g} s") from None
+    if done.returncode != 0:
+        output = " ".join(done.stderr.decode(errors="replace").split())
+        raise PackingError(f"{failure}: {output[-300:] or f'exit code {done.returncode}'}")
