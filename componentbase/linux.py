@@ -32,6 +32,14 @@ MS_SLAVE = 1 << 19
 MS_SHARED = 1 << 20
 MNT_DETACH = 2
 
+# Of <sys/statvfs.h>. Python has them only on Linux, and the test API imports their users on macOS too.
+ST_NOSUID = 2
+ST_NODEV = 4
+ST_NOEXEC = 8
+ST_NOATIME = 1024
+ST_NODIRATIME = 2048
+ST_RELATIME = 4096
+
 PR_SET_PDEATHSIG = 1
 PR_SET_DUMPABLE = 4
 PR_SET_NAME = 15

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import os
 import re
 import ssl
 import time
@@ -18,7 +17,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from componentbase import linux
+from componentbase import portable
 from componentbase.peerverify import LenientContext, check_usage_as_go, lenient
 from componentbase.tlserrors import ServerConnection
 
@@ -284,14 +283,10 @@ def _named(error: OSError, what: object) -> OSError:
 def _as_file(pem: PemSource | None) -> Iterator[str | None]:
     """The path of a PEM source.
 
-    The ssl module reads chains only from files, so bytes get an anonymous file in memory.
+    The ssl module reads chains only from files, so bytes get a file for this moment.
     """
     if not isinstance(pem, bytes):
         yield None if pem is None else str(pem)
         return
-    handle = linux.memory_file("pem")
-    try:
-        os.write(handle, pem)
-        yield f"/proc/self/fd/{handle}"
-    finally:
-        os.close(handle)
+    with portable.private_file(pem) as path:
+        yield path

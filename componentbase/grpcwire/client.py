@@ -12,7 +12,7 @@ import ssl
 from collections import deque
 from typing import Final, cast
 
-from componentbase import tracing
+from componentbase import portable, tracing
 from componentbase.deadlines import Deadlines
 from componentbase.grpcwire import rpc
 from componentbase.grpcwire.clientconn import ClientConnection
@@ -66,7 +66,7 @@ class _ClientProtocol(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._hangup.register(transport.get_extra_info("socket").fileno(), select.POLLRDHUP)
+        self._hangup.register(transport.get_extra_info("socket").fileno(), portable.POLLRDHUP)
         self.flush()
 
     def connection_lost(self, error: Exception | None) -> None:

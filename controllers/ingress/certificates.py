@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import ssl
 from functools import lru_cache
 
-from componentbase import linux
+from componentbase import portable
 
 ERRORS = {
     "KEY_VALUES_MISMATCH": "its key does not belong to its certificate",
@@ -20,10 +19,8 @@ ERRORS = {
 @lru_cache(maxsize=8192)
 def error_of(pem: bytes) -> str:
     """Why a chain with its key, or a list of CAs, cannot be used, or "". The key touches no disk."""
-    with os.fdopen(linux.memory_file("certificate"), "wb") as file:
-        file.write(pem)
-        file.flush()
-        context, path = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), f"/proc/self/fd/{file.fileno()}"
+    with portable.private_file(pem) as path:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         try:
             if pem.endswith(b"-END CERTIFICATE-----\n"):
                 context.load_verify_locations(path)

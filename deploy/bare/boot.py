@@ -19,7 +19,7 @@ from deploy.bare import isolation, layout, provision
 from deploy.system import cgroups
 
 SYSTEMD = "/usr/lib/systemd/systemd"
-POWER_OFF = signal.SIGRTMIN + 4  # systemd(1)
+POWER_OFF = 4  # the number of systemd's real-time signal (systemd(1))
 # With `container`, systemd leaves the kernel and the file systems alone, at its start and at its end.
 ENVIRONMENT = {"container": "hardway", "PATH": layout.PATH, "TERM": "dumb", "LANG": "C.UTF-8"}
 
@@ -70,7 +70,7 @@ def main(argv: Sequence[str]) -> int:
         systemd = _start(argv[0], console)
     except subprocess.SubprocessError:
         return 1
-    signal.signal(signal.SIGTERM, lambda *_: systemd.send_signal(POWER_OFF))
+    signal.signal(signal.SIGTERM, lambda *_: systemd.send_signal(signal.SIGRTMIN + POWER_OFF))
     layout.PID_FILE.write_text(str(systemd.pid))
     _copy_console(screen, systemd.pid)
     layout.PID_FILE.unlink()

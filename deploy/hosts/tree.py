@@ -41,7 +41,7 @@ MACHINE = Path("/run/machine")
 OPENED = ("/usr/local/bin", "/usr/local/sbin", "/var/tmp")
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
 # A remount in a user namespace must keep these flags (mount_namespaces(7), "locked").
-LOCKED = {os.ST_NOSUID: linux.MS_NOSUID, os.ST_NODEV: linux.MS_NODEV, os.ST_NOEXEC: linux.MS_NOEXEC}
+LOCKED = linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC  # statvfs(3) has the same bits for them
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,5 +356,5 @@ def make_read_only(place: Path) -> None:
         held = os.statvfs(place).f_flag
     except PermissionError:  # who cannot look cannot write
         return
-    kept = sum(flag for seen, flag in LOCKED.items() if held & seen)
+    kept = held & LOCKED
     linux.mount("none", place, flags=linux.MS_REMOUNT | linux.MS_BIND | linux.MS_RDONLY | kept)

@@ -8,13 +8,15 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from componentbase import portable
+
 LEASE: Final = 0.05  # seconds; the same on all members of all versions
 STALL: Final = 0.01  # seconds without a commit, after which all followers get the entries (raft/deferral.py)
 
 
 def microseconds() -> int:
     """The time of a clock that cannot be set and that continues while the machine sleeps."""
-    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000
+    return time.clock_gettime_ns(portable.CLOCK_BOOTTIME) // 1000
 
 
 class Timer:

@@ -18,6 +18,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
+from componentbase import portable
+
 
 class File(Protocol):
     """A file open for appending."""
@@ -93,7 +95,7 @@ class PosixFile:
 
     def sync(self) -> None:
         """Call fdatasync: it syncs the data, and as much of the inode as reading the data needs."""
-        os.fdatasync(self._fd)
+        portable.sync_data(self._fd)
 
     def close(self) -> None:
         os.close(self._fd)
@@ -141,7 +143,7 @@ class PosixDisk:
         fd = os.open(self.root / path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             os.fsync(fd)
-            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            portable.drop_from_page_cache(fd)
         finally:
             os.close(fd)
 

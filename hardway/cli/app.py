@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
-from componentbase import pipes
+from componentbase import pipes, portable
 from deploy import UMASK
 from deploy.access import runtimes
 from deploy.access.api import APIError, Unreachable
@@ -64,7 +64,7 @@ def _not_first(arguments: argparse.Namespace) -> int:
 
 
 def _groups(others: Mapping[str, str]) -> commandline.Groups:
-    foreign = [Command(name, help_, alone=_not_first) for name, help_ in others.items()]
+    foreign = [Command(name, help_, alone=_not_first, portable=True) for name, help_ in others.items()]
     return {**table.GROUPS, "Test operators and clients": foreign} if foreign else table.GROUPS
 
 
@@ -75,7 +75,10 @@ def parser(others: Mapping[str, str] = NONE) -> argparse.ArgumentParser:
 
 def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], int]) -> int:
     """Call the command's function. Without root, the whole command runs `again` inside the cluster."""
-    if command.alone is not None and (command.is_alone is None or command.is_alone(arguments)):
+    is_alone = command.is_alone is None or command.is_alone(arguments)
+    if not portable.IS_LINUX and not (command.portable and is_alone):
+        raise ValueError(f"{command.name}: needs Linux; only the test API and the simulation run without it")
+    if command.alone is not None and is_alone:
         return command.alone(arguments)
     topology, state = locate(command, arguments)
     try:

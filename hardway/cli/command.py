@@ -32,6 +32,7 @@ class Command:
         False  # it changes nothing, so it needs no root; or its actions that do so
     )
     outside: bool = False  # for a user without root, it does not enter the cluster's namespaces
+    portable: bool = False  # its function `alone` needs no Linux
     creates: bool = False  # it may begin a cluster, whose size --controllers and --workers give
 
     def only_reads(self, arguments: argparse.Namespace) -> bool:

@@ -111,7 +111,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 drills.options, drills.drill, drills.drill, bare=drills.drill, reads=drills.READS),
         Command("chaos", "inject faults, and check that no acknowledged write is lost",
                 chaos.options, chaos.chaos, chaos.chaos_on_machines, reads=("list",),
-                alone=chaos.simulate, is_alone=chaos.is_simulated),
+                alone=chaos.simulate, is_alone=chaos.is_simulated, portable=True),
         Command("console", "open a web page that shows the cluster and injects faults",
                 browser.console_options, browser.console, browser.console_on_machines),
     ),
@@ -127,11 +127,11 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     ),
     "About this program": (
         Command("version", "print Hardway's version and commit, and the version of its Kubernetes API",
-                output.options, alone=general.version),
+                output.options, alone=general.version, portable=True),
         Command("completion", "print a script that completes commands in bash, zsh or fish",
-                completion.options, alone=completion.script),
+                completion.options, alone=completion.script, portable=True),
         Command("help", "show all commands, or the options of one",
-                general.help_options, alone=general.show_help),
+                general.help_options, alone=general.show_help, portable=True),
     ),
 }
 # fmt: on

@@ -18,7 +18,7 @@ from collections.abc import AsyncIterator, Callable
 from typing import TypeVar
 from urllib.parse import urlsplit
 
-from componentbase import tlsutil
+from componentbase import portable, tlsutil
 from componentbase.orderedset import OrderedSet
 from kubeclient.http1.connection import Broken, Connection
 from kubeclient.http1.message import IDEMPOTENT, ConnectionFailed, NotSent, Request, Response, Stream
@@ -52,10 +52,10 @@ _CLOSE_TIMEOUT = 5.0
 # With these options a lost server is detected within half a minute, even by a watch that only reads.
 _SOCKET_OPTIONS = [
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
-    (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 30_000),
+    (socket.IPPROTO_TCP, portable.TCP_KEEPIDLE, 15),
+    (socket.IPPROTO_TCP, portable.TCP_KEEPINTVL, 5),
+    (socket.IPPROTO_TCP, portable.TCP_KEEPCNT, 3),
+    (socket.IPPROTO_TCP, portable.TCP_USER_TIMEOUT, 30_000),
     (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
 ]
 
@@ -249,7 +249,7 @@ class Pool:
             raise NotSent("the server closed the connection at once")
         with contextlib.suppress(OSError):  # the connection may be closed already
             for option in _SOCKET_OPTIONS:
-                transport.get_extra_info("socket").setsockopt(*option)
+                portable.set_socket_option(transport.get_extra_info("socket"), *option)
         return connection
 
     async def _handshake(

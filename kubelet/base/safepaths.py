@@ -14,7 +14,7 @@ import stat
 from collections.abc import Iterator
 
 LINKS = 40  # the kernel's limit (path_resolution(7))
-PATH_ONLY = os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC
+NOT_FOLLOWED = os.O_NOFOLLOW | os.O_CLOEXEC
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
@@ -46,7 +46,7 @@ def resolve(root: int, path: str, *, as_root: bool = False, make: str = "", mode
     `make` ("directory" or "file") creates missing parts; it is the type of the last one. New directories get
     `mode`, regardless of the umask.
     """
-    held = [os.open(".", PATH_ONLY, dir_fd=root)]  # the open directories from the root to the current one
+    held = [os.open(".", os.O_PATH | NOT_FOLLOWED, dir_fd=root)]  # the directories from the root to here
     parts, links = _parts(path), 0
     try:
         while parts:
@@ -104,16 +104,16 @@ def _step(at: int, name: str, make: str, mode: int | None) -> int:
     Another process may create it at the same moment; that is no error.
     """
     try:
-        return os.open(name, PATH_ONLY, dir_fd=at)
+        return os.open(name, os.O_PATH | NOT_FOLLOWED, dir_fd=at)
     except FileNotFoundError:
         if not make:
             raise
     with contextlib.suppress(FileExistsError):
         if make == "file":
             os.close(os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o644, dir_fd=at))
-            return os.open(name, PATH_ONLY, dir_fd=at)
+            return os.open(name, os.O_PATH | NOT_FOLLOWED, dir_fd=at)
         os.mkdir(name, 0o755, dir_fd=at)
         if mode is not None:
             with opened(name, at=at) as made:
                 os.fchmod(made, mode)
-    return os.open(name, PATH_ONLY, dir_fd=at)
+    return os.open(name, os.O_PATH | NOT_FOLLOWED, dir_fd=at)

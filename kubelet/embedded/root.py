@@ -19,8 +19,8 @@ from kubelet.embedded import users
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 OWN = ("pts", "shm", "mqueue", "ptmx", "fd", "stdin", "stdout", "stderr")
 # Flags that a remount in a user namespace must keep (mount_namespaces(7), "locked").
-_KEPT = {os.ST_NOSUID: linux.MS_NOSUID, os.ST_NODEV: linux.MS_NODEV, os.ST_NOEXEC: linux.MS_NOEXEC}
-_KEPT |= {os.ST_NOATIME: 1024, os.ST_NODIRATIME: 2048, os.ST_RELATIME: 1 << 21}
+_KEPT = {linux.ST_NOSUID: linux.MS_NOSUID, linux.ST_NODEV: linux.MS_NODEV, linux.ST_NOEXEC: linux.MS_NOEXEC}
+_KEPT |= {linux.ST_NOATIME: 1024, linux.ST_NODIRATIME: 2048, linux.ST_RELATIME: 1 << 21}
 _QUIET = linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC
 
 

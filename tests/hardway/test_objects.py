@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import socket
@@ -13,7 +14,7 @@ import pytest
 
 from hardway.testing import ApiError, Died, Namespace, eventually, start, waiting
 from hardway.testing.controlplane.files import RunDirectory
-from hardway.testing.controlplane.ports import reserve
+from hardway.testing.controlplane.ports import Reservation
 from tests.hardway.test_api import CRD
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap"}
@@ -138,8 +139,8 @@ def test_a_dead_daemon_fails_a_wait_with_its_log() -> None:
 
 
 def test_a_reserved_port_is_only_for_a_server_that_names_it() -> None:
-    with reserve() as held:
+    with contextlib.closing(Reservation()) as held:
         with socket.socket() as other, pytest.raises(OSError, match="in use"):
-            other.bind(held.getsockname())
-        with socket.create_server(held.getsockname()) as server:
+            other.bind(("127.0.0.1", held.port))
+        with socket.create_server(("127.0.0.1", held.port)) as server:
             socket.create_connection(server.getsockname()).close()

@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from componentbase import portable
 from hardway.chaos import campaign, schema
 from hardway.chaos.record import Run
 from hardway.chaos.runner import Say
@@ -109,7 +110,7 @@ def _search(arguments: argparse.Namespace) -> int:
     seeds = itertools.islice(itertools.count(arguments.seed), arguments.seeds)
     plans = (_plan(from_files.get(name), seed, arguments) for seed in seeds for name in names)
     seconds = arguments.duration or (math.inf if arguments.seeds else DEFAULT_TIME)
-    jobs = arguments.jobs or len(os.sched_getaffinity(0))
+    jobs = arguments.jobs or portable.cpu_count()
     if arguments.report is not None:
         _report_file(arguments.report)  # a wrong name must not fail only after the search
     limit = "" if seconds == math.inf else f", for at most {seconds:g} s"

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from multiprocessing import connection
 from typing import NoReturn
 
-from componentbase import linux
+from componentbase import portable
 from hardway.chaos.record import Run, Simulated
 from hardway.chaos.simulation.plan import Plan
 
@@ -41,7 +41,7 @@ class Worker:
         try:
             for number in STOP_SIGNALS:
                 signal.signal(number, signal.SIG_IGN)
-            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
+            portable.die_with_parent()
             tempfile.tempdir = self._folder.name
             run = work()
             sys.stdout.flush()

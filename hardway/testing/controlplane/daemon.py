@@ -11,7 +11,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from componentbase import forks, linux
+from componentbase import forks, portable
 from hardway.testing.controlplane import clock
 from hardway.testing.controlplane.files import API, RunDirectory
 
@@ -77,12 +77,12 @@ class Daemon:
 
 def _run(package: str, arguments: Sequence[str], folder: Path, log: int, gate: int, supervisor: int) -> int:
     """In the child: become the daemon. Returns its status."""
-    linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
+    portable.die_with_parent()
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     for descriptor in (1, 2):
         os.dup2(log, descriptor)
     os.chdir(folder)
-    linux.set_process_name(package)
+    portable.set_process_name(package)
     sys.argv = [package, *arguments]
     clock.follow(RunDirectory(folder), package)
     gc.disable()

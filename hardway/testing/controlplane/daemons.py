@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import socket
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +12,7 @@ from typing import Any
 
 from hardway.testing.controlplane import daemon
 from hardway.testing.controlplane.files import API, ETCD_HOST, NODES, RunDirectory
-from hardway.testing.controlplane.ports import reserve
+from hardway.testing.controlplane.ports import Reservation
 from hardway.testing.waiting import death
 
 START_SECONDS = 120.0
@@ -68,7 +67,7 @@ class ControlPlane:
     """The controllers that do not run."""
     nodes: int = NODES
     daemons: dict[str, daemon.Daemon] = field(default_factory=dict)
-    _reserved: list[socket.socket] = field(default_factory=list)
+    _reserved: list[Reservation] = field(default_factory=list)
 
     @property
     def server(self) -> str:
@@ -116,8 +115,8 @@ class ControlPlane:
             RunDirectory(self.folder).report("\n".join(reported))
 
     def _reserve(self) -> int:
-        self._reserved.append(reserve())
-        return int(self._reserved[-1].getsockname()[1])
+        self._reserved.append(Reservation())
+        return self._reserved[-1].port
 
     def _died(self) -> str:
         """The daemons that have exited, with the last line of their logs; "" if all run."""

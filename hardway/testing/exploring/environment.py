@@ -9,7 +9,7 @@ from apimachinery.objects import Object
 from hardway.testing import waiting
 from hardway.testing.audit import AuditLog, path_of
 from hardway.testing.controlplane.files import RunDirectory
-from hardway.testing.controlplane.ports import reserve
+from hardway.testing.controlplane.ports import Reservation
 from hardway.testing.exploring import state
 from hardway.testing.exploring.idle import IdleClock
 from hardway.testing.exploring.plan import is_kept
@@ -48,7 +48,7 @@ class Environment:
             self.cluster = cleanups.enter_context(
                 contextlib.closing(start(scenario.level, without=scenario.without, nodes=scenario.nodes))
             )
-            self.webhook_port: int = cleanups.enter_context(reserve()).getsockname()[1]
+            self.webhook_port: int = cleanups.enter_context(contextlib.closing(Reservation())).port
             self.namespace = Namespace(self.cluster, NAMESPACE, self.cluster.folder / "default.kubeconfig")
             cleanups.callback(self.namespace.stop)
             self._api, self._log = self.cluster.fixture_api, AuditLog(RunDirectory(self.cluster.folder).audit)

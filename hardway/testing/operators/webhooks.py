@@ -15,7 +15,7 @@ from apimachinery.objects import Object
 from hardway.testing import manifests, waiting
 from hardway.testing.basenamespace import BaseNamespace
 from hardway.testing.controlplane.files import EXISTING
-from hardway.testing.controlplane.ports import reserve
+from hardway.testing.controlplane.ports import Reservation
 
 KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 
@@ -34,8 +34,8 @@ class Webhook:
                 "the API of an existing cluster cannot call a webhook on this machine's loopback"
             )
         self._namespace = namespace
-        self._reserved = reserve()
-        self.port: int = port or self._reserved.getsockname()[1]
+        self._reserved = Reservation()
+        self.port: int = port or self._reserved.port
         self.url = f"https://{self.host}:{self.port}"
         self.cert_dir = Path(tempfile.mkdtemp(prefix="webhook-", dir=namespace.cluster.folder))
         pki = namespace.cluster.folder / "pki"

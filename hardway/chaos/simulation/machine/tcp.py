@@ -19,6 +19,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, Self
 
+from componentbase import portable
 from hardway.chaos.simulation.machine.network import ANY, LOOPBACK, Address, Network
 
 FIRST_RETRANSMISSION: Final = 0.2
@@ -27,9 +28,9 @@ GIVE_UP: Final = 924.0
 WINDOW: Final = 1 << 20  # unread bytes at which a receiver takes no more
 _EPHEMERAL_PORTS: Final = range(32768, 61000)
 _DEFAULT_OPTIONS: Final = {
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE): 7200,
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL): 75,
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT): 9,
+    (socket.IPPROTO_TCP, portable.TCP_KEEPIDLE): 7200,
+    (socket.IPPROTO_TCP, portable.TCP_KEEPINTVL): 75,
+    (socket.IPPROTO_TCP, portable.TCP_KEEPCNT): 9,
 }
 
 
@@ -242,7 +243,7 @@ class Socket:
         assert self._unacknowledged_since is not None
         if self.error:
             return
-        limit = self._tcp_option(socket.TCP_USER_TIMEOUT) / 1000 or GIVE_UP
+        limit = self._tcp_option(portable.TCP_USER_TIMEOUT) / 1000 or GIVE_UP
         deadline = self._unacknowledged_since + limit
         if self._timeline.now >= deadline:
             self.fail(errno.ETIMEDOUT)
@@ -272,15 +273,15 @@ class Socket:
         if self.closed or self.error or not self._options[socket.SOL_SOCKET, socket.SO_KEEPALIVE]:
             self.has_keepalive = False
             return
-        idle = self._tcp_option(socket.TCP_KEEPIDLE)
+        idle = self._tcp_option(portable.TCP_KEEPIDLE)
         if self._timeline.now < self._heard_at + idle:
             self._timeline.call_at(self._heard_at + idle, self._keep_alive, 0)
-        elif failed_probes >= self._tcp_option(socket.TCP_KEEPCNT):
+        elif failed_probes >= self._tcp_option(portable.TCP_KEEPCNT):
             self.fail(errno.ETIMEDOUT)
         elif self._probe():
             self._timeline.call_later(idle, self._keep_alive, 0)
         else:
-            interval = self._tcp_option(socket.TCP_KEEPINTVL)
+            interval = self._tcp_option(portable.TCP_KEEPINTVL)
             self._timeline.call_later(interval, self._keep_alive, failed_probes + 1)
 
     def _tcp_option(self, option: int) -> int:
