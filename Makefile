@@ -3,6 +3,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 PYTHON ?= $(shell python3 environment.py choose /usr/bin/python3)
+# A path that the user names may have spaces. `choose` quotes its own.
+QUOTED_PYTHON = $(if $(filter /%,$(firstword $(PYTHON))),"$(PYTHON)",$(PYTHON))
 VENV   := .venv
 BIN    := $(VENV)/bin
 SYSTEM := $(VENV)/.system-packages
@@ -13,8 +15,8 @@ DOCS   := $(VENV)/.docs-packages
 READY  := $(VENV)/.ready
 
 # With sudo, the environment and the generated files still belong to the user whose checkout this is.
-OWNER    := $(shell stat -c %U $(firstword $(wildcard $(VENV)) .))
-AS_OWNER := $(shell [ "$$(id -u)" = 0 ] && [ "$(OWNER)" = "$$SUDO_USER" ] && echo runuser -u $(OWNER) --)
+OWNER    := $(if $(SUDO_USER),$(shell stat -c %U $(firstword $(wildcard $(VENV)) .)))
+AS_OWNER := $(shell [ "$$(id -u)" = 0 ] && [ -n "$(OWNER)" ] && [ "$(OWNER)" = "$$SUDO_USER" ] && echo runuser -u $(OWNER) --)
 STEP     := $(AS_OWNER) $(BIN)/python -m deploy.system.terminal
 PIP      := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps
 
@@ -53,7 +55,7 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 	@$(BIN)/hardway --state .state/labs clean > /dev/null
 	@$(BIN)/hardway --state .state/labs lab run; code=$$?; $(BIN)/hardway --state .state/labs clean > /dev/null; exit $$code
 
-LISTED := $(if $(SKIPS),--skips=$(SKIPS))
+LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
 PYTEST := $(BIN)/pytest -q $(LISTED)
 TWO    := -n 2 --dist loadfile
 # Where many tests wait for a daemon or a timeout, it takes three workers to fill two cores.
@@ -81,8 +83,8 @@ test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
 
 test-all: $(TESTS) ## Run `test`, then every part; `make test-PART` runs one (CONTRIBUTING.md)
-	@skips=$$(mktemp); $(MAKE) --no-print-directory --jobs=1 --keep-going SKIPS=$$skips test $(PARTS); code=$$?; \
-		echo; sort -u $$skips | grep . || echo "no test was skipped"; rm -f $$skips; exit $$code
+	@skips=$$(mktemp); $(MAKE) --no-print-directory --jobs=1 --keep-going SKIPS="$$skips" test $(PARTS); code=$$?; \
+		echo; sort -u "$$skips" | grep . || echo "no test was skipped"; rm -f "$$skips"; exit $$code
 
 parts:
 	@echo $(PARTS)
@@ -108,8 +110,8 @@ test-random: $(TESTS)
 # It takes a core for more than an hour, so it is no part of `test-all`.
 GUEST ?= /var/tmp/hardway-guest
 test-guest: ## Follow the README on a stock Debian 13 in qemu, as a user with sudo
-	@tests/guest/guest.sh build $(GUEST)
-	@tests/guest/guest.sh run $(GUEST) tests/guest/checks.sh
+	@tests/guest/guest.sh build "$(GUEST)"
+	@tests/guest/guest.sh run "$(GUEST)" tests/guest/checks.sh
 
 # A person must judge the survivors, so it is no part of `test-all`.
 .PHONY: test-mutation
@@ -191,12 +193,12 @@ generate: $(READY) ## Generate code again (protobuf, API schema)
 	@$(AS_OWNER) $(BIN)/python hatch_build.py
 
 $(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py componentbase/version.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
-	@# The second of two at once waits, and finds nothing to do.
-	@flock Makefile sh -c '[ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
+	@# The second of two at once waits, and finds nothing to do. macOS has no flock.
+	@$$(command -v flock > /dev/null && echo flock Makefile) sh -c '[ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
 
 environment:
 	@echo "Setting up $(VENV). The first time, this takes a few minutes."
-	@test -x $(BIN)/pip || $(AS_OWNER) $(PYTHON) environment.py create $(VENV)
+	@test -x $(BIN)/pip || $(AS_OWNER) $(QUOTED_PYTHON) environment.py create $(VENV)
 	@$(STEP) "Python libraries" $(PIP) -r requirements.lock
 	@$(STEP) "generated code" $(BIN)/python hatch_build.py
 	@$(STEP) "the command hardway" $(PIP) --no-build-isolation --editable .

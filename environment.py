@@ -30,10 +30,12 @@ def choose(system: Path) -> int:
     """Print the interpreter for the environment: this one if it is optimised, or else the system's.
 
     Distributions build Python with profile-guided optimisation. pyenv and a plain `./configure` do not.
+    If neither is supported, as on Ubuntu 22.04, the PATH may have one with its version in the name.
     """
     optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
-    keep = (optimised and is_fit(sys.executable)) or not is_fit(system)
-    print(shlex.quote(sys.executable if keep else str(system)))
+    usual = [sys.executable, str(system)] if optimised else [str(system), sys.executable]
+    by_version = [f"python3.{minor}" for minor in range(NEWEST[1], OLDEST[1] - 1, -1)]
+    print(shlex.quote(next(filter(is_fit, usual + by_version), sys.executable)))
     return 0
 
 
@@ -41,7 +43,8 @@ def create(folder: Path) -> int:
     """Make a virtual environment with pip. Returns the exit code of `venv`."""
     if not OLDEST <= sys.version_info[:2] <= NEWEST:
         found = f"{sys.executable} is {sys.version.split()[0]}"
-        sys.exit(f"Hardway needs Python 3.11 to 3.14, and {found}: `make PYTHON=...` chooses another")
+        remedy = "`make PYTHON=...` chooses another, and docs/install.md says how to get one"
+        sys.exit(f"Hardway needs Python 3.11 to 3.14, and {found}: {remedy}")
     return subprocess.run([sys.executable, "-m", "venv", folder], check=False).returncode
 
 

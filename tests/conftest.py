@@ -20,10 +20,12 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import componentbase.grpcfork  # noqa: F401
+from deploy import UMASK
 from deploy.system import invoker, packages
 from tests import blocking, durations, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
+os.umask(UMASK)  # containers and other users read the files that tests write
 packages.extend_path()
 SUDOER = invoker.sudoer()
 os.environ.pop("SUDO_UID", None)  # or tests would use the real home of that user

@@ -14,6 +14,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from componentbase import linux
+from deploy.hosts.tree import make_read_only
+from kubelet.embedded import users
 from tests.needs import require
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -48,6 +50,17 @@ def open_ways(paths: Sequence[Path]) -> None:
             os.close(descriptor)
 
 
+def lend_if_closed(folder: Path) -> None:
+    """Let USER read a folder that was made with umask 077: a read-only mount shows USER as its owner."""
+    found = folder.stat()
+    if found.st_mode & 0o001 or found.st_uid == USER:
+        return
+    shifted, _ = users.make(USER - found.st_uid, 1 << 16, [])
+    users.mount(str(folder), str(folder), shifted)
+    make_read_only(folder)
+    os.close(shifted)
+
+
 @contextlib.contextmanager
 def machine(*, absent: Sequence[Path] = (), reachable: Sequence[Path] = ()) -> Iterator[list[str]]:
     """Simulate a machine without `absent` (programs and folders).
@@ -63,6 +76,8 @@ def machine(*, absent: Sequence[Path] = (), reachable: Sequence[Path] = ()) -> I
             os.close(end)
             linux.unshare(linux.CLONE_NEWNS)
             open_ways([*interpreter(), *reachable])
+            for path in sorted(interpreter()):
+                lend_if_closed(path)
             for path in absent:
                 if path.is_dir():
                     linux.mount("tmpfs", path, "tmpfs")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -45,7 +46,7 @@ def test_each_real_program_is_recognized(name: str) -> None:
 @pytest.mark.needs("etcd")
 def test_ours_under_the_real_name_meets_no_need(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = tmp_path / "etcd"
-    ours.write_text(f'#!/bin/sh\nexec {sys.executable} -m etcdlite "$@"\n')
+    ours.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m etcdlite "$@"\n')
     ours.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     with pytest.raises(AssertionError, match="is not the real etcd"):

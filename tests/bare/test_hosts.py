@@ -6,6 +6,7 @@ import errno
 import os
 import platform
 import pty
+import shlex
 import subprocess
 import sys
 import time
@@ -94,7 +95,7 @@ def test_no_call_sets_the_clock(hosts: Hosts) -> None:
     column = isolation.PROCESSORS.index(platform.machine())
     for name in ("settimeofday", "adjtimex", "clock_settime", "clock_adjtime"):
         call = f"CDLL(None, use_errno=True).syscall({isolation.DENIED[name][column]}, 0, 1)"
-        script = f"{sys.executable} -c 'from ctypes import *; {call}; print(get_errno())'"
+        script = f"{shlex.quote(sys.executable)} -c 'from ctypes import *; {call}; print(get_errno())'"
         assert int(hosts.sh("server", script)) == errno.EPERM, name
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,7 @@ import yaml
 from hardway.cli import app
 
 # A folder holds the programs that only its machine has. `-W` connects to the port in its file `port`.
-SSH = """#!%s -IS
+SSH = """
 import os, socket, sys, threading
 *_, before, last = sys.argv
 forwards = "-W" in sys.argv
@@ -60,6 +61,11 @@ DOCUMENT: dict[str, Any] = {
 }
 
 
+def python_script(code: str) -> str:
+    """A program for this Python. A line with `#!` could not name it if its path has a space."""
+    return f"#!/bin/sh\n'''exec' {shlex.quote(sys.executable)} -IS \"$0\" \"$@\"\n'''\n{code}"
+
+
 class Machines:
     """The machines of DOCUMENT, below `folder`. Put the folder `ssh` on the PATH.
 
@@ -75,7 +81,7 @@ class Machines:
             (self.ssh / address).mkdir(parents=True)
             for name in ABSENT:
                 self.program(self.ssh / address / name, "#!/bin/sh\necho is not there >&2; exit 1\n")
-        self.program(self.ssh / "ssh", SSH % sys.executable)
+        self.program(self.ssh / "ssh", python_script(SSH))
 
     def folder(self, host: str) -> Path:
         """The folder with the files of one machine."""

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, processes, remove
+from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, processes, remove, update_weights
 from tests.needs import require
 
 V1 = """\
@@ -72,3 +72,14 @@ def test_a_process_of_another_pid_namespace_is_not_taken_for_our_own_group(tmp_p
     (tmp_path / "lab").mkdir()
     (tmp_path / "lab/cgroup.procs").write_text("0\n17\n")
     assert processes(Hierarchies(2, (tmp_path,)), "/lab") == {17}
+
+
+def test_each_host_weighs_as_much_as_a_process(tmp_path: Path) -> None:
+    expected = {"": 3072, "big": 2048, "big/a": 1024, "big/a/pods": 1024, "big/b": 1024}
+    expected |= {"small": 1024, "small/a": 1024}
+    files = {group: tmp_path / "cpu/hardway" / group / "cpu.shares" for group in expected}
+    for file in files.values():
+        file.parent.mkdir(parents=True)
+        file.write_text("1024")
+    update_weights(Hierarchies(1, (tmp_path / "memory", tmp_path / "cpu")))
+    assert {group: int(file.read_text()) for group, file in files.items()} == expected

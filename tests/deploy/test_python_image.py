@@ -32,6 +32,17 @@ def test_ldd_output() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("line", "paths"),
+    [
+        ("libz.so => /My Projects/größe (1)/libz.so", ["/My Projects/größe (1)/libz.so"]),
+        ("/lib64/ld-linux.so => /usr/lib64/ld-linux.so", ["/lib64/ld-linux.so", "/usr/lib64/ld-linux.so"]),
+    ],
+)
+def test_ldd_output_of_other_machines(line: str, paths: list[str]) -> None:
+    assert python.parse_ldd(f"/bin/program:\n\t{line} (0x00007f01)\n") == list(map(Path, paths))
+
+
 def test_whole_packages_are_taken(tmp_path: Path) -> None:
     for name in ("numpy/core/x.py", "six.py", "unused/y.py"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)

@@ -9,6 +9,7 @@ import base64
 import datetime
 import platform
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -255,7 +256,7 @@ def by_hand(cluster: Cluster) -> Iterator[None]:
     }
     given = " ".join(f"--{name}={value}" for name, value in flags.items())
     script = f". /etc/hardway/host.env; echo $$ > {PIDFILE}; "
-    script += f"exec {sys.executable} -m kubelet {given} --cgroup-root=$CGROUP_ROOT"
+    script += f"exec {shlex.quote(sys.executable)} -m kubelet {given} --cgroup-root=$CGROUP_ROOT"
     where = ["--topology", str(cluster.topology), "--state", str(cluster.state)]
     argv = [sys.executable, "-m", "hardway", *where, "exec", ASKING, "--", "sh", "-c", script]
     process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

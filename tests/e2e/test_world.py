@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 import sysconfig
@@ -48,7 +49,8 @@ class Shell:
         wrapper = home / "bin" / "hardway"
         search, python = _as_on_debian() if user else (os.environ["PATH"], sys.executable)
         packages = sysconfig.get_path("purelib")
-        wrapper.write_text(f'#!/bin/sh\nPYTHONPATH={packages} exec {python} -m deploy "$@"\n')
+        command = shlex.join(["env", f"PYTHONPATH={packages}", str(python), "-m", "deploy"])
+        wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         wrapper.chmod(0o755)
         os.chown(home, *owner)
         # The packages that `make` has downloaded, where the system's own Python looks for them.

@@ -47,3 +47,13 @@ def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int) 
     (line,) = done.stderr.splitlines()
     assert line.startswith("Hardway needs Python 3.11 to 3.14")
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_supported_python_is_found_beside_an_old_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "python3.12").symlink_to(sys.executable)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(sys, "executable", "/bin/false")
+    assert runpy.run_path(str(SCRIPT))["choose"](Path("/bin/false")) == 0
+    assert capsys.readouterr().out == "python3.12\n"

@@ -22,7 +22,7 @@ def test_the_page_leads_from_a_test_to_a_bug_and_its_correction(python: Path, tm
     blocks = list(BLOCK.finditer((ROOT / "docs" / "testing.md").read_text()))
     assert len(blocks) == 10
     # Its `pytest` is the one of the environment, which has the package installed.
-    (tmp_path / "pytest").write_text(f'#!/bin/sh\nexec {python} -m pytest -p no:cacheprovider "$@"\n')
+    (tmp_path / "pytest").write_text(f'#!/bin/sh\nexec "{python}" -m pytest -p no:cacheprovider "$@"\n')
     (tmp_path / "pytest").chmod(0o755)
     environment = {
         **os.environ,

@@ -19,6 +19,7 @@ import yaml
 from deploy import ROOT
 from deploy.bringup.checkresult import CheckResult
 from deploy.plan.state import State
+from deploy.system import cgroups
 from hardway.cli import app, completion
 from hardway.cli.command import Command
 from hardway.cli.context import Context
@@ -139,6 +140,21 @@ def test_clusters_are_listed(run: Run, tmp_path: Path) -> None:
         {"name": "one", "state": "down", "hosts": 1, "folder": str(clusters[0].root)},
         {"name": "two", "state": "up", "hosts": 1, "folder": str(clusters[1].root)},
     ]
+
+
+@pytest.mark.parametrize(("pids", "expected"), [("", "down"), ("42\n", "up")])
+def test_a_cluster_without_processes_is_down(
+    run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pids: str, expected: str
+) -> None:
+    cluster = State("one", tmp_path / "usual/one")
+    cluster.make()
+    cluster.run.mkdir(parents=True)
+    cluster.router_netns.touch()
+    group = Path(f"{tmp_path}/cgroup{cluster.host_cgroup('worker-0')}")
+    group.mkdir(parents=True)
+    (group / "cgroup.procs").write_text(pids)
+    monkeypatch.setattr(cgroups, "mounted", lambda: cgroups.Hierarchies(2, (tmp_path / "cgroup",)))
+    assert [row["state"] for row in json.loads(run("-o json list")[1])] == [expected]
 
 
 def test_without_a_cluster_scripts_are_told_so(run: Run, tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ import http.server
 import json
 import os
 import re
+import shlex
 import shutil
 import socket
 import ssl
@@ -36,7 +37,7 @@ from hardway.trace.snapshot import PATHS
 from kubeclient.resources import NODES
 from pki import layout
 from tests.deploy import archives
-from tests.deploy.machines import DOCUMENT, HOSTS, Machines
+from tests.deploy.machines import DOCUMENT, HOSTS, Machines, python_script
 from tests.hardway.why import cluster
 from tests.ports import free_port
 
@@ -107,7 +108,7 @@ def test_doctor_names_a_port_that_is_closed_between_two_machines(
     monkeypatch.setattr(Up, "look", lambda run, host: {})
     port = free_port()
     monkeypatch.setattr(firewalls, "NEEDED", (("balancer", "worker", (port,)),))
-    machines.program(machines.folder("worker-1") / "python3", SHUT % sys.executable)
+    machines.program(machines.folder("worker-1") / "python3", SHUT % shlex.quote(sys.executable))
     assert machines.hardway("doctor") == 1
     said = capsys.readouterr().out
     assert f"balancer cannot reach port {port} of worker-1: Connection refused\n" in said
@@ -314,7 +315,7 @@ def test_why_names_a_host_without_a_scheduler(machines: Machines, capsys: pytest
 
 
 # containerd's tool, with its images in the file `images` of its machine
-CTR = """#!%s -I
+CTR = """
 import io, json, pathlib, sys, tarfile
 if "content" in sys.argv:  # it has no layers
     sys.exit()
@@ -338,7 +339,7 @@ def test_load_brings_an_image_to_all_workers(
     archive = str(archives.oci(tmp_path / "web.tar"))
     workers = [machines.folder(name) for name in ("worker-0", "worker-1")]
     for folder in workers:
-        machines.program(folder / "ctr", CTR % sys.executable)
+        machines.program(folder / "ctr", python_script(CTR))
     assert machines.hardway("load", archive) == 0
     first, second = ((folder / "images").read_text() for folder in workers)
     assert first == second and archives.NAME in first
