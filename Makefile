@@ -202,6 +202,7 @@ environment:
 	@$(STEP) "Python libraries" $(PIP) -r requirements.lock
 	@$(STEP) "generated code" $(BIN)/python hatch_build.py
 	@$(STEP) "the command hardway" $(PIP) --no-build-isolation --editable .
+	@$(AS_OWNER) $(BIN)/python -S environment.py escape $(VENV)
 	@$(STEP) "bytecode" $(BIN)/python -m compileall -q $(PACKAGES)
 	@$(AS_OWNER) touch $(READY)
 

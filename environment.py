@@ -2,6 +2,7 @@
 
 python3 environment.py choose PYTHON      prints the better one of this Python and the system's
 python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
+python3 environment.py escape FOLDER      lets that environment find the checkout in any locale
 """
 
 from __future__ import annotations
@@ -48,6 +49,19 @@ def create(folder: Path) -> int:
     return subprocess.run([sys.executable, "-m", "venv", folder], check=False).returncode
 
 
+def escape(folder: Path) -> int:
+    """Rewrite the .pth file of the editable install in ASCII.
+
+    Python 3.11 reads it in the locale's encoding. With LC_ALL=C and another alphabet in the checkout's path,
+    it would not even start.
+    """
+    for file in folder.glob("lib/python*/site-packages/_*hardway.pth"):
+        checkout = file.read_text(encoding="utf-8").rstrip("\n")
+        if not checkout.isascii():
+            file.write_text(f"import sys; sys.path.append({checkout!a})\n")
+    return 0
+
+
 if __name__ == "__main__":
     command, argument = sys.argv[1:]
-    sys.exit({"choose": choose, "create": create}[command](Path(argument)))
+    sys.exit({"choose": choose, "create": create, "escape": escape}[command](Path(argument)))

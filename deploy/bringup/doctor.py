@@ -10,6 +10,7 @@ import ipaddress
 import json
 import os
 import platform
+import shlex
 import socket
 import subprocess
 import sys
@@ -325,7 +326,7 @@ def speed() -> CheckResult:
     python, times = found
     detail = f"{python} is {times:.1f} times as fast in a short test as this Python, which runs the daemons"
     anew = (
-        f"rm -r .venv; make up PYTHON={python}"
+        f"rm -r .venv; make up PYTHON={shlex.quote(str(python))}"
         if statedir.is_checkout()
         else f"install it anew with {python}"
     )

@@ -7,6 +7,7 @@ import shlex
 import subprocess
 import sys
 import sysconfig
+import venv
 from pathlib import Path
 
 import pytest
@@ -57,3 +58,13 @@ def test_a_supported_python_is_found_beside_an_old_one(
     monkeypatch.setattr(sys, "executable", "/bin/false")
     assert runpy.run_path(str(SCRIPT))["choose"](Path("/bin/false")) == 0
     assert capsys.readouterr().out == "python3.12\n"
+
+
+def test_a_checkout_in_another_alphabet_is_found_in_the_c_locale(tmp_path: Path) -> None:
+    venv.create(tmp_path, symlinks=True)
+    checkout, python = tmp_path / "My Projects/größe", tmp_path / "bin/python"
+    (checkout / "ours").mkdir(parents=True)
+    (site,) = tmp_path.glob("lib/python*/site-packages")
+    (site / "_hardway.pth").write_text(str(checkout), encoding="utf-8")
+    subprocess.run([python, "-S", SCRIPT, "escape", tmp_path], env={"LC_ALL": "C"}, check=True)
+    assert subprocess.run([python, "-c", "import ours"], env={"LC_ALL": "C"}).returncode == 0
