@@ -11,6 +11,7 @@ import os
 import select
 import signal
 import socket
+import ssl
 import subprocess
 import tempfile
 import threading
@@ -63,18 +64,18 @@ def drop_from_page_cache(descriptor: int) -> None:
 @contextlib.contextmanager
 def private_file(content: bytes) -> Iterator[str]:
     """The path of a short-lived file that only this user can read. On Linux it touches no disk."""
-    if not IS_LINUX:
-        with tempfile.NamedTemporaryFile(prefix="hardway-") as file:
-            file.write(content)
-            file.flush()
-            yield file.name
-        return
-    descriptor = linux.memory_file("private")
-    try:
+    with contextlib.ExitStack() as cleanups:
+        if IS_LINUX:
+            descriptor = linux.memory_file("private")
+            path = f"/proc/self/fd/{descriptor}"
+        else:
+            # `mkstemp` would draw from a simulation's random numbers, and a seed would give another history.
+            path = f"{tempfile.gettempdir()}/hardway-{ssl.RAND_bytes(16).hex()}"
+            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+            cleanups.callback(os.unlink, path)
+        cleanups.callback(os.close, descriptor)
         os.write(descriptor, content)
-        yield f"/proc/self/fd/{descriptor}"
-    finally:
-        os.close(descriptor)
+        yield path
 
 
 def cpu_count() -> int:
