@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
+import sys
 from pathlib import Path
 from typing import Any
 
 from componentbase.version import VERSION
 
 ROOT = Path(__file__).resolve().parents[1]
+sys.path.append(str(ROOT / "docs"))  # for the extension in sourcepages.py
 
 project = "Hardway"
 release = VERSION
-extensions = ["myst_parser"]
+extensions = ["myst_parser", "sourcepages"]
 root_doc = "README"
 exclude_patterns = [".*", "build", "dist"]
 myst_heading_anchors = 4
@@ -26,7 +28,7 @@ html_copy_source = False
 
 def _sections() -> dict[str, list[str]]:
     """The sidebar: the sections of the manual's index with their pages, then the designs."""
-    _, *parts = re.split(r"\| \*\*(.+)\*\* \|", (ROOT / "docs/README.md").read_text())
+    _, *parts = re.split(r"(?m)^## (.+)", (ROOT / "docs/README.md").read_text())
     sections = {"Manual": ["docs/README"]}
     for title, rows in zip(parts[::2], parts[1::2], strict=True):
         pages = dict.fromkeys(re.findall(r"\]\(([^)#]+)\.md\)", rows))

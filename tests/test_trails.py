@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -29,7 +30,7 @@ from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, config_m
 from tests.apiserver.test_fanout import TABLE, connected
 from tests.etcdlite.consensus import harness as consensus
 from tests.etcdlite.server import members
-from tests.trails import Ran, not_run, recording
+from tests.trails import ROOT, Ran, not_run, recording
 
 ETCD_WRITE = "A write to etcd"
 
@@ -151,3 +152,12 @@ def test_a_deployment_runs_the_trail_to_its_container(tmp_path: Path) -> None:
         return ran
 
     assert not_run("A Deployment becomes a container", asyncio.run(main())) == []
+
+
+def test_each_file_and_function_of_a_trail_is_a_link() -> None:
+    """`make docs` checks that the linked file defines the function."""
+    page = (ROOT / "docs/how-it-works.md").read_text()
+    named = re.findall(r"`([\w/]+\.py|[A-Z]\w*\.\w+|\w+\(\))`(?:\]\(\.\./([^)]+)\))?", page)
+    assert named
+    assert [name for name, target in named if not target] == []
+    assert [name for name, target in named if name.endswith(".py") and name != target] == []

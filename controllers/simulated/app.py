@@ -1,4 +1,4 @@
-"""The process of the simulated controllers. A test API starts it at level `nodes` (docs/testing.md)."""
+"""The process of the simulated controllers. A test API starts it at level `nodes`."""
 
 from __future__ import annotations
 

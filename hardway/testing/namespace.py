@@ -200,7 +200,7 @@ class Namespace(BaseNamespace):
         env: Mapping[str, Any] | None = None,
         cwd: str | Path | None = None,
     ) -> Operator:
-        """A program as such a client. docs/testing.md lists the `{names}` in `command` and `env`."""
+        """A program as such a client. docs/testing-reference.md lists the placeholders of `command`."""
         self.clients.append(made := Operator(self, command, account=account, rbac=rbac, env=env, cwd=cwd))
         self._cleanups.callback(made.close)
         return made

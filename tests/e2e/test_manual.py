@@ -106,7 +106,8 @@ def test_open_serves_the_page(cluster: Cluster) -> None:
 
 
 def test_a_backup_is_restored_under_another_name(cluster: Cluster) -> None:
-    lines = [line for line in pages.code_lines((ROOT / "docs/etcd.md").read_text()) if "--name copy" in line]
+    page = (ROOT / "docs/backup.md").read_text()
+    lines = [line for line in pages.code_lines(page) if "--name copy" in line]
     cluster.kubectl("create", "secret", "generic", "kept", "--from-literal=a=b")
     with place() as copy:
         cluster.hardway("backup", str(copy.state.parent / "lab.tar"))

@@ -1,4 +1,4 @@
-"""The blocks of docs/etcd.md: etcdctl restores all members, and the cluster moves to the real etcd."""
+"""The blocks of the manual: etcdctl restores all members, and the cluster moves to the real etcd."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from tests.needs import ROOT
 from tests.programs.identity import assert_real_etcd
 
 pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("etcdctl"), pytest.mark.timeout(900)]
-BLOCKS = dict(pages.RUN.findall((ROOT / "docs/etcd.md").read_text()))
+PAGES = (ROOT / "docs/etcd.md").read_text() + (ROOT / "docs/backup.md").read_text()
+BLOCKS = dict(pages.RUN.findall(PAGES))
 KEPT = ("deployment/web", "secret/password")
 
 
@@ -99,9 +100,7 @@ def test_it_is_restored_under_running_api_servers(
 @pytest.mark.needs("etcd")
 def test_it_moves_to_the_real_etcd(cluster: Cluster, before: list[object], tmp_path: Path) -> None:
     # The page's second topology is this cluster's own, with the page's line for the units.
-    (units,) = (
-        line for line in pages.code_lines((ROOT / "docs/etcd.md").read_text()) if line.startswith("units:")
-    )
+    (units,) = (line for line in pages.code_lines(PAGES) if line.startswith("units:"))
     document = {**yaml.safe_load(cluster.topology.read_text()), **yaml.safe_load(units)}
     (tmp_path / "real.yaml").write_text(yaml.safe_dump(document))
     moved = Cluster(tmp_path / "real.yaml", tmp_path / "real")

@@ -87,7 +87,8 @@ def test_its_recipe_for_a_scheduler_plugin_works(release: Version, tmp_path: Pat
 
 @pytest.mark.parametrize("release", RELEASES[1:], indirect=True)  # the first had no `hardway.testing`
 def test_the_documented_members_of_the_test_api_stay(release: Version) -> None:
-    documented = set(re.findall(r"\w+", release.page("docs/testing.md"))) | {""}
+    manual = "".join(page.read_text() for page in release.tree.glob("docs/testing*.md"))
+    documented = set(re.findall(r"\w+", manual)) | {""}
     exported = re.findall(r"import (\w+) as \1", release.page("hardway/testing/__init__.py"))
     gone = lost(release, ".+", "-c", NAMES, *exported)
     assert [line for line in gone if line.split(" ")[1] in documented] == []

@@ -35,7 +35,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """docs/testing.md describes the fields."""
+    """docs/testing-explore.md describes the fields."""
 
     steps: tuple[Step, ...]
     level: str = "controllers"

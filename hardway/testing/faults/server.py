@@ -1,7 +1,7 @@
 """The fault proxy: `python -m hardway.testing.faults.server`. It prints its URL, and exits at EOF.
 
 The URL contains a secret. Whoever knows it can add clients: each has a port, a kubeconfig and faults of its
-own. docs/testing.md lists the requests.
+own. docs/testing-envtest.md lists the requests.
 """
 
 from __future__ import annotations
