@@ -87,7 +87,7 @@ EXERCISES = {
         Exercise(34, "rbac", _RBAC),
         Exercise(35, "workqueue", _WORK_QUEUE),
         Exercise(36, "replicaset", _REPLICA_SET),
-        Exercise(37, "rollingupdate", _ROLLING_UPDATE),
+        Exercise(37, "rollout", _ROLLING_UPDATE),
         Exercise(38, "scheduling", _SCHEDULING),
         Exercise(39, "podplan", _POD_PLAN),
         Exercise(40, "servicerules", _SERVICE_RULES),

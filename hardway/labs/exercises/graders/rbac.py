@@ -43,7 +43,7 @@ def check_resource(resources: list[str], wanted: str) -> None:
 def check_name(names: list[str], name: str | None) -> None:
     """A rule lists `names`, and a request has `name`."""
     found = rbac.name_matches(Rule(names=tuple(names)), name)
-    expect("names", "name_matches", bool(found), name in (names or [name]))
+    expect("names", "name_matches", bool(found), name in names if names else True)
 
 
 def check_path(paths: list[str], path: str) -> None:
