@@ -28,14 +28,21 @@ def interpreter() -> list[Path]:
     return [Path(sys.base_prefix).resolve(), Path(sys.prefix).resolve(), ROOT]
 
 
+def is_closed(folder: Path) -> bool:
+    found = folder.stat()
+    return not found.st_mode & 0o001 and found.st_uid != USER
+
+
 def closed_ancestor(path: Path) -> Path | None:
-    """The outermost parent directory of `path` that other users may not enter."""
-    return next((each for each in reversed(path.parents) if not each.stat().st_mode & 0o001), None)
+    """The outermost parent directory of `path` that USER may not enter."""
+    return next((each for each in reversed(path.parents) if is_closed(each)), None)
 
 
 def open_ways(paths: Sequence[Path]) -> None:
     """Let every user reach `paths`, and nothing beside them. Runs in a mount namespace of its own."""
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
+    for folder in sorted(interpreter()):
+        lend_if_closed(folder)
     closed: dict[Path, list[tuple[Path, int]]] = {}
     for path in paths:
         barrier = closed_ancestor(path)
@@ -52,10 +59,9 @@ def open_ways(paths: Sequence[Path]) -> None:
 
 def lend_if_closed(folder: Path) -> None:
     """Let USER read a folder that was made with umask 077: a read-only mount shows USER as its owner."""
-    found = folder.stat()
-    if found.st_mode & 0o001 or found.st_uid == USER:
+    if not is_closed(folder):
         return
-    shifted, _ = users.make(USER - found.st_uid, 1 << 16, [])
+    shifted, _ = users.make(USER - folder.stat().st_uid, 1 << 16, [])
     users.mount(str(folder), str(folder), shifted)
     make_read_only(folder)
     os.close(shifted)
@@ -76,8 +82,6 @@ def machine(*, absent: Sequence[Path] = (), reachable: Sequence[Path] = ()) -> I
             os.close(end)
             linux.unshare(linux.CLONE_NEWNS)
             open_ways([*interpreter(), *reachable])
-            for path in sorted(interpreter()):
-                lend_if_closed(path)
             for path in absent:
                 if path.is_dir():
                     linux.mount("tmpfs", path, "tmpfs")
