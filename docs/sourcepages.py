@@ -21,7 +21,7 @@ from sphinx.util import logging
 LANGUAGES = {".py": "python", ".go": "go", ".sh": "bash"}
 FUNCTION = re.compile(r"\w+\(\)|[A-Z]\w*\.\w+")
 STYLE = """<style>
-.content { width: 62em; min-width: 0 }
+@media (min-width: 85em) { .content { width: 62em } .toc-drawer { display: none } }
 pre > span:target { display: block; background: #fc04; scroll-margin-top: 5em }
 </style>"""
 

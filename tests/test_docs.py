@@ -54,3 +54,15 @@ def test_the_page_for_contributors_has_each_part_of_the_tests() -> None:
 def test_the_index_lists_every_page() -> None:
     linked = set(LINK.findall((ROOT / "docs/README.md").read_text()))
     assert {page.name for page in ROOT.glob("docs/*.md")} - linked == {"README.md"}
+
+
+def test_each_message_of_the_troubleshooting_page_is_in_the_code() -> None:
+    """People search the page for these words, so it must follow when a message is reworded."""
+    files = [file for package in ("deploy", "etcdlite", "hardway") for file in (ROOT / package).rglob("*.py")]
+    line_break_in_string = re.compile(r'"\n +f?"')
+    sources = [line_break_in_string.sub("", file.read_text()) for file in (ROOT / "environment.py", *files)]
+    messages = re.findall(r"```text\n(.*)\n```", (ROOT / "docs/troubleshooting.md").read_text())
+    assert messages
+    for message in messages:
+        parts = [re.escape(part.strip()) for part in message.split("…") if part]
+        assert any(re.search(".*".join(parts), source) for source in sources), message

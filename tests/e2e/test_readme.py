@@ -42,6 +42,7 @@ def test_there_are_blocks() -> None:
         "kubectl",
         "request",
         "chaos",
+        "simulate",
         "bare",
         "edit",
         "curl",
