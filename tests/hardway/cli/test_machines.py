@@ -37,7 +37,7 @@ from hardway.trace.snapshot import PATHS
 from kubeclient.resources import NODES
 from pki import layout
 from tests.deploy import archives
-from tests.deploy.machines import DOCUMENT, HOSTS, Machines, python_script
+from tests.deploy.machines import DOCUMENT, HOSTS, SUBNET, Machines, python_script
 from tests.hardway.why import cluster
 from tests.ports import free_port
 
@@ -57,8 +57,10 @@ def server(pki: Path, responses: Mapping[str, str]) -> Iterator[int]:
         def do_GET(self) -> None:
             text = responses.get(self.path)
             self.send_response(200 if text else 404)
+            body = (text or "not here").encode()
+            self.send_header("Content-Length", str(len(body)))
             self.end_headers()
-            self.wfile.write((text or "not here").encode())
+            self.wfile.write(body)
 
         def log_message(self, format: str, *args: object) -> None:
             """Say nothing."""
@@ -78,8 +80,14 @@ def server(pki: Path, responses: Mapping[str, str]) -> Iterator[int]:
             thread.join()
 
 
+def make_pki_without_an_api(machines: Machines) -> None:
+    """`why` first tries the server of the kubeconfig. That must not be an address of a real network."""
+    on_loopback = json.loads(json.dumps(DOCUMENT).replace(SUBNET, "127.9.7."))
+    layout.generate(machines.state, topology.parse(on_loopback).cluster_names())
+
+
 def test_why_asks_the_scheduler_that_leads(machines: Machines, capsys: pytest.CaptureFixture[str]) -> None:
-    layout.generate(machines.state, topology.parse(DOCUMENT).cluster_names())
+    make_pki_without_an_api(machines)
     pki = machines.state / "pki"
     with server(pki, {}) as follower, server(pki, {"/debug/why/default/web": "2 nodes"}) as leader:
         for host, port in (("controller-0", follower), ("controller-2", leader)):
@@ -309,7 +317,7 @@ def test_why_adds_the_log_of_a_silent_kubelet(
 
 
 def test_why_names_a_host_without_a_scheduler(machines: Machines, capsys: pytest.CaptureFixture[str]) -> None:
-    layout.generate(machines.state, topology.parse(DOCUMENT).cluster_names())
+    make_pki_without_an_api(machines)
     assert machines.hardway("why", "web") == 1
     assert capsys.readouterr().err.count(": nothing responds there") == 3
 
