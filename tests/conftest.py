@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, settings
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests import blocking, durations, needs
+from tests import blocking, durations, egress, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -199,6 +199,23 @@ def _free_loop(_blocking_calls: list[str]) -> Iterator[None]:
     places = sorted(set(_blocking_calls))
     _blocking_calls.clear()
     assert not places, "the event loop was blocked"
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _refused_addresses() -> Iterator[list[str]]:
+    found: list[str] = []
+    with pytest.MonkeyPatch.context() as patch:
+        egress.watch(patch, found)
+        yield found
+
+
+@pytest.fixture(autouse=True)
+def _no_egress(_refused_addresses: list[str]) -> Iterator[None]:
+    """A test fails if it tries to reach the machine's network, even if the product handles the error."""
+    yield
+    addresses = sorted(set(_refused_addresses))
+    _refused_addresses.clear()
+    assert not addresses, "the test tried to reach the machine's network"
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:

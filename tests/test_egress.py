@@ -1,0 +1,22 @@
+"""The guard lets only loopback pass. No packet is sent: a list takes the place of the kernel."""
+
+from __future__ import annotations
+
+import socket
+
+import pytest
+
+from tests import egress
+
+
+def test_only_loopback_reaches_the_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
+    passed: list[tuple[str, int]] = []
+    refused: list[str] = []
+    monkeypatch.setattr(socket.socket, "connect", lambda _, address: passed.append(address))
+    monkeypatch.setattr(egress, "_namespace_of", lambda _: b"machine")
+    egress.watch(monkeypatch, refused)
+    with socket.socket() as sock:
+        sock.connect(("127.9.7.30", 6443))
+        with pytest.raises(OSError, match="machine's network"):
+            sock.connect(("192.0.2.30", 6443))
+    assert (passed, refused) == ([("127.9.7.30", 6443)], ["192.0.2.30:6443"])
