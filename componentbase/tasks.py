@@ -16,7 +16,7 @@ from typing import Any
 
 import uvloop
 
-from componentbase import timeouts, tracing
+from componentbase import stacks, timeouts, tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
 from componentbase.orderedset import OrderedSet
@@ -52,7 +52,9 @@ def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = SHUTDOWN
     """
     timeouts.correct()
     with asyncio.Runner(loop_factory=loop_factory) as runner:
-        status = runner.run(_supervise(main, shutdown_grace))
+        loop = runner.get_loop()
+        with stacks.dump_on_sigquit(loop), stacks.Watchdog(loop):
+            status = runner.run(_supervise(main, shutdown_grace))
     tracing.shut_down()
     return status
 

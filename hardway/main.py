@@ -3,23 +3,53 @@
 from __future__ import annotations
 
 import gc
+import os
 import sys
+import time
+from collections.abc import Callable
 
-from hardway import importpath
-from hardway.testing import commands
+from hardway import importpath, lastgood
 
 
 def main() -> int:
     """Run the command line. Our own packages are used, whatever the current directory contains."""
     words = sys.argv[1:]
+    if import_error := os.environ.pop(lastgood.ERROR_VARIABLE, ""):
+        return _run_last_good_code(words, import_error)
+    try:
+        command = _import_command(words)
+    except Exception as error:
+        lastgood.start_again(error)
+    return command()
+
+
+def _import_command(words: list[str]) -> Callable[[], int]:
+    began = time.time()
+    from hardway.testing import commands
+
     if words and words[0] in commands.HELP:
-        return commands.main(words)
+        return lambda: commands.main(words)
     if len(words) == 2 and words[0] == "help" and words[1] in commands.HELP:
-        return commands.main([words[1], "--help"])
+        return lambda: commands.main([words[1], "--help"])
     importpath.prefer()
     gc.disable()  # imports make many objects and little garbage
-    from hardway.cli.app import main as command
+    from hardway.cli import app
 
     gc.freeze()
     gc.enable()
-    return command(words, commands.HELP)
+    lastgood.save(began)
+    return lambda: app.main(words, commands.HELP)
+
+
+def _run_last_good_code(words: list[str], import_error: str) -> int:
+    importpath.prefer()
+    lastgood.use_saved()
+    from hardway.cli import app, commandline
+
+    print(f"hardway: the code on disk does not import:\n{import_error}", file=sys.stderr)
+    path = commandline.Line(app.parser(), words).path
+    if not path or path[0] not in lastgood.COMMANDS:
+        print(f"Until you correct that, only these work: {', '.join(lastgood.COMMANDS)}.", file=sys.stderr)
+        return 1
+    print("This command goes on with the last code that did.", file=sys.stderr)
+    return app.main(words)

@@ -65,7 +65,10 @@ def _not_first(arguments: argparse.Namespace) -> int:
 
 def _groups(others: Mapping[str, str]) -> commandline.Groups:
     foreign = [Command(name, help_, alone=_not_first, portable=True) for name, help_ in others.items()]
-    return {**table.GROUPS, "Test operators and clients": foreign} if foreign else table.GROUPS
+    groups: list[tuple[str, Sequence[Command]]] = list(table.GROUPS.items())
+    if foreign:
+        groups.insert(1, ("Test operators and clients", foreign))
+    return dict(groups)
 
 
 def parser(others: Mapping[str, str] = NONE) -> argparse.ArgumentParser:

@@ -18,6 +18,7 @@ from deploy.machines.remote import Machine
 from deploy.machines.ssh import MachineError
 from hardway.cli import checks, hosts, output
 from hardway.cli.context import Context
+from hardway.develop import tracebacks
 from hardway.observe import waterfall
 from hardway.observe.traces import TRACE_ID, Traces
 from hardway.status.report import WORKS, Inspector
@@ -102,6 +103,9 @@ def why(context: Context) -> int:
             logs = _logs(context, reader, explanation.chain[-1]) if explanation.chain else {}
     except Unreachable as error:
         return _without_api(context, error)
+    if bugs := _tracebacks(context, explanation):
+        logs |= bugs
+        explanation = _advise_traceback(explanation)
     if explanation.state != "unhealthy" and obj["kind"] in ON_HOSTS:
         explanation = replace(explanation, notes=[*explanation.notes, *_stopped_units(context)])
     explanation = replace(explanation, notes=[*explanation.notes, *_left_out(context, explanation)])
@@ -153,6 +157,30 @@ def _logs(context: Context, reader: Reader, cause: Step) -> dict[str, list[str]]
                 unit = UNITS.get(cause.silent, cause.silent)
                 logs[f"{cause.silent} on {host.name}"] = hosts.last_lines(context, host, unit, LOG_LINES)
     return {title: lines for title, lines in logs.items() if lines}
+
+
+def _tracebacks(context: Context, explanation: Explanation) -> dict[str, list[str]]:
+    """Each daemon's last traceback that names an object of the chain, or shows a stall. By their titles."""
+    objects = [explanation.obj, *(step.obj for step in explanation.chain)]
+    names = {o.key(obj) for obj in objects}
+    daemons = {UNITS.get(step.by.daemon, step.by.daemon) for step in explanation.chain}
+    found = {}
+    for instance, records in tracebacks.of_cluster(context.topology, context.state):
+        for record in records:
+            if record.mentions(names) or (record.is_stall and instance.name in daemons):
+                found[f"a traceback of {instance}"] = record.lines()
+    return found
+
+
+def _advise_traceback(explanation: Explanation) -> Explanation:
+    """The rules see only the API. Where they could only point to a log, the traceback says more."""
+    if not explanation.chain:
+        return explanation
+    *effects, cause = explanation.chain
+    if not cause.passing and "journalctl" not in cause.advice:
+        return explanation
+    cause = replace(cause, advice="A daemon's code has failed. Its traceback is below.", passing=False)
+    return replace(explanation, chain=[*effects, cause])
 
 
 def _left_out(context: Context, explanation: Explanation) -> list[str]:

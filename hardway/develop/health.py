@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -12,6 +13,7 @@ from deploy.access import probes
 from deploy.access.goals import Goal, last_lines, pursue
 from deploy.bringup.plan import Plan
 from deploy.plan.units import METRICS_PORT
+from hardway.develop import tracebacks
 from hardway.develop.daemons import Instance
 
 TIMEOUT = 120.0
@@ -28,6 +30,7 @@ class Check(NamedTuple):
     port: int
     path: str
     has_tls: bool = True
+    address: str = "127.0.0.1"
 
 
 CHECKS: Mapping[str, Check] = {
@@ -49,23 +52,35 @@ def wait_for(what: str, probe: Callable[[], str | None], log: Path | None = None
         raise NotWorking(f"{what}, after {TIMEOUT:.0f} s: {missed[0].lacking}{end_of_log}")
 
 
-def check_lacking(plan: Plan, instance: Instance, argv: Sequence[str]) -> str | None:
-    """The problem that a daemon's health endpoint shows, or None. Raises HostDown."""
-    check = CHECKS[instance.name]
-    network = f"/proc/{plan.control(instance.host).pid()}/ns/net"
+def check_of(name: str, argv: Sequence[str]) -> Check:
+    """The health endpoint of a daemon that has these flags."""
+    check = CHECKS[name]
     flags = dict(word.split("=", 1) for word in argv if "=" in word)
     port = int(flags.get("--secure-port") or flags.get("--healthz-port") or check.port)
-    if port == 0:  # the endpoint is switched off
-        return None
-    if not check.has_tls:
-        return probes.lacking(network, "127.0.0.1", port, check.path)
-    # Most daemons sign their own certificate. So a kubelet's probes do not verify it either.
+    address = flags.get("--bind-address", check.address) if check.has_tls else check.address
+    return check._replace(port=port, address=address)
+
+
+def unverified_context() -> ssl.SSLContext:
+    """Most daemons sign their own certificate. So a kubelet's probes do not verify it either."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def check_lacking(plan: Plan, instance: Instance, argv: Sequence[str]) -> str | None:
+    """The problem that a daemon's health endpoint shows, or None. Raises HostDown."""
+    check = check_of(instance.name, argv)
+    network = f"/proc/{plan.control(instance.host).pid()}/ns/net"
+    if check.port == 0:  # the endpoint is switched off
+        return None
+    if not check.has_tls:
+        return probes.lacking(network, check.address, check.port, check.path)
+    context = unverified_context()
     if instance.name == "apiserver":  # it may refuse anonymous requests
         context.load_cert_chain(plan.inventory.path("admin.pem"), plan.inventory.path("admin-key.pem"))
-    return probes.lacking(network, flags.get("--bind-address", "127.0.0.1"), port, check.path, context)
+    return probes.lacking(network, check.address, check.port, check.path, context)
 
 
 def wait_for_unit(plan: Plan, instance: Instance, argv: Sequence[str]) -> None:
@@ -76,6 +91,8 @@ def wait_for_unit(plan: Plan, instance: Instance, argv: Sequence[str]) -> None:
         life = plan.control(instance.host).call("status")["units"][instance.name]
         if life["failures"] or life["failed"]:
             raise NotWorking(f"{instance} has exited ({life['last_exit']}){last_lines(log)}")
+        if stall := tracebacks.lasting_stall(log, time.time() - life["seconds"]):
+            raise NotWorking("\n    ".join([f"{instance} hangs:", *stall.lines()]))
         if instance.name in CHECKS:
             return check_lacking(plan, instance, argv)
         return None if life["seconds"] >= WITHOUT_CHECK else f"it is {life['state']}"

@@ -25,12 +25,13 @@ from deploy.images.python import PackingError
 from deploy.plan.state import Busy
 from deploy.system import sources
 from deploy.topology import Host
-from hardway.develop import daemons, health
+from hardway.develop import daemons, health, tracebacks
 from hardway.develop.daemons import IN_ADDONS, Instance
 from hardway.develop.outdated import summarize
 from hardway.develop.pods import PodRestart
 
 WATCH_INTERVAL = 0.2
+LOG_INTERVAL = 1.0
 FAILURES = (ValueError, OSError, HostDown, Refused, Unreachable, APIError, Busy)
 
 
@@ -128,7 +129,7 @@ class Restart:
             except FAILURES as error:
                 print(error, *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr, flush=True)
             print(f"Watching the code of {self.name}. Ctrl-C ends this.", flush=True)
-            snapshot, files = wait_for_save(package, root, snapshot)
+            snapshot, files = wait_for_save(package, root, snapshot, _TracebackPrinter(self).sleep)
             print(f"\n{summarize(files)} changed", flush=True)
 
     def _sources(self) -> tuple[str, Path]:
@@ -142,6 +143,27 @@ class Restart:
         if host_code is None or instance.name not in host_code.packages:
             raise ValueError(f"--watch: {instance} does not run the Python sources of this version")
         return host_code.packages[instance.name], host_code.root
+
+
+class _TracebackPrinter:
+    """Prints a daemon's exceptions between two saves. Each place appears once, since retries repeat it."""
+
+    def __init__(self, restart: Restart) -> None:
+        self._restart = restart
+        self._printed_places: set[str] = set()
+        self._next_read = 0.0
+
+    def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+        if time.monotonic() < self._next_read:
+            return
+        self._next_read = time.monotonic() + LOG_INTERVAL
+        plan = self._restart.plan
+        for instance, records in tracebacks.of_cluster(plan.topology, plan.state, self._restart.name):
+            for record in records:
+                if record.place not in self._printed_places:
+                    self._printed_places.add(record.place)
+                    print(f"{instance} has logged:", *record.lines(), sep="\n    ", flush=True)
 
 
 def wait_for_save(

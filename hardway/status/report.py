@@ -20,9 +20,12 @@ from deploy.bringup import diagnostics, pressure
 from deploy.bringup.checkresult import CheckResult, render
 from deploy.gateway import urls
 from deploy.gateway.plan import router_host
+from deploy.hosts import staticpods
 from deploy.plan.state import State
 from deploy.topology import API_PORT, ROUTER, Host, Topology
 from hardway.develop import outdated
+from hardway.develop.daemons import Instance
+from hardway.status import daemons
 from pki import kubeconfig
 
 TIMEOUT = 3.0
@@ -198,7 +201,8 @@ class Inspector:
         report = Report(self.topology.name, self.state.router_netns.exists())
         report.problems += diagnostics.found(self.topology, self.state)
         header = ("HOST", "ADDRESS", "UNIT", "STATE", "FOR", "RESTARTS", "LAST EXIT")
-        report.sections.append(Section("units", header, self.units()))
+        units = self.units()
+        report.sections.append(Section("units", header, units))
         if report.is_up and not (self.state.root / "pki" / "admin.kubeconfig").exists():
             report.problems.append(
                 CheckResult("API", False, "there is no kubeconfig yet, as in the first labs or chapters")
@@ -207,9 +211,22 @@ class Inspector:
             self._add_control_plane(report)
             self._add_forwards(report)
         if report.is_up:
+            report.problems += daemons.unhealthy(self.topology, self.state, self._running(units))
+            report.problems += daemons.exceptions(self.topology, self.state)
             report.problems += outdated.of_units(self.topology, self.state)
             report.problems += pressure.found(self.state.cgroup, is_troubled=report.state != "healthy")
         return report
+
+    def _running(self, units: Sequence[Row]) -> list[Instance]:
+        running = []
+        for host in self.topology.hosts:
+            running += [
+                Instance(host, row[2]) for row in units if row[0] == host.name and row[3] == "running"
+            ]
+            if not self.topology.is_bare:  # there, static pods are among the units
+                names = staticpods.names(self.topology, host)
+                running += [Instance(host, name, is_static_pod=True) for name in names]
+        return running
 
     def _add_control_plane(self, report: Report) -> None:
         add = report.sections.append

@@ -1,0 +1,152 @@
+"""Finds the exceptions and stalls that the daemons of a local cluster have logged.
+
+A daemon survives an exception in a sync, and stays healthy. So only its log shows such a bug.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+
+from componentbase import stacks
+from componentbase.log import one_line
+from deploy import systemd
+from deploy.access.control import Control, HostDown, Refused
+from deploy.hosts import staticpods
+from deploy.plan.state import State
+from deploy.topology import Host, Topology
+from hardway.develop.daemons import Instance
+
+RECENT = 1200.0  # seconds; a key that keeps failing is retried within 1000
+LONG_STALL = 15.0  # seconds; a shorter one may be a slow start
+TAIL_BYTES = 256 * 1024
+SHOWN_LINES = 10
+_CONTAINER_PREFIX = re.compile(r"^\S+ std(?:out|err) [FP] ")
+_RECORD = re.compile(r"(\d{4}-\S+Z) ([A-Z]+) (.*)")
+_FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
+_STANDARD_KEYS = ("ts", "v", "level", "caller", "msg", "stacktrace")
+_INDENT = "    "
+
+
+@dataclass
+class Record:
+    """One record of a log, with the lines of its traceback."""
+
+    time: float
+    is_error: bool
+    message: str
+    traceback: list[str] = field(default_factory=list)
+
+    @property
+    def is_stall(self) -> bool:
+        return self.message.endswith(stacks.STALLED)
+
+    @property
+    def place(self) -> str:
+        """The innermost frame."""
+        frames = _FRAME.findall("\n".join(self.traceback))
+        return "{}:{} in {}".format(*frames[-1]) if frames else "an unknown place"
+
+    def mentions(self, keys: set[str]) -> bool:
+        """True if its message or a field has one of these keys of objects."""
+        return not keys.isdisjoint(re.findall(r"[\w./-]+", self.message))
+
+    def lines(self) -> list[str]:
+        return [one_line(line) for line in (self.message, *self.traceback[-SHOWN_LINES:])]
+
+
+def _parse(lines: Iterable[str]) -> list[Record]:
+    """The records, in any of the formats of `componentbase.log`. Other lines are skipped."""
+    records: list[Record] = []
+    for line in lines:
+        text = _CONTAINER_PREFIX.sub("", line)
+        with contextlib.suppress(ValueError, KeyError, TypeError):
+            if text.startswith("{"):
+                records.append(_parse_json(text))
+            elif found := _RECORD.fullmatch(text):
+                records.append(Record(_seconds(found[1]), found[2] == "ERROR", found[3]))
+            elif text.startswith(_INDENT) and records:
+                records[-1].traceback.append(text.removeprefix(_INDENT))
+    return records
+
+
+def _parse_json(text: str) -> Record:
+    entry = json.loads(text)
+    seconds = _seconds(entry["ts"]) if isinstance(entry["ts"], str) else entry["ts"] / 1000
+    is_error = "v" not in entry and entry.get("level", "error") == "error"
+    fields = [f"{key}={value}" for key, value in entry.items() if key not in _STANDARD_KEYS]
+    message = " ".join([entry["msg"], *fields])
+    return Record(seconds, is_error, message, str(entry.get("stacktrace", "")).splitlines())
+
+
+def _seconds(timestamp: str) -> float:
+    return datetime.fromisoformat(timestamp).timestamp()
+
+
+def find(lines: Iterable[str], since: float) -> list[Record]:
+    """The errors with a traceback of Python, the oldest first. A stall that has ended is left out. Pure."""
+    found: list[Record] = []
+    for record in _parse(lines):
+        if record.message.endswith(stacks.RESUMED):
+            found = [each for each in found if not each.is_stall]
+        if record.is_error and record.time >= since and any(map(_FRAME.search, record.traceback)):
+            found.append(record)
+    return found
+
+
+def lasting_stall(log: Path, since: float) -> Record | None:
+    """The stall that a daemon has been in for long, if there is one."""
+    for record in find(_read_tail(log), since):
+        if record.is_stall and record.time < time.time() - LONG_STALL:
+            return record
+    return None
+
+
+def of_cluster(topology: Topology, state: State, only: str = "") -> Iterator[tuple[Instance, list[Record]]]:
+    """The daemons with such errors since their last start: all, or `only` those of one name."""
+    if topology.on_machines or topology.is_bare:
+        return
+    now = time.time()
+    for host in topology.hosts:
+        for instance, log, age in _running_daemons(topology, state, host):
+            if only and only not in (instance.name, systemd.REAL_NAMES.get(instance.name)):
+                continue
+            records = find(_read_tail(log), now - age)
+            if records and (records[-1].time > now - RECENT or records[-1].is_stall):
+                yield instance, records
+
+
+def _running_daemons(topology: Topology, state: State, host: Host) -> Iterator[tuple[Instance, Path, float]]:
+    """Each with its log, and the seconds since its start."""
+    try:
+        units = Control(host.name, state.socket(host.name)).call("status")["units"]
+    except (HostDown, Refused):
+        return
+    for name, unit in units.items():
+        if unit["state"] == "running":
+            yield Instance(host, name), state.log(host.name, name), unit["seconds"]
+    for name in staticpods.names(topology, host):
+        with contextlib.suppress(OSError):
+            if log := staticpods.log_of(state, host, name):
+                yield (
+                    Instance(host, name, is_static_pod=True),
+                    log,
+                    float("inf"),
+                )  # each start has its own log
+
+
+def _read_tail(log: Path) -> list[str]:
+    try:
+        with log.open("rb") as file:
+            size = file.seek(0, os.SEEK_END)
+            file.seek(max(size - TAIL_BYTES, 0))
+            return file.read(TAIL_BYTES).decode(errors="replace").splitlines()
+    except OSError:
+        return []

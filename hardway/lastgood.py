@@ -1,0 +1,90 @@
+"""Keeps `down`, `clean` and `logs` working while a source file is half edited.
+
+The command shares hundreds of modules with the daemons, so a typo in any of them would stop it. Whenever all
+of them import, their text is saved beside the bytecode. If the import fails, the process starts again, and
+imports the saved text. This file must need nothing of ours to do that.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.util
+import json
+import os
+import sys
+import traceback
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from pathlib import Path
+from types import CodeType
+from typing import NoReturn
+
+ROOT = Path(__file__).resolve().parent.parent
+SAVED = ROOT / "hardway" / "__pycache__" / "last-good-v1.json"  # by module: its path in ROOT, and its text
+ERROR_VARIABLE = "HARDWAY_IMPORT_ERROR"
+# These start no daemon, so it does not matter that they run older code.
+COMMANDS = ("down", "clean", "logs", "export-logs", "status", "list", "version")
+
+
+def save(import_began: float) -> None:
+    """Save the modules that are imported, if one has changed. A folder that is read-only is no error."""
+    from apimachinery import atomicfile
+
+    if (ROOT / "hardway" / "packages").is_dir():
+        return  # an installed package is not edited
+    files = {}
+    for name, module in list(sys.modules.items()):
+        file = getattr(module, "__file__", None) or ""
+        if file.startswith(f"{ROOT}/{name.partition('.')[0]}/") and file.endswith(".py"):
+            files[name] = file
+    with contextlib.suppress(OSError, ValueError):
+        last_change = max(map(os.path.getctime, files.values()))
+        if last_change >= import_began:
+            return  # the file may no longer be the one that was imported
+        if SAVED.exists() and SAVED.stat().st_mtime > last_change:
+            return
+        saved = {
+            name: (os.path.relpath(file, ROOT), importlib.util.decode_source(Path(file).read_bytes()))
+            for name, file in files.items()
+        }
+        is_new_folder = not SAVED.parent.exists()
+        atomicfile.write(SAVED, json.dumps(saved).encode(), durable=False)
+        # After sudo, the owner of the sources must still be able to remove them.
+        owner = ROOT.stat()
+        for made in (SAVED, SAVED.parent) if is_new_folder else (SAVED,):
+            os.chown(made, owner.st_uid, owner.st_gid, follow_symlinks=False)
+
+
+def start_again(error: Exception) -> NoReturn:
+    """Replace this process, since half of its modules are imported already."""
+    report = "".join(traceback.format_exception(error, limit=-1, chain=False)[1:])
+    arguments = [sys.executable, *sys.orig_argv[1:]]
+    os.execve(sys.executable, arguments, {**os.environ, ERROR_VARIABLE: report.rstrip()})
+
+
+def use_saved() -> None:
+    """Let later imports take the saved text. If there is none, they fail as before."""
+    with contextlib.suppress(OSError, ValueError):
+        sys.meta_path.insert(0, _Finder(json.loads(SAVED.read_bytes())))
+
+
+class _Finder:
+    def __init__(self, saved: dict[str, tuple[str, str]]) -> None:
+        self._saved = saved
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if name not in self._saved:
+            return None
+        file, text = self._saved[name]
+        loader = _Loader(name, str(ROOT / file), text)
+        return importlib.util.spec_from_file_location(name, loader.path, loader=loader)
+
+
+class _Loader(SourceFileLoader):
+    """The module keeps its real path, from which it finds data files. No bytecode is read or written."""
+
+    def __init__(self, name: str, path: str, text: str) -> None:
+        super().__init__(name, path)
+        self._text = text
+
+    def get_code(self, fullname: str) -> CodeType:
+        return compile(self._text, self.path, "exec", dont_inherit=True)

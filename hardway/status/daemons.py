@@ -1,0 +1,74 @@
+"""Finds the daemons that run and do not work: by their health endpoints, and by their logs."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from componentbase.log import one_line
+from deploy import systemd
+from deploy.access import probes
+from deploy.access.control import Control, HostDown, Refused
+from deploy.bringup.checkresult import CheckResult
+from deploy.bringup.plan import Plan
+from deploy.plan.state import State
+from deploy.topology import Topology
+from hardway.develop import daemons, health, tracebacks
+from hardway.develop.daemons import Instance
+
+TIMEOUT = 5.0
+_OUR_NAMES = {real: ours for ours, real in systemd.REAL_NAMES.items()}
+_WITH_OWN_SECTION = ("etcdlite", "apiserver")
+
+
+def unhealthy(topology: Topology, state: State, running: Iterable[Instance]) -> list[CheckResult]:
+    """Ask all at once, since each one that hangs takes the whole timeout."""
+
+    def ask(instance: Instance) -> CheckResult | None:
+        name = _OUR_NAMES.get(instance.name, instance.name)
+        if name not in health.CHECKS or name in _WITH_OWN_SECTION:
+            return None
+        argv: Sequence[str] = ()
+        with contextlib.suppress(HostDown, Refused, ValueError, OSError):  # then the usual port is tried
+            argv = () if topology.is_bare else daemons.describe(Plan(topology, state), instance).argv
+        control = Control(instance.host.name, state.socket(instance.host.name))
+        problem = problem_of(control, health.check_of(name, argv))
+        if problem is None:
+            return None
+        return CheckResult("health", False, f"{instance}: {problem}", _logs_command(instance))
+
+    with ThreadPoolExecutor(16) as pool:
+        return [result for result in pool.map(ask, running) if result is not None]
+
+
+def problem_of(control: Control, check: health.Check) -> str | None:
+    """What is wrong at a health endpoint, or None."""
+    context = health.unverified_context() if check.has_tls else None
+    try:
+        with control.dial(check.port, TIMEOUT, check.address) as connection:
+            code, body = probes.get(connection, check.address, check.path, context)
+    except TimeoutError:
+        return f"{check.path} does not respond within {TIMEOUT:g} s"
+    except (HostDown, Refused, OSError, http.client.HTTPException):
+        # A configuration file may move the port or close it. That of a daemon that hangs stays open.
+        return None
+    if code < http.HTTPStatus.INTERNAL_SERVER_ERROR:  # it may refuse anonymous requests
+        return None
+    failed = [line for line in body.decode(errors="replace").splitlines() if not line.startswith("[+]")]
+    return one_line(f"{check.path} responds {code}: {' '.join(failed)[:160]}")
+
+
+def exceptions(topology: Topology, state: State) -> Iterator[CheckResult]:
+    """A warning for each daemon that has logged a traceback."""
+    for instance, records in tracebacks.of_cluster(topology, state):
+        last = records[-1]
+        age = max(time.time() - last.time, 0)
+        detail = one_line(f"{instance}, {age:.0f} s ago: {last.traceback[-1][:160]} (at {last.place})")
+        yield CheckResult("traceback", False, detail, _logs_command(instance), fatal=False)
+
+
+def _logs_command(instance: Instance) -> str:
+    return f"hardway logs {instance.host.name} {instance.name}"
