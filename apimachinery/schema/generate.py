@@ -16,6 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery.schema import TABLE_NAME, facts, fieldnumbers, typestub
+from apimachinery.schema.additions import ADDITIONS
+from apimachinery.schema.extend import extend
 
 LEVEL = "v1.36.0"
 DOCUMENT = f"kubernetes-json-schema/{LEVEL}-local/_definitions.json"  # its path in the package
@@ -89,7 +91,7 @@ def write_table(directory: Path) -> Path:
 
 def write_types(directory: Path) -> Path:
     """Write `api.pyi` into `directory`. Returns its path."""
-    return _write_if_changed(directory / "api.pyi", typestub.render(build_table()))
+    return _write_if_changed(directory / "api.pyi", typestub.render(extend(build_table(), ADDITIONS)))
 
 
 def _write_if_changed(path: Path, text: str) -> Path:
@@ -116,8 +118,10 @@ def build_table() -> dict[str, Any]:
 
 
 def _number(entry: dict[str, Any], numbers: fieldnumbers.Numbers) -> None:
-    """Set the protobuf numbers of fields. Raises KeyError for an unknown field."""
+    """Set the protobuf numbers of fields. Raises ValueError for an unknown field."""
     for name, path in numbers.items():
+        if name not in entry["f"]:
+            raise ValueError(f"numbers/: Kubernetes has no field {name}. Add your own to additions.py")
         entry["f"][name]["n"] = path
 
 

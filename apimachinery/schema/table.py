@@ -11,6 +11,8 @@ from typing import Any
 import orjson
 
 from apimachinery.schema import TABLE_NAME
+from apimachinery.schema.additions import ADDITIONS
+from apimachinery.schema.extend import extend
 
 # "string", "int32", ... or ["array", T], ["map", T], ["ref", definition name].
 Type = str | list[Any]
@@ -136,7 +138,7 @@ def load() -> Table:
     """Load the table. Raises FileNotFoundError if it has not been built (`python hatch_build.py`)."""
     path = Path(__file__).with_name(TABLE_NAME)
     try:
-        return Table(orjson.loads(path.read_bytes()))
+        return Table(extend(orjson.loads(path.read_bytes()), ADDITIONS))
     except FileNotFoundError:
         raise FileNotFoundError(
             f"{TABLE_NAME} is missing: run `python hatch_build.py` in the checkout"

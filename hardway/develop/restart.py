@@ -25,7 +25,7 @@ from deploy.images.python import PackingError
 from deploy.plan.state import Busy
 from deploy.system import sources
 from deploy.topology import Host
-from hardway.develop import daemons, health, tracebacks
+from hardway.develop import daemons, health, schema, tracebacks
 from hardway.develop.daemons import IN_ADDONS, Instance
 from hardway.develop.outdated import summarize
 from hardway.develop.pods import PodRestart
@@ -61,6 +61,7 @@ class Restart:
 
     def run(self) -> None:
         report = Reporter()
+        schema.refresh(ROOT)
         if self._is_addon:
             with self._new_image(self.name, report) as restart:
                 report.step(f"{self.name}: restarted (pods: {restart.roll_out_addon()})")

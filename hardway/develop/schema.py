@@ -1,0 +1,48 @@
+"""Generates the API's schema and types again before a restart, if one of their sources has changed."""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+import sys
+from pathlib import Path
+
+from apimachinery.schema import TABLE_NAME
+from deploy.system import importcheck, sources
+
+# It runs in a new interpreter, since `restart --watch` has imported older code.
+# An installed package lacks Kubernetes' OpenAPI document. `additions.py` works without it.
+PROGRAM = """
+import importlib.util, pathlib
+from apimachinery.schema import generate, table
+if importlib.util.find_spec("kubernetes_validate"):
+    generate.write_table(pathlib.Path("apimachinery/schema"))
+    generate.write_types(pathlib.Path("apimachinery"))
+table.load()
+"""
+
+
+def refresh(root: Path) -> None:
+    """Raises BrokenCode."""
+    folder = root / "apimachinery" / "schema"
+    table = folder / TABLE_NAME
+    generated_at = table.stat().st_mtime if table.exists() else 0.0
+    inputs = [*folder.glob("[a-z]*.py"), *folder.rglob("[a-z]*.txt")]
+    changed = [str(path.relative_to(root)) for path in inputs if path.stat().st_ctime >= generated_at]
+    if not changed:
+        return
+    sources.drop_stale_bytecode(changed, root)
+    command = [sys.executable, "-E", "-B", "-c", PROGRAM]
+    try:
+        subprocess.run(
+            command, cwd=root, capture_output=True, text=True, timeout=importcheck.TIMEOUT, check=True
+        )
+    except subprocess.TimeoutExpired:
+        raise importcheck.BrokenCode("the generation of the schema did not finish") from None
+    except subprocess.CalledProcessError as error:
+        cause = "\n".join(error.stderr.splitlines()[-4:])
+        raise importcheck.BrokenCode(
+            f"the schema has a mistake, so the daemon stays as it is:\n{cause}"
+        ) from None
+    with contextlib.suppress(OSError):
+        table.touch()  # the generator leaves a file alone whose content stays
