@@ -177,6 +177,25 @@ def rank_for_deletion(pods: Sequence[Pod], same_node: Mapping[str, int], now: fl
     return [entry.pod for entry in ranked]
 
 
+def reason_for_deletion(victim: Pod, survivor: Pod, same_node: Mapping[str, int]) -> str:
+    """The first rule of `rank_for_deletion` that has put `victim` before `survivor`, for the log."""
+    words = ("it has no node", "it is in an earlier phase", "it is not ready")
+    for reason, of_victim, of_survivor in zip(
+        words, _progress_of(victim), _progress_of(survivor), strict=True
+    ):
+        if of_victim != of_survivor:
+            return reason
+    if deletion_cost(victim) != deletion_cost(survivor):
+        return "its deletion cost is lower"
+    if same_node.get(objects.uid(victim), 0) != same_node.get(objects.uid(survivor), 0):
+        return "its node has more pods of this application"
+    if ready_since(victim) != ready_since(survivor):
+        return "it became ready later, or at about the same time"
+    if restarts(victim) != restarts(survivor):
+        return "it has restarted more often"
+    return "it is younger, or about as old"
+
+
 class _Ranked(NamedTuple):
     rank: tuple[int, ...]
     pod: Pod

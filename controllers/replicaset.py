@@ -18,6 +18,7 @@ Upstream: `pkg/controller/replicaset/replica_set.go`.
 
 from __future__ import annotations
 
+import logging
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -83,12 +84,27 @@ def compute_plan(replica_set: ReplicaSet, owned: Sequence[Pod], related: Sequenc
     if len(active) <= wanted:
         return Plan(create=min(wanted - len(active), BURST))
 
-    # Pods on crowded nodes go first, so that the application stays spread over the nodes.
-    related_per_node = Counter(pods.node_name(pod) for pod in related if pods.is_active(pod))
-    crowding = {objects.uid(pod): related_per_node[pods.node_name(pod)] for pod in active}
-    ranked = pods.rank_for_deletion(active, crowding, now)
+    ranked = pods.rank_for_deletion(active, _crowding(active, related), now)
     surplus = min(len(active) - wanted, BURST)
     return Plan(delete=tuple(ranked[:surplus]))
+
+
+def _crowding(active: Sequence[Pod], related: Sequence[Pod]) -> dict[str, int]:
+    """By UID, the related pods on each pod's node. Crowded ones go first, so the application stays spread."""
+    related_per_node = Counter(pods.node_name(pod) for pod in related if pods.is_active(pod))
+    return {objects.uid(pod): related_per_node[pods.node_name(pod)] for pod in active}
+
+
+def explain_deletions(plan: Plan, owned: Sequence[Pod], related: Sequence[Pod], now: float) -> list[str]:
+    """For each pod that the plan deletes: why this one, and not the next in line."""
+    victims = {objects.uid(pod) for pod in plan.delete}
+    survivors = [pod for pod in owned if pods.is_active(pod) and objects.uid(pod) not in victims]
+    if not survivors:
+        return ["no pod stays"] * len(plan.delete)
+    crowding = _crowding(owned, related)
+    survivor = pods.rank_for_deletion(survivors, crowding, now)[0]
+    reasons = (pods.reason_for_deletion(victim, survivor, crowding) for victim in plan.delete)
+    return [f"compared with {objects.name(survivor)}, {reason}" for reason in reasons]
 
 
 def compute_status(
@@ -230,6 +246,7 @@ class ReplicaSetController(Controller):
         may_scale_down = len(owned) > objects.replicas(replica_set)
         related = self._list_related_pods(replica_set) if may_scale_down else []
         plan = compute_plan(replica_set, owned, related, self.clock.now())
+        self._log_deletions(plan, owned, related)
         try:
             await self._execute_plan(replica_set, plan)
         except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
@@ -263,6 +280,12 @@ class ReplicaSetController(Controller):
         for sibling in controlled(self.replica_sets, namespace, deployment["uid"]):
             related += controlled(self.pods, namespace, objects.uid(sibling))
         return related
+
+    def _log_deletions(self, plan: Plan, owned: Sequence[Pod], related: Sequence[Pod]) -> None:
+        if plan.delete and self.log.isEnabledFor(logging.DEBUG):
+            reasons = explain_deletions(plan, owned, related, self.clock.now())
+            for pod, reason in zip(plan.delete, reasons, strict=True):
+                self.log.debug("Chose pod for deletion", extra={"pod": kobj(pod), "reason": reason})
 
     async def _execute_plan(self, replica_set: ReplicaSet, plan: Plan) -> None:
         about = {"replicaSet": kobj(replica_set), "need": objects.replicas(replica_set)}

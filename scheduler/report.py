@@ -100,7 +100,13 @@ class Reporter:
         return True
 
     def _preempted(self, victim: PodInfo, by: PodInfo, node: str) -> None:
-        fields = {"preemptor": by.key, "victim": victim.key, "node": node}
+        fields = {
+            "preemptor": by.key,
+            "victim": victim.key,
+            "node": node,
+            "preemptorPriority": by.priority,
+            "victimPriority": victim.priority,
+        }
         log.log(V2, "Preemptor Pod preempted victim Pod", extra=fields)
         self._recorder.event(
             reference(victim),

@@ -166,6 +166,7 @@ class Registry:
         generated_name = self._assign_identity(call, obj, now, uid)
         if self.settings.trace_objects:
             traceannotations.keep_stored(obj, None)
+            traceannotations.name_source(self.create)
         # By this order the writer owns the defaulted fields, and nobody owns what admission adds.
         kind.strategy.default(obj)
         obj = self.ownership.track(call, obj, None, now)
@@ -308,6 +309,7 @@ class Registry:
         metadata.keep_stored(kind, new, old, patched=call.verb == "patch")
         if self.settings.trace_objects:
             traceannotations.keep_stored(new, old)
+            traceannotations.name_source(self.update)
         if call.subresource == "status":
             call.sent = {**new, "metadata": dict(new["metadata"])}
         call.obj = self._default_and_track(call, new, old)
@@ -493,7 +495,7 @@ class Registry:
         """Store `new` if etcd still has `old`. Raises RevisionMismatch."""
         key = storage_key(call.kind, call.namespace, call.name)
         if self.settings.trace_objects:
-            traceannotations.stamp(call.kind, new)
+            traceannotations.stamp(call.kind, new, old)
         value = await encode_converted(call.kind, new)
         stored = await self.store.update(key, value, _revision_of(old), ttl=self._time_to_live(call.kind))
         await self._set_version_and_await_cache(call, new, stored.revision)

@@ -18,6 +18,7 @@ from componentbase.tracing import spans
 TRACEPARENT = "tracing.k8s.io/traceparent"
 TRACESTATE = "tracing.k8s.io/tracestate"
 ANNOTATIONS = (TRACEPARENT, TRACESTATE)
+CHANGES = "k8s.object.changes"  # attribute of a write's span: `FIELD` or `FIELD=VALUE`, separated by spaces
 LIFETIME = 30.0  # seconds
 _WRITTEN = re.compile(r"written=([0-9]{1,12}\.[0-9]{6})")
 

@@ -117,6 +117,12 @@ def current() -> str:
     return "" if open_span is None else open_span.traceparent
 
 
+def current_span() -> Span:
+    """The span that this task is in, to add to it. Do not enter it again."""
+    open_span = _current.get()
+    return open_span if open_span is not None and open_span.traceparent else UNTRACED
+
+
 def span(name: str, /, **attributes: Value) -> Span:
     """A step of the current span. Outside a trace it does nothing."""
     parent = _current.get()

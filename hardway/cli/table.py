@@ -74,7 +74,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     ),
     "Find out what is wrong": (
         Command("story", "show which daemon did what to an object, and its trace: story KIND/NAME",
-                why.options, why.story, why.story, bare=why.story, reads=True),
+                why.story_options, why.story, why.story, bare=why.story, reads=True),
         Command("trace", "show the path of a packet: trace FROM TO",
                 trace.trace_options, trace.trace, trace.trace_on_machines, reads=True),
         Command("smoke", "test each daemon of the running cluster from outside",

@@ -210,6 +210,13 @@ def _stopped_units(context: Context) -> Iterator[str]:
             yield f"{what} does not run (its state is {state}); see `hardway status`."
 
 
+def story_options(parser: argparse.ArgumentParser) -> None:
+    options(parser)
+    parser.add_argument(
+        "--spans", action="store_true", help="with tracing: show all spans, not only the steps"
+    )
+
+
 def story(context: Context) -> int:
     with _reader(context) as reader:
         obj, _ = reader.find(context.arguments.object, context.arguments.namespace)
@@ -217,6 +224,8 @@ def story(context: Context) -> int:
     text = render_story(moments, notes)
     if context.topology.tracing and context.arguments.output == "text":
         text += "\n\n" + _last_trace(context, obj)
+    elif context.arguments.spans:
+        raise ValueError("--spans: needs text output, and a cluster that was started with `up --tracing`")
     output.show(context.arguments, text, [each.data() for each in moments])
     return 0
 
@@ -233,4 +242,5 @@ def _last_trace(context: Context, obj: o.Object) -> str:
     spans = traces.spans_of(trace_id[0])
     if not spans:
         return f"Trace {trace_id[0]} has no spans. They take a second to arrive, and old ones are removed."
-    return waterfall.render(waterfall.lay_out(spans))
+    laid_out = waterfall.lay_out(spans)
+    return waterfall.render(laid_out) if context.arguments.spans else waterfall.render_steps(laid_out)

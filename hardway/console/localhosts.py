@@ -12,6 +12,7 @@ import orjson
 
 from componentbase import wellknown
 from deploy.access.control import Control, HostDown, Refused
+from deploy.addons import leftout
 from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.console.watcher import Reading, Show
@@ -29,9 +30,14 @@ class LocalHosts:
     def host(self, name: str) -> Reading:
         """The response of a supervisor."""
         try:
-            return Control(name, self.state.socket(name)).call("status")
+            reading = Control(name, self.state.socket(name)).call("status")
         except (HostDown, Refused, OSError) as error:
             return {"error": str(error)}
+        metrics = reading["units"].get(leftout.METRICS_UNIT)
+        is_stopped = metrics is not None and metrics["state"] != "running"
+        if is_stopped and leftout.METRICS in leftout.causes(self.topology, self.state):
+            del reading["units"][leftout.METRICS_UNIT]  # the user wants it so, and it is no failure
+        return reading
 
     async def members(self, show: Show) -> None:
         """Run the observer until it exits. Raises RuntimeError."""

@@ -6,12 +6,14 @@ its caller. A reaction to a watch event begins a new block, and the blocks are i
 
 from __future__ import annotations
 
+import textwrap
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from componentbase.log import one_line
 from deploy.tracecollector.spans import Span
+from hardway.observe.steps import Step, error_of, is_retry, source_of, summarize
 
 MAX_ROWS = 500
 BAR_WIDTH = 30
@@ -33,6 +35,7 @@ class Row:
     source: str
     error: str
     attributes: Mapping[str, str]
+    step: int  # the index of the step that it belongs to
 
 
 @dataclass(frozen=True)
@@ -43,11 +46,14 @@ class Waterfall:
     seconds: float
     rows: list[Row]
     left_out: int
+    steps: list[Step]
 
 
 def lay_out(spans: Sequence[Span]) -> Waterfall:
     """The waterfall of at least one span. A span whose parent is lost begins a block."""
     by_id = {span.id: span for span in sorted(spans, key=lambda span: span.start)}
+    _begin_watches_after_commit(by_id)
+    steps, step_of = summarize(by_id)
     calls: dict[str, list[Span]] = defaultdict(list)
     first_of_blocks = []
     for span in _without_bystanders(list(by_id.values())):
@@ -58,8 +64,21 @@ def lay_out(spans: Sequence[Span]) -> Waterfall:
             first_of_blocks.append(span)
     begin = min(span.start for span in spans)
     end = max(span.start + span.seconds for span in spans)
-    rows = [row for first in first_of_blocks for row in _block(first, calls, begin)]
-    return Waterfall(spans[0].trace, end - begin, rows[:MAX_ROWS], max(len(rows) - MAX_ROWS, 0))
+    rows = [row for first in first_of_blocks for row in _block(first, calls, begin, step_of)]
+    return Waterfall(
+        spans[0].trace, end - begin, rows[:MAX_ROWS], max(len(rows) - MAX_ROWS, 0), steps[:MAX_ROWS]
+    )
+
+
+def _begin_watches_after_commit(by_id: dict[str, Span]) -> None:
+    """A watcher knows only when the API server sent the write. Its event exists once etcd has stored it."""
+    # By the ID of a request: the end of its last call to etcd.
+    stored_at = {span.parent: span.start + span.seconds for span in by_id.values() if span.is_request}
+    for span in by_id.values():
+        if span.name.startswith(WATCH) and span.parent in stored_at:
+            end = span.start + span.seconds
+            start = min(max(span.start, stored_at[span.parent]), end)
+            by_id[span.id] = replace(span, start=start, seconds=end - start)
 
 
 def _without_bystanders(spans: list[Span]) -> list[Span]:
@@ -72,20 +91,23 @@ def _is_call(parent: Span, child: Span) -> bool:
     return child.is_request or (parent.daemon, parent.host) == (child.daemon, child.host)
 
 
-def _block(first: Span, calls: Mapping[str, list[Span]], begin: float) -> Iterator[Row]:
+def _block(
+    first: Span, calls: Mapping[str, list[Span]], begin: float, step_of: Mapping[str, int]
+) -> Iterator[Row]:
     pending = [(first, 0)]
     while pending:
         span, depth = pending.pop()
         yield Row(
-            label=label(span),
+            label=f"retry: {label(span)}" if is_retry(span) else label(span),
             daemon=span.daemon,
             host=span.host,
             depth=depth,
             offset=span.start - begin,
             seconds=span.seconds,
-            source=_source(span),
-            error=_error(span),
+            source=source_of(span),
+            error=error_of(span),
             attributes=span.attributes,
+            step=step_of[span.id],
         )
         pending += [(call, depth + 1) for call in reversed(calls.get(span.id, []))]
 
@@ -102,20 +124,31 @@ def label(span: Span) -> str:
     return f"{name} {subject}".rstrip()
 
 
-def _source(span: Span) -> str:
-    function = span.attributes.get("code.function.name", "").rpartition(".<locals>.")[2]
-    return f"{span.attributes.get('code.file.path', '')} {function}".strip()
+def render_steps(waterfall: Waterfall) -> str:
+    """Only the steps, for a terminal."""
+    daemon_width = max(len(step.daemon) for step in waterfall.steps)
+    lines = [_headline(waterfall), f"{'AT ms':>7}  {'WHO':{daemon_width}}  STEP, AND WHAT IT CHANGED"]
+    for step in waterfall.steps:
+        begin = f"{step.offset * 1000:7.0f}  {step.daemon:{daemon_width}}  "
+        failure = f"FAILED ({step.error}) " if step.error else ""
+        lines.append(begin + failure + step.label)
+        changes = " ".join(f"{name}={value}" if value else name for name, value in step.changes.items())
+        lines += [" " * len(begin) + "  " + line for line in textwrap.wrap(changes, LABEL_WIDTH)]
+    if len(waterfall.steps) == MAX_ROWS:
+        lines.append("Later steps are left out.")
+    lines.append(f"`--spans` shows the {len(waterfall.rows)} spans behind these steps, each with its source.")
+    return "\n".join(map(one_line, lines))
 
 
-def _error(span: Span) -> str:
-    return span.error and span.attributes.get("http.response.status_code", span.error)
+def _headline(waterfall: Waterfall) -> str:
+    return f"Trace {waterfall.trace} took {waterfall.seconds * 1000:.0f} ms."
 
 
 def render(waterfall: Waterfall) -> str:
     """The waterfall for a terminal."""
     daemon_width = max((len(row.daemon) for row in waterfall.rows), default=0)
     lines = [
-        f"Trace {waterfall.trace} took {waterfall.seconds * 1000:.0f} ms.",
+        _headline(waterfall),
         f"{'AT ms':>8} {'TOOK ms':>8}  {'':{BAR_WIDTH}}  {'DAEMON':{daemon_width}}  "
         f"{'SPAN':{LABEL_WIDTH}}  SOURCE",
     ]

@@ -8,7 +8,7 @@ from apimachinery import objects as o
 from apimachinery import resourceclaims
 from apimachinery.objects import Object
 from hardway.why import components as by
-from hardway.why import daemons, devices, general, kinds, pods, volumes
+from hardway.why import daemons, devices, general, kinds, pods, preemption, volumes
 from hardway.why.chain import Chain, Ref, Step
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import APISERVICES, PERSISTENTVOLUMECLAIMS
@@ -30,6 +30,8 @@ def deleted(cluster: ClusterState, obj: Object) -> Chain:
     first: Chain = []
     if Ref.to(obj)[:2] == ("v1", "Pod"):
         first = pods.terminating(cluster, obj)
+        for event in cluster.events(obj, "Preempted")[:1]:
+            cluster.note(f"{preemption.describe(cluster, event)}.")
     elif Ref.to(obj)[:2] == ("v1", "Namespace"):
         first = _namespace(cluster, obj)
     if first and not first[-1].passing:

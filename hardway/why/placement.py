@@ -10,7 +10,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.tolerations import untolerated
 from hardway.why import components as by
-from hardway.why import daemons, devices, volumes
+from hardway.why import daemons, devices, preemption, volumes
 from hardway.why.chain import Chain, Step, pairs
 from hardway.why.clusterstate import ClusterState
 from hardway.why.components import Component
@@ -73,7 +73,32 @@ def unplaced(cluster: ClusterState, pod: Object) -> Chain:
         return [Step(pod, "It waits for a volume", by.VOLUME_BINDING, field="volumes"), *claims]
     if scheduled is None or stopped:
         return daemons.awaited(cluster, pod, "It waits for the scheduler", by.SCHEDULING)
-    return _refused(cluster, pod, scheduled.get("message") or scheduled.get("reason", ""))
+    words = scheduled.get("message") or scheduled.get("reason", "")
+    if scheduled.get("reason") == "SchedulerError" and not any(
+        re.search(each.pattern, words) for each in REFUSALS
+    ):
+        advice = f"It is tried again. See `journalctl -u {by.SCHEDULER}` on a controller."
+        return [Step(pod, "The scheduler's attempt has failed", by.SCHEDULING, words, advice)]
+    chain = _refused(cluster, pod, words)
+    if len(chain) == 1 and chain[0].by in (by.FIT, by.PORTS, by.POD_AFFINITY, by.SPREAD):
+        chain += _preemption(cluster, pod)  # other pods are in its way
+    return chain
+
+
+def _preemption(cluster: ClusterState, pod: Object) -> Chain:
+    if node := o.status(pod).get("nominatedNodeName"):
+        title = f"It waits until the pods that it has preempted on {node} have terminated"
+        return [Step(pod, title, by.SCHEDULING, passing=True)]
+    events = preemption.events_of(cluster, pod)
+    if not events:
+        return []
+    words = f"{preemption.describe(cluster, events[0])}."
+    advice = (
+        f"Its own priority is {o.spec(pod).get('priority', 0)}. Give it a higher PriorityClass, "
+        "give the other pod one with `preemptionPolicy: Never`, or add a node."
+    )
+    title = "A more important pod has taken the place of its predecessor"
+    return [Step(pod, title, by.SCHEDULING, words, advice, "priorityClassName")]
 
 
 def _refused(cluster: ClusterState, pod: Object, words: str) -> Chain:

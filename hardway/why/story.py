@@ -13,7 +13,7 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.why import components as by
-from hardway.why import containers, general, volumes, workloads
+from hardway.why import containers, general, preemption, volumes, workloads
 from hardway.why.chain import Ref
 from hardway.why.clusterstate import ClusterState, author
 from hardway.why.components import Component
@@ -63,7 +63,18 @@ def tell(cluster: ClusterState, obj: Object) -> list[Moment]:
     moments = _of_family(cluster, obj, _request(obj), seen)
     if len(seen) >= MAX_OBJECTS:
         cluster.note(f"The story has only the first {MAX_OBJECTS} objects.")
-    return sorted(moments, key=lambda each: each.time)
+    # Each pod of a set has found the same preemptions.
+    preemptions = {(each.time, each.text): each for each in moments if each.reason == "Preempted"}
+    others = [each for each in moments if each.reason != "Preempted"]
+    return sorted([*preemptions.values(), *others], key=lambda each: each.time)
+
+
+def _preemptions(cluster: ClusterState, pod: Object) -> Iterator[Moment]:
+    """Also those of the pod's predecessors, which no longer exist."""
+    for event in preemption.events_of(cluster, pod):
+        metadata = {"namespace": o.namespace(pod), "name": event["involvedObject"].get("name", "")}
+        victim = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata}
+        yield replace(_of_event(victim, event), text=preemption.describe(cluster, event))
 
 
 def _request(obj: Object) -> Moment:
@@ -86,6 +97,9 @@ def _of_family(cluster: ClusterState, obj: Object, birth: Moment, seen: set[str]
     events = sorted((_of_event(obj, each) for each in cluster.events(obj)), key=lambda each: each.time)
     moments = [birth, *_in_order(birth, events, list(_facts(obj, {each.reason for each in events})))]
     own = list(moments)
+    if Ref.to(obj)[:2] == ("v1", "Pod"):
+        moments = [each for each in moments if each.reason != "Preempted"]
+        moments += _preemptions(cluster, obj)
     for child in _children(cluster, obj):
         if o.uid(child) in seen or len(seen) >= MAX_OBJECTS:
             continue

@@ -147,6 +147,8 @@ def cron_job(cluster: ClusterState, obj: Object) -> Chain:
     if words := _refusal(cluster, obj):
         return refusals.refused(cluster, obj, words, "Jobs")
     jobs = cluster.children(obj, JOBS)
+    if piled_up := _piled_up(cluster, obj, jobs):
+        return piled_up
     if cause := cluster.worst(jobs[:1]):
         return [Step(obj, "Its last Job has not succeeded", by.CRON_JOB), *cause]
     last = o.status(obj).get("lastScheduleTime")
@@ -158,6 +160,25 @@ def cron_job(cluster: ClusterState, obj: Object) -> Chain:
     ran = f"ran last at {last}" if last else "has not run yet"
     cluster.note(f"CronJob {o.name(obj)} has the schedule {o.spec(obj).get('schedule')}, and {ran}.")
     return []
+
+
+def _piled_up(cluster: ClusterState, obj: Object, jobs: list[Object]) -> Chain:
+    """Two runs may overlap by chance. With more, Jobs start faster than they end."""
+    ends = ("Complete", "Failed")
+    active = [each for each in jobs if all(o.condition_status(each, end) != "True" for end in ends)]
+    policy = o.spec(obj).get("concurrencyPolicy", "Allow")
+    if len(active) <= 2 or policy != "Allow":
+        return []
+    oldest = active[-1]
+    words = (
+        f"The oldest, {o.name(oldest)}, began {cluster.now - o.created_at(oldest):.0f} s ago. "
+        "With `concurrencyPolicy: Allow`, each run starts whether or not the last has ended."
+    )
+    advice = "Set `concurrencyPolicy` to Forbid or Replace, or give the Jobs `activeDeadlineSeconds`."
+    step = Step(obj, f"{len(active)} of its Jobs have piled up", by.CRON_JOB, words, advice)
+    # The newest may only lack the room that the others take.
+    cause = cluster.why(oldest)
+    return [step] if not cause or cause[-1].passing else [step, *cause]
 
 
 def _suspended(obj: Object) -> Step:

@@ -68,8 +68,9 @@ def test_five_daemons_name_their_source(cluster: Cluster, trace: str) -> None:
 
 
 def test_story_prints_the_waterfall(cluster: Cluster, trace: str) -> None:
-    _, _, waterfall = cluster.hardway("story", "deployment/web").partition(f"Trace {trace} took")
+    _, _, waterfall = cluster.hardway("story", "deployment/web", "--spans").partition(f"Trace {trace} took")
     assert [word for word in (*DAEMONS, *STEPS) if word not in waterfall] == []
+    assert "spec.nodeName=worker-0" in cluster.hardway("story", "deployment/web")
 
 
 def test_the_console_draws_the_waterfall(trace: str, console: str, tmp_path: Path) -> None:
@@ -77,6 +78,10 @@ def test_the_console_draws_the_waterfall(trace: str, console: str, tmp_path: Pat
         page.open(console)
         page.until("the latest trace", lambda: trace in page.text("#trace-summary"))
         page.screenshot(tmp_path / "waterfall.png")
+        shown = "return document.querySelectorAll('#spans tr:not([hidden])').length"
+        assert page.run(shown) < 20
+        page.run("document.querySelectorAll('#spans button').forEach((button) => button.click())")
+        assert page.run(shown) > 50
         left_edge = "return document.querySelector(arguments[0]).getBoundingClientRect().left"
         in_order = ("apiserver", "kube-controller-manager", "kube-scheduler", "kubelet")
         edges = [page.run(left_edge, f'#spans [data-daemon="{daemon}"] .bar') for daemon in in_order]

@@ -241,6 +241,25 @@ function drawTraceRow(row, total) {
   return drawn;
 }
 
+// The row of a step, and below it those of its spans, which its button unfolds.
+function drawStep(waterfall, step, index) {
+  const spans = waterfall.rows.filter((row) => row.step === index)
+    .map((row) => drawTraceRow({ ...row, depth: row.depth + 1 }, waterfall.seconds));
+  const drawn = drawTraceRow({ ...step, depth: 0 }, waterfall.seconds);
+  const label = drawn.children[1];
+  const button = element("button", { type: "button" }, label.textContent);
+  const unfold = (open) => {
+    button.setAttribute("aria-expanded", open);
+    for (const span of spans) span.hidden = !open;
+  };
+  button.addEventListener("click", () => unfold(button.getAttribute("aria-expanded") === "false"));
+  unfold(false);
+  const changes = Object.entries(step.changes).map(([name, value]) => (value ? `${name}=${value}` : name));
+  label.replaceChildren(button, element("div", { class: "changes" }, changes.join(" ")));
+  drawn.title = step.source;
+  return [drawn, ...spans];
+}
+
 async function readTraces(path) {
   const response = await fetch(path);
   const body = await response.json();
@@ -258,7 +277,7 @@ async function showChosenTrace() {
   if (waterfall.trace !== at("trace").value) return; // the user has chosen another meanwhile
   const rest = waterfall.left_out ? ` ${waterfall.left_out} later spans are left out.` : "";
   at("trace-summary").textContent = `Trace ${waterfall.trace} took ${milliseconds(waterfall.seconds)} ms.${rest}`;
-  at("spans").replaceChildren(...waterfall.rows.map((row) => drawTraceRow(row, waterfall.seconds)));
+  at("spans").replaceChildren(...waterfall.steps.flatMap((step, index) => drawStep(waterfall, step, index)));
   at("waterfall").hidden = false;
 }
 

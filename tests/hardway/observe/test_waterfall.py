@@ -6,6 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from apiserver.registry.traceannotations import changed_fields
+from componentbase.tracing.objects import CHANGES
 from deploy.tracecollector.spans import Span
 from hardway.observe import waterfall
 
@@ -54,3 +56,40 @@ def test_a_refused_request_shows_its_code_and_its_path_stays_text() -> None:
 @pytest.mark.parametrize("line", ["", "shutting down", "[1]", "3", '{"format":1}', '{"format":1,"trace":"a'])
 def test_other_lines_of_the_collector_are_no_spans(line: str) -> None:
     assert Span.from_line(line) is None
+
+
+def test_steps_are_the_writes_with_their_changes() -> None:
+    def write(name: str, parent: str, start: float, changes: str, error: str = "") -> Span:
+        attributes = {"http.request.method": "PUT", "url.path": "/api/v1/nodes/n/status", CHANGES: changes}
+        return replace(span(name, parent, "api", start), attributes=attributes, error=error)
+
+    spans = [
+        write("A", "", 0, "spec.taints"),
+        span("watch nodes", "A", "manager", 0.1, 2),
+        span("TXN", "A", "etcd", 0.25, 0.25),
+        span("sync", "watch nodes", "manager", 3),
+        write("B", "sync", 4, "lost", "Conflict"),
+        write("C", "sync", 5, "Ready=False status.images"),
+        write("D", "sync", 6, "Ready=True"),
+        write("E", "sync", 7, "refused", "Forbidden"),
+    ]
+    laid_out = waterfall.lay_out(spans)
+    assert [(step.daemon, step.label, step.changes, step.error) for step in laid_out.steps] == [
+        ("a client", "update nodes/n", {"spec.taints": ""}, ""),
+        ("manager", "update nodes/n", {"Ready": "True", "status.images": ""}, ""),
+        ("manager", "update nodes/n", {}, "Forbidden"),
+    ]
+    assert [row.step for row in laid_out.rows] == [0, 0, 1, 1, 1, 1, 1, 2]
+    assert laid_out.rows[2].offset == 0.5  # the watch begins once etcd has the write
+    assert laid_out.rows[4].label.startswith("retry: ") and not laid_out.rows[4].error
+    assert "Ready=True status.images" in waterfall.render_steps(laid_out)
+
+
+def test_a_change_shows_no_value_that_may_be_secret() -> None:
+    new = {
+        "metadata": {"resourceVersion": "2"},
+        "data": {"phase": "hunter2"},
+        "spec": {"password": "hunter2", "replicas": 3},
+        "status": {"conditions": [{"type": "Ready", "status": "True", "message": "hunter2"}, 7]},
+    }
+    assert list(changed_fields({}, new)) == ["data", "spec.password", "spec.replicas=3", "Ready=True"]

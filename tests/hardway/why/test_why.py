@@ -472,3 +472,25 @@ def test_a_story_outlives_its_events() -> None:
     objects = [STATEFUL, pod(placed | container(state=RUNS), STATEFUL)]
     moments = reader(objects).ask(lambda world: story.tell(world, STATEFUL))
     assert [each.by for each in moments] == [by.STORING, by.STATEFUL_SET, by.SCHEDULING, by.STARTING]
+
+
+@pytest.mark.parametrize(("victim", "is_named"), [("web-abcde", True), ("web-db-abcde", False)])
+def test_the_preemptor_of_a_predecessor_is_named(victim: str, is_named: bool) -> None:
+    status = {"phase": "Pending", **conditions("1 Insufficient cpu.", PodScheduled="False")}
+    waiting = pod(status, workload(r.REPLICASETS), {"generateName": "web-"}, nodeName="")
+    urgent = made(r.PODS, "urgent", spec={"priority": 1000})
+    preempted = event(urgent, "Preempted", "Preempted by pod 1 on node n", related=urgent["metadata"])
+    preempted["involvedObject"] = {"name": victim, "uid": "gone"}
+    api = reader([waiting, urgent, preempted])
+    sentence = f"Pod default/urgent (priority 1000) has preempted {victim} on node n"
+    assert (sentence in api.ask(lambda cluster: rules.explain(cluster, waiting)).chain[-1].words) == is_named
+    assert (sentence in render_story(api.ask(lambda cluster: story.tell(cluster, waiting)), [])) == is_named
+
+
+@pytest.mark.parametrize(("active", "titles"), [(2, []), (3, ["3 of its Jobs have piled up"])])
+def test_jobs_that_pile_up_are_counted(active: int, titles: list[str]) -> None:
+    cron = made(r.CRONJOBS, spec={"schedule": "* * * * *"})
+    jobs = [made(r.JOBS, f"j{n}", cron, spec={"selector": {"matchLabels": APP}}) for n in range(active)]
+    done = made(r.JOBS, "done", cron, status=conditions(Complete="True"))
+    api = reader([NODE, cron, *jobs, done, *(pod(READY, job) for job in jobs)])
+    assert [step.title for step in api.ask(lambda cluster: rules.explain(cluster, cron)).chain] == titles

@@ -1,0 +1,43 @@
+"""Who has preempted whom. A victim is soon gone, so only the scheduler's event tells."""
+
+from __future__ import annotations
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.why.clusterstate import ClusterState, seen_at
+from kubeclient.resources import EVENTS, PODS
+
+_RANDOM_CHARACTERS = 5  # at the end of a generated name
+_LONGEST_PREFIX = 58
+
+
+def events_of(cluster: ClusterState, pod: Object) -> list[Object]:
+    """The preemptions of this pod, and of those that it may replace, the newest first."""
+    events = cluster.all(EVENTS, o.namespace(pod), fields="reason=Preempted")
+    return sorted((event for event in events if _concerns(event, pod)), key=seen_at, reverse=True)
+
+
+def _concerns(event: Object, pod: Object) -> bool:
+    victim = event.get("involvedObject") or {}
+    if victim.get("uid") == o.uid(pod):
+        return True
+    if o.controller_of(pod) is None:
+        return False
+    name = victim.get("name", "")
+    prefix = o.meta(pod).get("generateName", "")[:_LONGEST_PREFIX]
+    return name == o.name(pod) or (bool(prefix) and name[:-_RANDOM_CHARACTERS] == prefix)
+
+
+def describe(cluster: ClusterState, event: Object) -> str:
+    """The event's message has only the preemptor's UID. Its field `related` has the name."""
+    victim = o.dig(event, "involvedObject", "name")
+    related = event.get("related") or {}
+    if "name" not in related:
+        return f"Pod {victim}: {event.get('message', '')}"
+    namespace = related.get("namespace", "")
+    who = f"Pod {namespace}/{related['name']}"
+    preemptor = cluster.get(PODS, namespace, related["name"])
+    if preemptor and o.uid(preemptor) == related.get("uid"):
+        who += f" (priority {o.spec(preemptor).get('priority', 0)})"
+    _, on_node, node = event.get("message", "").partition(" on node ")
+    return f"{who} has preempted {victim}{on_node}{node}"
