@@ -118,7 +118,7 @@ def _explain(record: Record, nodes: Columns, nominated: Nominated) -> Explanatio
 def _log_explanation(pod: PodInfo, explanation: Explanation) -> None:
     """Log the scores: those of the best nodes at verbosity 4, and all at 10, with upstream's messages."""
     for rank, (row, node) in enumerate(_ordered(explanation)):
-        fields = {"pod": pod.key, "node": node}
+        fields: dict[str, object] = {"pod": pod.key, "node": node}
         level = logging.DEBUG if rank < _BEST_NODES else _V10
         if row in explanation.failed_by:
             refusal = {"plugin": explanation.failed_by[row], "reason": ", ".join(explanation.reasons[row])}
