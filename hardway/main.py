@@ -44,10 +44,12 @@ def _import_command(words: list[str]) -> Callable[[], int]:
 def _run_last_good_code(words: list[str], import_error: str) -> int:
     importpath.prefer()
     lastgood.use_saved()
-    from hardway.cli import app, commandline
+    from hardway.cli import app, commandline, labs
 
-    print(f"hardway: the code on disk does not import:\n{import_error}", file=sys.stderr)
     path = commandline.Line(app.parser(), words).path
+    if path == ["lab"] and labs.names_exercise(commandline.parse(app.parser(), words)):
+        return app.main(words)  # the grader is a new process, which reports the error itself
+    print(f"hardway: the code on disk does not import:\n{import_error}", file=sys.stderr)
     if not path or path[0] not in lastgood.COMMANDS:
         print(f"Until you correct that, only these work: {', '.join(lastgood.COMMANDS)}.", file=sys.stderr)
         return 1

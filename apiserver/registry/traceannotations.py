@@ -41,8 +41,11 @@ def stamp(kind: Kind, obj: Object, old: Object | None = None) -> None:
     traceparent = tracing.current()
     if not traceparent or kind.resource in WITHOUT_CONSEQUENCES:
         return
+    span = spans.current_span()
+    if old is None:
+        span.set(key=obj["metadata"]["name"])  # the request does not have a generated name
     changes = changed_fields(old, obj) if old else ()
-    spans.current_span().set(**{objects.CHANGES: " ".join(changes)})
+    span.set(**{objects.CHANGES: " ".join(changes)})
     annotations = (obj["metadata"].get("annotations") or {}) | objects.stamp(traceparent, time.time())
     size = sum(len(key) + len(value.encode()) for key, value in annotations.items())
     if size <= MAX_ANNOTATION_BYTES:  # else no later update would be valid

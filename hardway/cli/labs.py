@@ -21,10 +21,14 @@ def _named_labs(arguments: argparse.Namespace) -> list[str]:
     return list(arguments.numbers) if arguments.action == "check" else [arguments.action, *arguments.numbers]
 
 
+def names_exercise(arguments: argparse.Namespace) -> bool:
+    first = "".join(_named_labs(arguments)[:1])
+    return first.isdecimal() and int(first) in EXERCISES
+
+
 def is_exercise(arguments: argparse.Namespace) -> bool:
     """True for a call that begins or checks an exercise. It needs no cluster, and no root."""
-    first = "".join(_named_labs(arguments)[:1])
-    named = first.isdecimal() and int(first) in EXERCISES
+    named = names_exercise(arguments)
     if arguments.no_simulation and not (named and arguments.action == "check"):
         raise ValueError("lab: --no-simulation is only for `lab check` of one exercise")
     return named

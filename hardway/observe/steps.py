@@ -109,7 +109,7 @@ def _describe_request(attributes: Mapping[str, str]) -> str:
     parts = parts[2:] if parts[0] == "api" else parts[3:]  # without group and version
     if len(parts) > 2 and parts[0] == "namespaces" and parts[2] not in ("status", "finalize"):
         parts = parts[2:]
-    if "key" in attributes:
+    if "key" in attributes and len(parts) == 1:
         parts.append(attributes["key"])
     if parts[2:] == ["status"]:
         parts.pop()  # the changed fields say that
