@@ -20,3 +20,23 @@ def test_it_has_the_labs_and_keeps_clusters_outside_its_environment(python: Path
     assert len(texts) > 20
     assert all(each.is_file() and each.is_relative_to(python.parents[1]) for each in texts)
     assert hardway("kubeconfig") == f"{tmp_path}/.local/state/hardway/lab/pki/admin.kubeconfig\n"
+
+
+def test_an_exercise_is_made_and_graded_from_the_package(python: Path, tmp_path: Path) -> None:
+    script = f"""
+        {python.with_name("hardway")} lab 38
+        . ~/hardway-exercises/activate
+        echo 'def unfinished(:' >> apimachinery/tolerations.py
+        hardway lab check 38
+        git checkout --quiet -- .
+        hardway lab check 38
+        git checkout --quiet original -- .
+        hardway lab check 38
+    """
+    environment = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"}
+    result = subprocess.run(
+        ["sh", "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True
+    )
+    assert "Your code cannot be imported" in result.stdout, result.stderr
+    assert "Not written yet: tolerates" in result.stdout, result.stderr
+    assert result.stdout.endswith("simulation: passed\n"), result.stdout + result.stderr

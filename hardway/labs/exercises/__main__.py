@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import shlex
+import subprocess
 import sys
 
 from componentbase import pipes
 from deploy import ROOT
 from deploy.system import sources
+from hardway import importpath
 from hardway.labs import text
 from hardway.labs.exercises import grading, workspace
 from hardway.labs.exercises.catalogue import EXERCISES, Exercise
@@ -22,6 +24,9 @@ def begin(exercise: Exercise, lab: text.Lab) -> None:
     copy = SourceCopy(ROOT)
     if not copy.activate.exists():
         copy.write_activate()
+        # Any command saves the code that imports (`lastgood`). It must do so before the learner's first typo.
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            subprocess.run(importpath.command("hardway", "help"), capture_output=True, timeout=60)
     print(f"Ready for lab {lab.number}, {lab.title}: {lab.path}\nWrite these functions:\n")
     for file, names in exercise.functions.items():
         print(f"    {file}: {', '.join(names)}")
