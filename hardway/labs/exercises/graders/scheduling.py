@@ -98,4 +98,5 @@ def edge_cases() -> Iterator[Case]:
     yield from combinations(check_node, tolerated_keys=multisets("ab", 2), taints=distinct)
     for count, highest_count in multisets(range(8), 2, shortest=2):
         yield case(check_score, count=count, highest_count=highest_count)
+    yield case(check_score, count=29, highest_count=50)  # in floats, 29 / 50 * 100 is below 58
     yield from combinations(check_infeasible_score, count=[2], highest_count=[0, 1])

@@ -22,6 +22,7 @@ ADDRESSES = {
 }
 ENDPOINTS = {"local": Endpoint("10.200.0.5", 8080, local=True), "remote": Endpoint("10.200.1.7", 9090)}
 POD_NETWORK = ("10.200.0.0/16",)
+SEVERAL_POD_NETWORKS = ("10.100.0.0/16", *POD_NETWORK, "10.210.0.0/16")
 CONNECTIONS = 8
 
 
@@ -130,5 +131,9 @@ def edge_cases() -> Iterator[Case]:
     )
     yield from combinations(check_connections, **common, endpoints=endpoints, protocol=["udp"])
     yield from combinations(
-        check_connections, **common, endpoints=endpoints, local_policy=["external"], cluster_cidrs=[()]
+        check_connections,
+        **common,
+        endpoints=endpoints,
+        local_policy=["external"],
+        cluster_cidrs=[(), SEVERAL_POD_NETWORKS],
     )
