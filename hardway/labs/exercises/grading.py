@@ -9,13 +9,15 @@ import contextlib
 import faulthandler
 import importlib
 import io
+import math
 import re
 import resource
 import signal
 import sys
 import textwrap
+import time
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -59,8 +61,9 @@ def _import_grader(name: str) -> None:
 def grade(exercise: Exercise, stage: str) -> Failure | None:
     """The smallest case of a stage that fails."""
     name = f"hardway.labs.exercises.graders.{exercise.grader}"
-    if failure := _attempt(case(_import_grader, name=name), IMPORT_SECONDS):
-        return failure
+    with _watchdog(IMPORT_SECONDS * WALL_FACTOR):
+        if failure := _attempt(case(_import_grader, name=name), IMPORT_SECONDS):
+            return failure
     return first_failure(getattr(sys.modules[name], STAGES[stage])())
 
 
@@ -69,9 +72,10 @@ def first_failure(cases: Iterable[Case]) -> Failure | None:
     by_check: dict[object, list[Case]] = {}
     for each in cases:
         by_check.setdefault(each.check, []).append(each)
-    with _memory_limit():
+    with _memory_limit(), _watchdog(CASE_SECONDS * WALL_FACTOR) as renew:
         for group in by_check.values():
             for each in sorted(group, key=lambda each: each.size):
+                renew()
                 if failure := _attempt(each, CASE_SECONDS):
                     return failure
     return None
@@ -107,14 +111,33 @@ def _time_limit(seconds: float) -> Iterator[None]:
 
     handler = signal.signal(signal.SIGPROF, interrupt)
     signal.setitimer(signal.ITIMER_PROF, seconds, seconds)
-    # No exception ends code that sleeps, loops in C or catches everything. This prints its stack, and exits.
-    faulthandler.dump_traceback_later(seconds * WALL_FACTOR, exit=True, file=STDERR)
     try:
         yield
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
-        faulthandler.cancel_dump_traceback_later()
         signal.signal(signal.SIGPROF, handler)
+
+
+@contextlib.contextmanager
+def _watchdog(seconds: float) -> Iterator[Callable[[], None]]:
+    """Print the stack and exit, if the yielded function is not called for so long.
+
+    No exception ends code that sleeps, loops in C or catches everything.
+    """
+    renewed_at = -math.inf
+
+    def renew() -> None:
+        nonlocal renewed_at
+        # Each renewal waits for a thread, which takes far longer than a case on a busy machine.
+        if time.monotonic() - renewed_at > 1:
+            faulthandler.dump_traceback_later(seconds, exit=True, file=STDERR)
+            renewed_at = time.monotonic()
+
+    renew()
+    try:
+        yield renew
+    finally:
+        faulthandler.cancel_dump_traceback_later()
 
 
 @contextlib.contextmanager

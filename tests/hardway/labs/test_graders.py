@@ -80,6 +80,12 @@ OTHER_SOLUTIONS = [
 ]
 
 
+@pytest.fixture(autouse=True)
+def patient_watchdog(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would end the whole test run."""
+    monkeypatch.setattr(grading, "WALL_FACTOR", 1000)
+
+
 def grade(lab: int) -> grading.Failure | None:
     constraints._tolerates.cache_clear()
     failures = (grading.grade(EXERCISES[lab], stage) for stage in grading.STAGES)
@@ -175,7 +181,6 @@ def test_code_that_goes_astray_is_ended_and_shown(
     name: str, line: str, code: str, shown: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(grading, "CASE_SECONDS", 0.5 if "while" in code else grading.CASE_SECONDS)
-    monkeypatch.setattr(grading, "WALL_FACTOR", 200)
     failure = grade_with(name, line, code)
     assert failure is not None
     report = grading.describe(failure, "")
