@@ -58,7 +58,8 @@ def test_the_index_lists_every_page() -> None:
 
 def test_each_message_of_the_troubleshooting_page_is_in_the_code() -> None:
     """People search the page for these words, so it must follow when a message is reworded."""
-    files = [file for package in ("deploy", "etcdlite", "hardway") for file in (ROOT / package).rglob("*.py")]
+    packages = ("componentbase", "deploy", "etcdlite", "hardway")
+    files = [file for package in packages for file in (ROOT / package).rglob("*.py")]
     line_break_in_string = re.compile(r'"\n +f?"')
     sources = [line_break_in_string.sub("", file.read_text()) for file in (ROOT / "environment.py", *files)]
     messages = re.findall(r"```text\n(.*)\n```", (ROOT / "docs/troubleshooting.md").read_text())
