@@ -39,7 +39,7 @@ DAEMONS = {"api": API, "manager": MANAGER, "scheduler": SCHEDULER}
         ("manager", "--cluster-cidr=x", "--cluster-cidr: 'x'"),
         ("manager", "--service-cluster-ip-range=x", "--service-cluster-ip-range: 'x'"),
         ("scheduler", "", "neither --kubeconfig"),
-        ("scheduler", "--config=junk", "wrong type"),
+        ("scheduler", "--config=junk", "profiles[0]: must be a mapping"),
     ],
 )
 def test_one_line_names_the_mistake(
