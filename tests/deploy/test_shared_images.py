@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.images import python, shared, standard
+from deploy.images import oci, python, selftest, shared, standard
 from deploy.images.oci import Entry, Image
 from deploy.images.standard import Archive
 
@@ -35,6 +35,7 @@ def test_a_new_cluster_copies_the_archive_that_an_earlier_one_built(
         return Image(references=(reference,), entries=[Entry("a", content=b"1")])
 
     monkeypatch.setattr(python, "daemon_image", image)
+    monkeypatch.setattr(selftest, "write_tested", oci.write_archive)  # this image has no program to run
     archives = [Archive(("dns:1",), tmp_path / state / "clusterdns-1.tar") for state in ("one", "two")]
     for archive in archives:
         archive.path.parent.mkdir()
