@@ -99,12 +99,15 @@ class ActionRunner:
         log.log(V3, "computePodActions got for pod", extra=log_fields(work.pod, podActions=plan))
         view = self.reporter.complete_view(work, view)
         # A sandbox that a failed attempt has left behind is no news.
-        if plan.create_sandbox and view.sandboxes and not work.holds.last_attempt_failed(SANDBOX):
+        had_sandbox = bool(view.sandboxes) and not work.holds.last_attempt_failed(SANDBOX)
+        sandbox_changed = plan.create_sandbox and had_sandbox
+        if sandbox_changed:
             message = "Pod sandbox changed, it will be killed and re-created."
             self.recorder.event(work.pod, "Normal", "SandboxChanged", message)
 
         pod_ip = primary_pod_ip(work.pod["spec"], view, self.host_ips)
-        if plan.kill_pod:
+        # A dead sandbox must be stopped too. Only that call frees its address and its host ports.
+        if plan.kill_pod or sandbox_changed:
             await self.stopper.kill_pod(work.pod, view, work.grace, pod_ip)
         await wait_for_all(self._kill_container(work, view, kill, pod_ip) for kill in plan.kill)
 
