@@ -140,7 +140,7 @@ def test_a_directory_in_which_etcd_has_run_is_refused_with_a_command_that_works(
     with pytest.raises(ConfigurationError, match="belongs to the real etcd") as refusal:
         datadir.prepare(tmp_path / "a/m0")
     assert content_of(tmp_path) == before
-    advice = str(refusal.value).split("`")[1].removeprefix("hardway etcd").removesuffix("NEW")
+    advice = str(refusal.value).split("`")[-2].removeprefix("hardway etcd").removesuffix("NEW")
     run("hardway", *advice.split(), tmp_path / "b/m0")
     mistake = subprocess.run(member("etcd", tmp_path / "b").command, capture_output=True, timeout=60)
     assert mistake.returncode != 0, "the real etcd must not start empty on our files either"
