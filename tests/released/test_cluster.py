@@ -113,6 +113,21 @@ def run_its_blocks(release: Version, cluster: Cluster) -> None:
 
 
 def run_its_fault_from_python(release: Version, cluster: Cluster) -> None:
+    """From 0.3.0 on, the page has a whole program."""
+    shown = re.search(
+        r"(?s)<!-- file: kill_leader.py -->\n```python\n(.*?)```", release.page("docs/chaos.md")
+    )
+    if shown is None:
+        run_its_two_lines(release, cluster)
+        return
+    opening = f"Cluster.open(state={str(cluster.state)!r}, topology={str(cluster.topology)!r})"
+    output = TODAY.output("-c", shown[1].replace("Cluster.open()", opening))
+    old_leader, new_leader = re.findall(r"leader is (controller-\d)", output)
+    assert old_leader != new_leader
+    assert output.endswith("faults in force: []\n")
+
+
+def run_its_two_lines(release: Version, cluster: Cluster) -> None:
     """The page shows two lines. The imports are those that a program of that release needed for them."""
     inject, undo = re.findall(r"(?m)^    (handle\b.*)", release.page("docs/chaos.md"))
     modules = {}
