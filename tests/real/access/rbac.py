@@ -120,7 +120,9 @@ def bootstrap_policy(api: Client) -> None:
             api.record(name, {**fields, "labels": item["metadata"]["labels"], "subjects": subjects})
             verbs: dict[str, set[str]] = {}
             for each in () if "aggregationRule" in item else rules_of(item):  # a controller fills those
-                for target in (*(f"{b}.{a} {c or ''}".strip() for a, b, c in each.targets()), *each.paths):
+                combinations = itertools.product(each.resources, each.groups, each.names or ("",))
+                objects = [f"{plural}.{group} {named}".strip() for plural, group, named in combinations]
+                for target in (*objects, *each.paths):
                     verbs.setdefault(target, set()).update(each.verbs)
             for target, allowed in verbs.items():
                 api.record(f"{name} {target}", {"verbs": " ".join(sorted(allowed))})
