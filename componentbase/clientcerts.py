@@ -9,12 +9,15 @@ Upstream: `authentication/request/x509`.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
+from componentbase import tlsutil
 from componentbase.tlsutil import PeerCertificate
 
 if TYPE_CHECKING:
@@ -29,6 +32,25 @@ class Validity(NamedTuple):
 
     not_before: float
     not_after: float
+
+
+class AuthorityFile:
+    """The CAs in a file that may change. So removing one affects open connections too."""
+
+    def __init__(self, path: str, monotonic: Callable[[], float], initial: bytes | None = None) -> None:
+        """Without a path, the CAs stay the `initial` ones."""
+        self._path = path
+        self._monotonic = monotonic
+        self._authorities = initial
+        self._read_at = float("-inf")
+
+    async def current(self) -> bytes | None:
+        """The PEM bundle. A missing or damaged file changes nothing."""
+        if self._path and self._monotonic() - self._read_at >= tlsutil.RELOAD_SECONDS:
+            with contextlib.suppress(OSError):  # the listener logs it
+                self._authorities = await asyncio.to_thread(tlsutil.read_authority, self._path)
+            self._read_at = self._monotonic()
+        return self._authorities
 
 
 def flaw(der: bytes, authorities: bytes | None) -> str:

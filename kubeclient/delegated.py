@@ -97,6 +97,10 @@ class Delegated:
         self._front_proxy, self._client_ca = front_proxy, client_ca
         self._users, self._decisions = Remembered(monotonic), Remembered(monotonic)
 
+    def trust(self, client_ca: bytes, front_proxy: FrontProxy | None) -> None:
+        """Replace the CAs, from the next request on."""
+        self._front_proxy, self._client_ca = front_proxy, client_ca
+
     async def authenticate(self, scope: Scope) -> User | None:
         """The caller of an ASGI request; None for unknown credentials."""
         headers = header_lists(scope)

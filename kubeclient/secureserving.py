@@ -7,7 +7,9 @@ import time
 from pathlib import Path
 
 from componentbase import secureport
+from componentbase.clientcerts import AuthorityFile
 from componentbase.flags import Flags, Values
+from componentbase.health import Receive, Scope, Send
 from kubeclient.delegated import App, Delegated, FrontProxy, Guarded
 from kubeclient.rest import RestClient
 
@@ -27,8 +29,10 @@ def add_flags(flags: Flags, port: int) -> None:
 
 async def serve(app: App, values: Values, name: str, own: RestClient, client_ca: bytes | None = None) -> None:
     """Serve until cancelled. `own` is the daemon's client, `client_ca` the default of --client-ca-file."""
-    users = _read(values.client_ca_file) or client_ca
-    proxy = _front_proxy(values)
+    users_file, proxies_file = values.client_ca_file, values.requestheader_client_ca_file
+    default_ca = None if users_file else client_ca
+    users = AuthorityFile(users_file, time.monotonic, default_ca or _read(users_file))
+    proxies = AuthorityFile(proxies_file, time.monotonic, _read(proxies_file))
     async with contextlib.AsyncExitStack() as stack:
 
         async def client(kubeconfig: str) -> RestClient:
@@ -40,26 +44,30 @@ async def serve(app: App, values: Values, name: str, own: RestClient, client_ca:
             await client(values.authentication_kubeconfig),
             time.monotonic,
             authorizer=await client(values.authorization_kubeconfig),
-            front_proxy=proxy,
-            client_ca=users if proxy is None else users or b"",
         )
-        accepted = (users or b"") + b"\n" + (b"" if proxy is None else proxy.ca_pem)
-        await secureport.run(Guarded(app, delegated), values, name, accepted if accepted.strip() else None)
+        guarded = Guarded(app, delegated)
+
+        async def with_current_authorities(scope: Scope, receive: Receive, send: Send) -> None:
+            delegated.trust(await users.current() or b"", _front_proxy(values, await proxies.current()))
+            await guarded(scope, receive, send)
+
+        ca_files = [file for file in (users_file, proxies_file) if file]
+        await secureport.run(with_current_authorities, values, name, default_ca, ca_files)
 
 
 def _read(file: str) -> bytes:
     return Path(file).read_bytes() if file else b""
 
 
-def _front_proxy(values: Values) -> FrontProxy | None:
-    if not values.requestheader_client_ca_file:
+def _front_proxy(values: Values, authorities: bytes | None) -> FrontProxy | None:
+    if not authorities:
         return None
 
     def lower(names: list[str]) -> tuple[str, ...]:
         return tuple(name.lower() for name in names)
 
     return FrontProxy(
-        _read(values.requestheader_client_ca_file),
+        authorities,
         frozenset(values.requestheader_allowed_names),
         lower(values.requestheader_username_headers),
         lower(values.requestheader_group_headers),

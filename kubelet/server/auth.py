@@ -6,8 +6,6 @@ their results are cached.
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import logging
 from collections import OrderedDict
 from dataclasses import dataclass
@@ -84,9 +82,7 @@ class Guard:
     def __init__(self, client: RestClient, config: KubeletConfig, node: str, clock: Clock) -> None:
         self._client, self._config, self._node = client, config, node
         self._users, self._decisions = _Cache(clock), _Cache(clock)
-        self._clock = clock
-        self._authorities: bytes | None = None
-        self._authorities_read = float("-inf")
+        self._client_ca = clientcerts.AuthorityFile(config.client_ca_file, clock.monotonic)
 
     async def check(self, method: str, path: str, token: str, certificate: bytes | None) -> User:
         """The caller, if the request is allowed. Raises `Denied`."""
@@ -98,7 +94,7 @@ class Guard:
     async def _identify(self, token: str, certificate: bytes | None) -> User:
         flaw = ""
         if certificate is not None and self._config.client_ca_file:
-            flaw = clientcerts.flaw(certificate, await self._client_authorities())
+            flaw = clientcerts.flaw(certificate, await self._client_ca.current())
             if not flaw:
                 who = tlsutil.identity(certificate)
                 return User(who.common_name, groups=(*who.organizations, "system:authenticated"))
@@ -108,16 +104,6 @@ class Guard:
         if self._config.anonymous and not token and not flaw:
             return User("system:anonymous", groups=("system:unauthenticated",))
         raise Denied(401, "Unauthorized")
-
-    async def _client_authorities(self) -> bytes | None:
-        """The CAs in the file, so that removing one affects open connections. A bad file changes nothing."""
-        if self._clock.monotonic() - self._authorities_read >= tlsutil.RELOAD_SECONDS:
-            with contextlib.suppress(OSError):  # the listener logs it
-                self._authorities = await asyncio.to_thread(
-                    tlsutil.read_authority, self._config.client_ca_file
-                )
-            self._authorities_read = self._clock.monotonic()
-        return self._authorities
 
     async def _review_token(self, token: str) -> User:
         known = self._users.get(token)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import http.client
 import ssl
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from componentbase import tlsutil
 from componentbase.flags import Flags
 from componentbase.health import Health
 from kubeclient import secureserving
@@ -81,6 +83,38 @@ def test_who_may_read_metrics(
                 assert await asyncio.to_thread(metrics, port, tls, headers) == status
             finally:
                 serving.cancel()
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("flag", ["client-ca-file", "requestheader-client-ca-file"])
+def test_a_replaced_ca_needs_no_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, flag: str) -> None:
+    monkeypatch.setattr(tlsutil, "RELOAD_SECONDS", 0.0)
+    old, new, file = authority("old"), authority("new"), tmp_path / "ca.pem"
+    file.write_bytes(old.pem)
+    flags, port = Flags("manager", ""), free_port()
+    secureserving.add_flags(flags, port)
+    values = flags.parse(["--bind-address=127.0.0.1", f"--{flag}={file}"])
+    headers = {"X-Remote-User": "alice"}
+
+    def replace_ca() -> None:
+        tls = context(tmp_path, old, "alice")
+        lasting = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=tls)
+        with contextlib.closing(lasting):
+            for content, status in ((old.pem, 200), (b"half written", 200), (new.pem, 401)):
+                file.write_bytes(content)
+                lasting.request("GET", "/metrics", headers=headers)
+                response = lasting.getresponse()
+                response.read()
+                assert response.status == status
+        assert metrics(port, context(tmp_path, new, "alice"), headers) == 200
+
+    async def scenario() -> None:
+        async with client(Reviews()) as own, asyncio.TaskGroup() as group:
+            serving = group.create_task(secureserving.serve(Health(), values, "manager", own))
+            await asyncio.wait_for(listens(port), 10)
+            await asyncio.to_thread(replace_ca)
+            serving.cancel()
 
     asyncio.run(scenario())
 
