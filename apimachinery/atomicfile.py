@@ -69,23 +69,28 @@ def replacing(
         temporary.unlink(missing_ok=True)
         raise
     if durable:
-        sync_folder(path.parent)
+        sync_folder_if_possible(path.parent)
 
 
 def sync_folder(folder: Path) -> None:
-    """Make the names in a folder durable, where that is possible."""
-    try:
-        descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    except PermissionError:
-        return  # a folder may let us write, but not read
+    """Make the names in a folder durable."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def sync_folder_if_possible(folder: Path) -> None:
+    """Like `sync_folder`, but a folder that can never be synced is no error. A database must not use this."""
+    try:
+        sync_folder(folder)
+    except PermissionError:
+        pass  # a folder may let us write, but not read
     except OSError as error:
         # The folders that a virtual machine shares with its host often cannot be synced.
         if error.errno not in (errno.EINVAL, errno.ENOTSUP):
             raise
-    finally:
-        os.close(descriptor)
 
 
 def target_of(name: str) -> str | None:

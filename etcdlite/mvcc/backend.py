@@ -24,6 +24,7 @@ from weakref import WeakSet
 import google_crc32c
 import lmdb
 
+from apimachinery.atomicfile import sync_folder
 from etcdlite import measures
 from etcdlite.mvcc import mapped
 from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull, DatabaseReplaced, SnapshotAborted
@@ -141,7 +142,7 @@ class Backend:
         self._open()
         if not readonly:  # the last process may have left data in the page cache only
             self._env.sync(True)
-            sync_directory(path.parent)
+            sync_folder(path.parent)
 
     def _open(self) -> None:
         try:
@@ -321,7 +322,7 @@ class Backend:
         self._abort_snapshots()
         self._env.close()
         self._open()
-        sync_directory(self.path.parent)
+        sync_folder(self.path.parent)
 
     # -- snapshots
 
@@ -417,15 +418,6 @@ class Snapshot(Iterator[bytes]):
         """Stop the reader: release the pages, and let its next read raise SnapshotAborted."""
         self._ended = True
         self.close()
-
-
-def sync_directory(path: Path) -> None:
-    """Make renames in a directory durable."""
-    handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)
 
 
 def _records(content: Content) -> Iterator[bytes]:

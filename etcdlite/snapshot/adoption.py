@@ -20,9 +20,9 @@ from typing import Final
 
 from google.protobuf.message import DecodeError
 
+from apimachinery.atomicfile import sync_folder
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import Member, Membership
-from etcdlite.mvcc.backend import sync_directory
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.pb import etcdfiles_pb2 as pb
 from etcdlite.snapshot import file, founding
@@ -50,7 +50,7 @@ def adopt(data_dir: Path) -> None:
             meta = backend.meta()
             founding.found(backend, meta, owner, members)
         (data_dir / MEMBER).rename(folder / ADOPTED)
-        sync_directory(folder)
+        sync_folder(folder)
         founding.finish(data_dir)
     details = {"revision": meta.revision, "members": len(members.members), "data-dir": str(data_dir)}
     log.info("converted a restored data directory", extra=details)

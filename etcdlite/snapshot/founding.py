@@ -18,11 +18,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from apimachinery.atomicfile import sync_folder
 from etcdlite import defaults
 from etcdlite.consensus import wire
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import Membership
-from etcdlite.mvcc.backend import Backend, Batch, Meta, sync_directory
+from etcdlite.mvcc.backend import Backend, Batch, Meta
 from etcdlite.mvcc.errors import DatabaseFull
 from etcdlite.raft.types import NOBODY, HardState, Index, SnapshotMeta, Term
 from etcdlite.wal.codec import Metadata
@@ -92,10 +93,10 @@ def found(backend: Backend, meta: Meta, owner: Metadata, members: Membership) ->
     disk.make_folder("snap")
     Wal.create(disk, "wal", owner, first=first, segment_bytes=defaults.SEGMENT_BYTES)
     (folder / RESTORED).touch(mode=0o600)
-    sync_directory(folder)
+    sync_folder(folder)
 
 
 def finish(data_dir: Path) -> None:
     """Make a complete `member.part` the member's data."""
     (data_dir / UNFINISHED).rename(data_dir / MEMBER)
-    sync_directory(data_dir)
+    sync_folder(data_dir)

@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
+from apimachinery.atomicfile import sync_folder
 from componentbase import portable
 
 
@@ -119,12 +120,12 @@ class PosixDisk:
         missing = [p for p in (target, *target.parents) if not p.exists()]
         for folder in reversed(missing):
             folder.mkdir(mode=0o700)
-            self._sync(folder.parent)
+            sync_folder(folder.parent)
         for folder in (target, *target.parents):
             if folder not in missing and folder.is_relative_to(self.root):
                 # The parent of the data directory may be unreadable, or on a file system without syncs.
                 with contextlib.suppress(OSError) if folder == self.root else contextlib.nullcontext():
-                    self._sync(folder.parent)
+                    sync_folder(folder.parent)
         self._made.add(path)
 
     def list(self, path: str) -> list[str]:
@@ -171,12 +172,4 @@ class PosixDisk:
         (self.root / path).unlink()
 
     def sync_dir(self, path: str) -> None:
-        self._sync(self.root / path)
-
-    @staticmethod
-    def _sync(folder: Path) -> None:
-        fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            os.fsync(fd)
-        finally:
-            os.close(fd)
+        sync_folder(self.root / path)

@@ -183,7 +183,7 @@ class CertificateStore:
         link.unlink(missing_ok=True)
         link.symlink_to(dated.name)
         link.replace(self.current)
-        atomicfile.sync_folder(self.directory)
+        atomicfile.sync_folder_if_possible(self.directory)
         self.drop_pending()
 
 

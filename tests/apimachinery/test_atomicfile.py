@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 from pathlib import Path
@@ -87,3 +88,17 @@ def test_an_error_names_the_target(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError) as caught, atomicfile.replacing(path):
         pass
     assert caught.value.filename == str(path)
+
+
+def test_only_a_plain_write_accepts_a_folder_that_cannot_be_synced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse_folders(descriptor: int) -> None:
+        if stat.S_ISDIR(os.fstat(descriptor).st_mode):
+            raise OSError(errno.EINVAL, "a shared folder")
+
+    monkeypatch.setattr(os, "fsync", refuse_folders)
+    atomicfile.write(tmp_path / "file", b"new")
+    assert (tmp_path / "file").read_bytes() == b"new"
+    with pytest.raises(OSError, match="a shared folder"):
+        atomicfile.sync_folder(tmp_path)
