@@ -105,6 +105,8 @@ class SandboxView:
     ready: bool
     created_at: float = 0.0
     ips: tuple[str, ...] = ()
+    stopped: bool = False
+    """True if the kubelet has stopped it. The runtime shows one that has died in the same way."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,8 +143,13 @@ class PodView:
 
     @property
     def alive(self) -> bool:
-        """True if anything is left to stop. A sandbox alone counts, because it holds an address."""
+        """True if a container or a sandbox still runs."""
         return self.sandbox is not None or any(container.alive for container in self.containers)
+
+    @property
+    def needs_stop(self) -> bool:
+        """True if anything is left to stop. A dead sandbox keeps its address and host ports until then."""
+        return self.alive or not all(sandbox.stopped for sandbox in self.sandboxes)
 
     @property
     def empty(self) -> bool:

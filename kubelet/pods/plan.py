@@ -3,6 +3,7 @@
 A *sandbox* holds what the containers of a pod share, above all the network. The rules are:
 
 1. Without a ready sandbox, a new one is created, and the pod begins again with its first init container.
+   What is left of the old one is stopped first.
 2. Init containers run one after another, each until it succeeds. A *sidecar* is an init container that keeps
    running (KEP-753). The next one waits only until it has started.
 3. Then all regular containers run at once. The restart policy says whether one that exits runs again.
@@ -178,8 +179,9 @@ class _Planner:
 
     def plan_new_sandbox(self) -> PodActions:
         """The plan for a pod that is new, or whose sandbox has died, as it does in a reboot."""
-        # Containers cannot move to another sandbox, so any that still run must stop.
-        kill_pod = self._view.alive
+        # Containers cannot move to another sandbox, so any that still run must stop. So must a dead
+        # sandbox, even if no new one follows: only that frees its address and its host ports.
+        kill_pod = self._view.needs_stop
         unfinished = self._unfinished_containers()
         if not unfinished or self._has_had_its_only_run():
             return PodActions(kill_pod=kill_pod)

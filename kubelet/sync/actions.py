@@ -44,11 +44,10 @@ from kubelet.sync.probeworkers import Probes
 from kubelet.sync.reporting import StatusReporter
 from kubelet.sync.resizing import Resizer
 from kubelet.sync.stopping import Stopper, wait_for_all
-from kubelet.sync.work import Recorder, Work, log_fields
+from kubelet.sync.work import SANDBOX, Recorder, Work, log_fields
 
 log = logging.getLogger(__name__)
 
-SANDBOX = "<sandbox>"  # its name among the holds of a pod; no container can have it
 FIRST_CRASH_BACKOFF = 10.0  # seconds
 # These failures of a start leave an exited container behind, so they count as crashes too.
 CRASHES_AT_START = ("RunContainerError", "PostStartHookError")
@@ -100,15 +99,14 @@ class ActionRunner:
         view = self.reporter.complete_view(work, view)
         # A sandbox that a failed attempt has left behind is no news.
         had_sandbox = bool(view.sandboxes) and not work.holds.last_attempt_failed(SANDBOX)
-        sandbox_changed = plan.create_sandbox and had_sandbox
-        if sandbox_changed:
+        if plan.create_sandbox and had_sandbox:
             message = "Pod sandbox changed, it will be killed and re-created."
             self.recorder.event(work.pod, "Normal", "SandboxChanged", message)
 
         pod_ip = primary_pod_ip(work.pod["spec"], view, self.host_ips)
-        # A dead sandbox must be stopped too. Only that call frees its address and its host ports.
-        if plan.kill_pod or sandbox_changed:
+        if plan.kill_pod:
             await self.stopper.kill_pod(work.pod, view, work.grace, pod_ip)
+            work.note_stopped_sandboxes(view)
         await wait_for_all(self._kill_container(work, view, kill, pod_ip) for kill in plan.kill)
 
         if plan.create_sandbox:

@@ -114,6 +114,7 @@ class PodSyncer:
             is_disruption = reason in DISRUPTION_REASONS and DISRUPTION_TARGET in conditions_by_type(status)
             work.become_failed(Failure(reason, status.get("message", ""), is_disruption))
         if phase in TERMINAL_PHASES and not view.alive:
+            work.note_stopped_sandboxes(view)  # that phase is reported only after the stop
             work.become_terminated()
         # Each exit goes into the log and the metrics once. These are from the time of the earlier kubelet.
         work.counted_exits = {container.id for container in view.containers if container.state == EXITED}
@@ -262,10 +263,11 @@ class PodSyncer:
         # Readiness probes go on, so that a Service can use the pod for as long as it serves (KEP-1669).
         self.probes.stop_liveness_and_startup(work.uid)
         view = await self.cache.refresh(work.uid)
-        if view.alive:
+        if work.mark_stopped_sandboxes(view).needs_stop:
             self.reporter.report_status(work, view)
             pod_ip = primary_pod_ip(work.pod["spec"], view, self.host_ips)
             await self.stopper.kill_pod(work.pod, view, work.grace, pod_ip)
+            work.note_stopped_sandboxes(view)
             # Volumes are removed next, so the runtime's success is not taken on trust.
             view = await self.cache.refresh(work.uid)
             if view.alive:

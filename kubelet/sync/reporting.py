@@ -65,8 +65,10 @@ class StatusReporter:
     def complete_view(self, work: Work, view: PodView) -> PodView:
         """Add to the runtime's view what only the kubelet knows. Plan and status must see the same.
 
-        These are the containers that restart whatever their exit code, and those that someone has removed.
+        These are the containers that restart whatever their exit code, those that someone has removed, and
+        the sandboxes that it has stopped.
         """
+        view = work.mark_stopped_sandboxes(view)
         if work.should_run():
             view = mark_for_restart(work.pod["spec"], view, work.killed_by_probe.values())
         return with_lost(view, self.statuses.latest_status(work.pod))

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any, Protocol
 
@@ -22,9 +22,11 @@ from componentbase.log import kobj
 from kubelet.pods.config import grace_period
 from kubelet.pods.facts import Waiting
 from kubelet.pods.lifecycle import Admission, Deletion, Failure, WorkerState
+from kubelet.pods.observed import PodView
 from kubelet.pods.plan import CrashBackoff
 from kubelet.pods.resize import ResizeProgress
 
+SANDBOX = "<sandbox>"  # its name among the holds of a pod; no container can have it
 FIRST_HOLD = 1.0  # seconds
 LONGEST_HOLD = 15.0
 
@@ -140,6 +142,9 @@ class Work:
     killed_by_probe: dict[str, str] = field(default_factory=dict)
     """The id of the last container that was killed for a probe. It has failed even if it exits with 0."""
 
+    stopped_sandboxes: frozenset[str] = frozenset()
+    """Their ids. After a restart, the kubelet may stop them once more, which does no harm."""
+
     resize: ResizeProgress = field(default_factory=ResizeProgress)
     volumes: VolumeProgress = field(default_factory=VolumeProgress)
 
@@ -158,6 +163,22 @@ class Work:
 
     def should_run(self) -> bool:
         return self.state is WorkerState.SYNCING
+
+    def note_stopped_sandboxes(self, view: PodView) -> None:
+        self.stopped_sandboxes = frozenset(sandbox.id for sandbox in view.sandboxes)
+
+    def mark_stopped_sandboxes(self, view: PodView) -> PodView:
+        """The view, with `stopped` set on each dead sandbox that needs no further call."""
+        if view.sandbox is not None or not view.sandboxes:
+            return view
+        # The runtime undoes a failed creation itself. If the network plugin is broken, our call would
+        # fail too, and its error would hide the cause.
+        creation_failed = self.holds.last_attempt_failed(SANDBOX)
+        sandboxes = tuple(
+            replace(sandbox, stopped=creation_failed or sandbox.id in self.stopped_sandboxes)
+            for sandbox in view.sandboxes
+        )
+        return replace(view, sandboxes=sandboxes)
 
     # -- transitions -----------------------------------------------------------------------------------------
 

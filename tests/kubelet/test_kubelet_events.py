@@ -63,6 +63,21 @@ def test_a_dead_sandbox_is_stopped_before_the_next_one_runs(play: Callable[..., 
     play(scenario)
 
 
+def test_a_dead_sandbox_without_a_successor_is_stopped_once(play: Callable[..., None]) -> None:
+    async def scenario(world: World) -> None:
+        await world.pod("p", restartPolicy="Never")
+        await world.until_ready("p")
+        await world.kill()
+        world.runtime.power_off()
+        world.runtime.calls.clear()
+        await world.start()
+        await world.api.until(lambda: world.status("p")["phase"] == "Failed")
+        calls = [call[0] for call in world.runtime.calls if call[0] in ("stop_sandbox", "run_sandbox")]
+        assert calls == ["stop_sandbox"]
+
+    play(scenario)
+
+
 def test_a_pod_that_does_not_fit(play: Callable[..., None]) -> None:
     async def scenario(world: World) -> None:
         big = {"name": "c", "image": "busybox:1.36", "resources": {"requests": {"cpu": "4k"}}}

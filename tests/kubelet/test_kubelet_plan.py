@@ -168,12 +168,14 @@ def test_a_new_image_replaces_the_container() -> None:
 def test_after_a_power_cut_the_pod_is_made_anew_with_the_next_attempt() -> None:
     dead = seen(state=EXITED, code=255)
     actions = plan(pod(), sandbox(0, ready=False), dead)
-    assert actions == PodActions(create_sandbox=True, attempt=1, start=(StartContainer("c", 1),))
+    assert actions == PodActions(
+        kill_pod=True, create_sandbox=True, attempt=1, start=(StartContainer("c", 1),)
+    )
 
 
 def test_after_a_power_cut_a_pod_that_never_restarts_is_over() -> None:
     made = pod(restartPolicy="Never")
-    assert plan(made, sandbox(0, ready=False), seen(state=EXITED, code=255)).is_empty
+    assert plan(made, sandbox(0, ready=False), seen(state=EXITED, code=255)) == PodActions(kill_pod=True)
 
 
 def test_init_containers_run_again_in_a_new_sandbox() -> None:
@@ -233,7 +235,8 @@ def steps(actions: PodActions) -> str:
     return " ".join(words + [f"{name}?" for name in actions.waiting])
 
 
-UP, DOWN, INIT, NEVER = sandbox(), sandbox(ready=False), (container("i"),), {"restartPolicy": "Never"}
+UP, DEAD, INIT, NEVER = sandbox(), sandbox(ready=False), (container("i"),), {"restartPolicy": "Never"}
+DOWN = replace(DEAD, stopped=True)
 CRASHED, RESTED = seen(state=EXITED, code=1), seen(state=EXITED, code=1, ended=NOW - 10)
 TWO = container(), container("d")
 
@@ -244,6 +247,8 @@ TWO = container(), container("d")
         (pod(), [UP, sandbox(1), seen()], "stop s2"),
         (pod(), [DOWN, CRASHED], "s1 c?"),
         (pod(), [DOWN, RESTED], "s1 c1"),
+        (pod(), [DEAD, RESTED], "stop s1 c1"),
+        (pod(*TWO, **NEVER), [DEAD, CRASHED], "stop"),
         (pod(), [DOWN, seen()], "stop s1 c1"),
         (pod(), [UP, replace(CRASHED, started_at=0, finished_at=0)], "c?"),
         (pod(), [UP, replace(CRASHED, started_at=0)], "c?"),

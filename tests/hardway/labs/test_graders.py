@@ -59,6 +59,7 @@ MISTAKES = [
     ("may_run_on", " if taint.effect in _HARD", "", "filter"),
     ("HostPort.conflicts", "(self.ip, other.ip)", "(self.ip,)", "host-ports"),
     ("score_of", "MAX_SCORE - ", "", "score"),
+    ("_Planner.plan_new_sandbox", ".needs_stop", ".alive", "no-second-run"),
     ("_Planner.plan_containers", "if is_initialized", "if True", "init-order"),
     ("_Planner._plan_start", "backoff_end > self._now", "False", "back-off"),
     ("_Planner._plan_container", ".live is False", ".live is not True", "leave-alone"),

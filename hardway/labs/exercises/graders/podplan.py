@@ -83,8 +83,12 @@ def check_plan(
 ) -> None:
     """It is time 1000. The containers are in the oldest sandbox, with attempt 2, and any exit was at 995.
     `init` is an init container, `sidecar` a sidecar, and `debug` ephemeral. Sandboxes are oldest first.
+    A `dead` one is not ready, and has not been `stopped` yet.
     """
-    boxes = [SandboxView(f"sandbox-{n}", n, state == "ready") for n, state in enumerate(sandboxes)]
+    boxes = [
+        SandboxView(f"sandbox-{n}", n, state == "ready", stopped=state == "stopped")
+        for n, state in enumerate(sandboxes)
+    ]
     existing = {name: _make_container(name, state) for name, state in containers.items() if state != "absent"}
     actions = plan.compute_pod_actions(
         _make_pod(containers, policy),
@@ -137,20 +141,22 @@ def plain_cases() -> Iterator[Case]:
 
 
 def _sandbox_cases() -> Iterator[Case]:
-    dead, new = ["dead"], "create_sandbox"
+    dead, stopped, new = ["dead"], ["stopped"], "create_sandbox"
     yield from _row("new-sandbox", [new, "start app", "start db"], sandboxes=[], app="absent", db="absent")
     yield from _row(
         "new-sandbox", [new, "start init"], sandboxes=[], init="absent", init2="absent", app="absent"
     )
-    yield from _row("new-sandbox", [new, "start app"], POLICIES, dead, app="absent")
+    yield from _row("new-sandbox", [new, "start app"], POLICIES, stopped, app="absent")
+    yield from _row("new-sandbox", ["kill_pod", new, "start app"], RESTARTING, dead, app="failed")
     yield from _row("new-sandbox", ["kill_pod", new, "start app"], RESTARTING, dead, app="running")
-    yield from _row("new-sandbox", [new, "start init"], RESTARTING, dead, init="succeeded", app="failed")
-    yield from _row("new-sandbox", [new, "start db"], ["OnFailure"], dead, app="succeeded", db="failed")
-    yield from _row("no-second-run", [], ["OnFailure", "Never"], dead, app="succeeded")
+    yield from _row("new-sandbox", [new, "start init"], RESTARTING, stopped, init="succeeded", app="failed")
+    yield from _row("new-sandbox", [new, "start db"], ["OnFailure"], stopped, app="succeeded", db="failed")
+    yield from _row("no-second-run", [], ["OnFailure", "Never"], stopped, app="succeeded")
+    yield from _row("no-second-run", ["kill_pod"], ["OnFailure", "Never"], dead, app="succeeded")
     yield from _row("no-second-run", ["kill_pod"], ["Never"], dead, app="running")
-    yield from _row("back-off", [new, "app waits until 1005"], RESTARTING, dead, 10, app="failed")
+    yield from _row("back-off", [new, "app waits until 1005"], RESTARTING, stopped, 10, app="failed")
     yield from _row("one-sandbox", ["kill_pod", new], POLICIES, ["ready", "ready"], app="running")
-    second = ["dead", "ready"]
+    second = ["stopped", "ready"]
     yield from _row("init-order", ["start init"], RESTARTING, second, init="succeeded", app="failed")
     yield from _row("start", ["start db"], ["OnFailure"], second, app="succeeded", db="failed")
     yield from _row("restart-all", ["kill app (RestartAllContainers)"], app="outdated", db="absent")
