@@ -16,6 +16,7 @@ from apiserver.request.message import TEXT, AnyResponse, Request, Response
 from apiserver.rest.metrics import note_routed
 from apiserver.rest.reviews import EXTRAS
 from apiserver.rest.verbs import Verbs, unknown_resource
+from componentbase.tracing.spans import current_span
 
 Endpoint = Callable[[Request, Kind], Awaitable[AnyResponse]]
 # (group or "*", resource or "*", subresource) -> verb -> endpoint
@@ -86,6 +87,7 @@ class Resources:
             if info.verb not in virtual:
                 raise errors.method_not_supported(info.group, info.resource, info.verb)
             note_routed(request, deprecated=deprecated)
+            current_span().runs(virtual[info.verb])
             return await virtual[info.verb](request)
         kind = self._scheme.resource(*requested) or await self._find_new(info)
         if kind is None or not _scope_fits(kind, info):
@@ -104,6 +106,7 @@ class Resources:
         if endpoint is None or info.verb not in kind.verbs or not _addressed(kind, info):
             raise not_allowed()
         note_routed(request, deprecated=deprecated)
+        current_span().runs(endpoint)
         response = await endpoint(request, kind)
         if kind.group == EXTENSIONS and info.verb in ("update", "patch"):
             with contextlib.suppress(errors.StatusError):  # the write has succeeded
@@ -131,6 +134,7 @@ class Resources:
                     kind.group, f"{kind.resource}/{info.subresource}", info.verb
                 )
             note_routed(request, deprecated=deprecated)
+            current_span().runs(endpoint)
             return await endpoint(request, kind)
         raise errors.status(
             501,

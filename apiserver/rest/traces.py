@@ -32,11 +32,14 @@ class Trace:
             await self.app(scope, receive, send)
             return
         with self._open_span(request) as span:
+            span.runs(type(self.app).__call__)  # until a handler of resources names itself
             try:
                 await self.app(scope, receive, send)
             except StatusError as refusal:
                 span.set(**{"http.response.status_code": refusal.code})
                 raise
+            if endpoint := scope.get("endpoint"):  # the router's choice for any other path
+                span.runs(endpoint)
             span.set(**{"http.response.status_code": request.status})
             if request.named and not request.info.name:  # the path of a POST lacks it
                 span.set(key=request.named)

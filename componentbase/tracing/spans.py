@@ -10,6 +10,7 @@ import re
 import sys
 from collections.abc import Callable
 from contextvars import ContextVar
+from functools import partial
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any
 
@@ -80,6 +81,8 @@ class _Sampled(Span):
         self._recording.fail(reason)
 
     def runs(self, function: Callable[..., Any]) -> None:
+        if isinstance(function, partial):
+            function = function.func
         code = getattr(function, "__code__", None)
         if code is not None:
             self._recording.set_source(function.__module__, code, code.co_firstlineno)

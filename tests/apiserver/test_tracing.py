@@ -72,3 +72,20 @@ def test_which_writes_begin_a_trace(user: str, annotations: dict[str, str], is_s
 
     with traced():
         run(test, "--trace-objects")
+
+
+def test_a_request_names_the_code_that_serves_it() -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", DEPLOYMENTS, WEB, headers=IN_TRACE)
+        for path in (DEPLOYMENTS, f"{DEPLOYMENTS}/none", f"{DEPLOYMENTS}/web/scale", "/version", "/none"):
+            await api.call("GET", path, headers=IN_TRACE)
+        await api.ok("DELETE", f"{DEPLOYMENTS}/web", headers=IN_TRACE)
+
+    with traced() as spans:
+        run(test)
+    requests = [span.attributes for span in spans if "url.path" in span.attributes]
+    functions = {request["code.function.name"] for request in requests}
+    assert {"Verbs.create", "Verbs.list", "Verbs.get", "Verbs.delete"} <= functions
+    assert len(functions) == len(requests) == 7
+    files = {request["code.file.path"] for request in requests}
+    assert all(file.startswith("apiserver/") and file != "apiserver/rest/traces.py" for file in files)
