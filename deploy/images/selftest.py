@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -20,10 +21,19 @@ from deploy.images.python import PackingError
 TIMEOUT = 300.0  # seconds; an emulated processor is slow
 
 
+class _CannotTest(Exception):
+    """This user cannot run an image here. The text says why."""
+
+
 def write_tested(images: Sequence[Image], archive: Path) -> None:
     """Write the archive, if the `test` command of each image succeeds. Raises PackingError, OSError."""
     archive.parent.mkdir(parents=True, exist_ok=True)
-    if unshare := _unshare_command(archive.parent):
+    try:
+        unshare = _unshare_command(archive.parent)
+    except _CannotTest as reason:
+        names = ", ".join(image.references[0] for image in images)
+        print(f"warning: the self-test of {names} is left out: {reason}", file=sys.stderr)
+    else:
         for image in images:
             with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as root:
                 _unpack(image, root)
@@ -31,14 +41,18 @@ def write_tested(images: Sequence[Image], archive: Path) -> None:
     oci.write_archive(images, archive)
 
 
-def _unshare_command(folder: Path) -> list[str] | None:
-    """The command that can change its root to a place in `folder`. None if this user cannot do that."""
+def _unshare_command(folder: Path) -> list[str]:
+    """The command that can change its root to a place in `folder`. Raises _CannotTest."""
     program = shutil.which("unshare")
-    if program is None or os.statvfs(folder).f_flag & os.ST_NOEXEC:
-        return None
+    if program is None:
+        raise _CannotTest("the program unshare is missing")
+    if os.statvfs(folder).f_flag & os.ST_NOEXEC:
+        raise _CannotTest(f"{folder} is mounted with noexec")
     command = [program] if os.geteuid() == 0 else [program, "--map-root-user"]
     tried = subprocess.run([*command, "--root=/", "true"], capture_output=True, timeout=TIMEOUT, check=False)
-    return command if tried.returncode == 0 else None
+    if tried.returncode != 0:
+        raise _CannotTest(tried.stderr.decode(errors="replace").strip() or "unshare has failed")
+    return command
 
 
 def _unpack(image: Image, root: str) -> None:

@@ -32,3 +32,15 @@ def test_no_file_is_written_through_a_link_to_the_machine(tmp_path: Path) -> Non
     with pytest.raises(ImageError, match="leads out of the image"):
         selftest.write_tested([Image(references=("shell:1",), entries=entries)], tmp_path / "shell.tar")
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_test_that_cannot_run_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    unshare = tmp_path / "unshare"
+    unshare.write_text("#!/bin/sh\necho unshare: not permitted >&2; exit 1")
+    unshare.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    selftest.write_tested([Image(references=("empty:1",), entries=[])], tmp_path / "empty.tar")
+    assert (tmp_path / "empty.tar").exists()
+    assert "self-test of empty:1 is left out: unshare: not permitted" in capsys.readouterr().err
