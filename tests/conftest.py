@@ -153,6 +153,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """List what was skipped, by reason. `make test-all` collects the lists of its parts in a file."""
+    if warning := egress.warning():
+        terminalreporter.write_line(warning, yellow=True)
     skipped: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
     for report in terminalreporter.stats.get("skipped", ()):
         skipped[report.longrepr[2].removeprefix("Skipped: ")][report.nodeid.partition("::")[0]] += 1

@@ -24,6 +24,22 @@ def _namespace_of(sock: socket.socket) -> bytes:
     return sock.getsockopt(socket.SOL_SOCKET, SO_NETNS_COOKIE, 8)
 
 
+def _machine_namespace() -> bytes | None:
+    """None if this kernel cannot tell the machine's network from a test's."""
+    with socket.socket() as probe:
+        try:
+            return _namespace_of(probe)
+        except OSError:
+            return None
+
+
+def warning() -> str:
+    """A line for the end of a run in which the guard was off, or ""."""
+    if _machine_namespace() is None:
+        return "warning: the tests were not kept off the machine's network. That needs Linux 5.14"
+    return ""
+
+
 def is_loopback(host: str) -> bool:
     try:
         address = ipaddress.ip_address(host.removeprefix("::ffff:"))
@@ -34,11 +50,9 @@ def is_loopback(host: str) -> bool:
 
 def watch(patch: pytest.MonkeyPatch, found: list[str]) -> None:
     """From now on, a packet for the machine's network is refused, and adds its address to `found`."""
-    with socket.socket() as probe:
-        try:
-            machine = _namespace_of(probe)
-        except OSError:
-            return  # this kernel cannot tell the machine's network from a test's
+    machine = _machine_namespace()
+    if machine is None:
+        return
 
     def guarded(original: Callable[..., Any], kind: socket.SocketKind) -> Callable[..., Any]:
         @functools.wraps(original)

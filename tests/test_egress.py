@@ -20,3 +20,10 @@ def test_only_loopback_reaches_the_kernel(monkeypatch: pytest.MonkeyPatch) -> No
         with pytest.raises(OSError, match="machine's network"):
             sock.connect(("192.0.2.30", 6443))
     assert (passed, refused) == ([("127.9.7.30", 6443)], ["192.0.2.30:6443"])
+
+
+def test_an_old_kernel_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(egress, "SO_NETNS_COOKIE", 9999)  # no kernel knows this option
+    assert "needs Linux 5.14" in egress.warning()
+    monkeypatch.setattr(egress, "_namespace_of", lambda _: b"machine")
+    assert egress.warning() == ""
