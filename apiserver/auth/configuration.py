@@ -37,6 +37,7 @@ _JWT = {
         "certificateAuthority": str,
         "audiences": [str],
         "audienceMatchPolicy": str,
+        "egressSelectorType": str,
     },
     "claimValidationRules": [{"claim": str, "requiredValue": str, "expression": str, "message": str}],
     "claimMappings": {
@@ -166,6 +167,8 @@ def _issuer_flaws(issuer: Mapping[str, Any], path: str, seen: set[str]) -> Itera
     seen.add(url)
     if discovery and discovery.rstrip("/") == url.rstrip("/"):
         yield f"{path}.discoveryURL must be different from url"
+    if issuer.get("egressSelectorType"):
+        yield f"{path}.egressSelectorType is not supported: this server connects to the issuer directly"
     audiences = issuer.get("audiences") or []
     if not audiences or not all(audiences):
         yield f"{path}.audiences must name at least one audience"

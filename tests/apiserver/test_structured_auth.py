@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import hashlib
 import json
+import threading
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -23,10 +24,12 @@ from apiserver.auth.authenticate import Authenticator
 from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.jwksmetrics import KeySetMetrics
 from apiserver.auth.oidc import JwtIssuer
-from apiserver.auth.pending import settled
+from apiserver.auth.pending import decided, settled
 from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer
+from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.request.user import User
-from componentbase import metrics
+from componentbase import metrics, virtualtime
+from componentbase.cel import timeouts
 from tests.apiserver.harness import CONFIG_MAPS, PODS, harness
 
 URL = "https://issuer.test"
@@ -144,6 +147,11 @@ def written(path: Path, kind: str, **fields: Any) -> str:
             {"jwt": [{**ISSUER, "issuer": {}}]},
             "jwt[0].issuer.url must be an https",
         ),
+        (
+            "AuthenticationConfiguration",
+            {"jwt": [{**ISSUER, "issuer": ISSUER["issuer"] | {"egressSelectorType": "cluster"}}]},
+            "jwt[0].issuer.egressSelectorType is not supported",
+        ),
         ("AuthenticationConfiguration", {"jwt": [ISSUER, ISSUER]}, "there twice"),
         (
             "AuthenticationConfiguration",
@@ -235,6 +243,58 @@ def test_a_withdrawn_permission_lasts_no_longer_than_its_ttl(ttl: float, second:
         return [await settled(attempt), await settled(attempt)]
 
     assert asyncio.run(two_requests()) == [Decision.ALLOW, second]
+
+
+@pytest.mark.parametrize(
+    ("turned_off", "allowed", "reviews"),
+    [
+        ("cacheAuthorizedRequests", True, 2),
+        ("cacheAuthorizedRequests", False, 1),
+        ("cacheUnauthorizedRequests", True, 1),
+        ("cacheUnauthorizedRequests", False, 2),
+    ],
+)
+def test_each_cache_can_be_turned_off_alone(
+    monkeypatch: pytest.MonkeyPatch, turned_off: str, allowed: bool, reviews: int
+) -> None:
+    sent: list[Object] = []
+
+    async def post(review: Object) -> Object:
+        sent.append(review)
+        return {"status": {"allowed": allowed}}
+
+    monkeypatch.setattr(configuration, "from_kubeconfig", lambda _: None)
+    monkeypatch.setattr(configuration, "poster", lambda *_: post)
+    entry = {"name": "w", "webhook": {**WEBHOOK, turned_off: False}}
+    webhook = configuration.webhook_of(entry, WebhookConnections())
+
+    async def two_requests() -> None:
+        for _ in range(2):
+            decision, _ = await decided(webhook.authorize, Attributes(User("u", ()), "get", resource="pods"))
+            assert (decision is Decision.ALLOW) == allowed
+
+    virtualtime.run(two_requests())
+    assert len(sent) == reviews
+
+
+def test_an_expression_in_the_thread_has_the_responses_of_its_request(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Without a cache, CEL's `authorizer` would otherwise ask the webhook again and again."""
+    monkeypatch.setattr(timeouts, "ON_LOOP", 0)
+    responses = [{"status": {"allowed": True}}]
+
+    async def post(review: Object) -> Object:
+        return responses.pop()
+
+    webhook = WebhookAuthorizer(Settings("w", allowed_seconds=0), post)
+
+    def expression() -> Decision:
+        timeouts.check_time()
+        assert threading.current_thread() is not threading.main_thread()
+        return timeouts.on_loop(lambda: webhook.authorize(Attributes(User("u", ()), "get", path="/")))[0]
+
+    assert asyncio.run(settled(timeouts.with_timeout, expression)) is Decision.ALLOW
 
 
 @contextlib.asynccontextmanager
