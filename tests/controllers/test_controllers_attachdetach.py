@@ -205,6 +205,26 @@ def test_a_volume_leaves_a_silent_node_after_six_minutes() -> None:
     run(scenario())
 
 
+def test_the_six_minutes_begin_again_after_a_pod_has_needed_the_volume() -> None:
+    async def scenario() -> None:
+        world = World()
+        world.api.put(r.NODES, node("n1", PV, ready=False))
+        world.api.put(r.PERSISTENTVOLUMES, PV)
+        world.api.put(r.PERSISTENTVOLUMECLAIMS, CLAIM)
+        world.api.put(r.VOLUMEATTACHMENTS, attachment(PV, "n1"))
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(ad.LONGEST_UNMOUNT - 20, step=10)
+            world.api.put(r.PODS, user())
+            await world.pass_time(10)
+            world.api.drop(r.PODS, "p", "default")
+            await world.pass_time(ad.LONGEST_UNMOUNT - 20, step=10)
+            assert world.api.all(r.VOLUMEATTACHMENTS)
+            await world.pass_time(40, step=5)
+            assert not world.api.all(r.VOLUMEATTACHMENTS)
+
+    run(scenario())
+
+
 def test_a_node_whose_kubelet_attaches_by_itself_is_left_alone() -> None:
     async def scenario() -> None:
         world = World()

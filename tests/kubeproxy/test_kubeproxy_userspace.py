@@ -379,6 +379,20 @@ def test_a_flow_keeps_its_endpoint_until_that_is_gone() -> None:
     on_loop(test)
 
 
+def test_a_flow_stays_with_a_terminating_endpoint_while_that_serves() -> None:
+    async def test() -> None:
+        async with world("udp") as net, responding("old") as old, responding("new", "127.77.0.3") as new:
+            await net.lead(old)
+            with Client(net.frontend) as flow, Client(net.frontend) as later_flow:
+                assert await flow.request() == "old"
+                await net.lead(new, serving=frozenset({old, new}))
+                assert (await flow.request(), await later_flow.request()) == ("old", "new")
+                await net.lead(new, serving=frozenset({new}))
+                assert await flow.request() == "new"
+
+    on_loop(test)
+
+
 def test_an_endpoint_that_refuses_datagrams_loses_its_flow() -> None:
     async def test() -> None:
         async with world("udp") as net, responding("good") as end:

@@ -243,3 +243,30 @@ def test_selectors_see_typed_values_by_domain(expression: str) -> None:
     attributes = {"firmware": {"version": "1.10.0"}}
     nodes = cluster(a=gpus(1, attributes=attributes, capacity={"bus.example/memory": {"value": "1Gi"}}))
     assert place(nodes, claiming(nodes, "p", wanted(selectors=[{"cel": {"expression": expression}}]))).node
+
+
+@pytest.mark.parametrize("written_during_the_list", [False, True])
+def test_a_list_frees_the_device_of_an_allocation_that_a_restore_has_undone(
+    written_during_the_list: bool,
+) -> None:
+    nodes = cluster(a=gpus(1))
+    claiming(nodes, "p", wanted())
+    inventory = nodes.devices
+    listed = inventory.claims["default/p"]
+    result = {"request": "r0", "driver": "gpu.example", "pool": "a", "device": "d0"}
+    allocated: Any = {
+        **listed,
+        "metadata": {**listed["metadata"], "resourceVersion": "9"},
+        "status": {"allocation": {"devices": {"results": [result]}}},
+    }
+    if written_during_the_list:  # then the list may just be older than the write
+        inventory.before_claim_list()
+        inventory.note_written_claim(allocated)
+    else:
+        inventory.note_written_claim(allocated)
+        inventory.before_claim_list()
+    inventory.set_claim(listed)
+    assert len(inventory.taken) == 1
+    inventory.after_claim_list(lambda _: listed)
+    assert inventory.claims["default/p"] == (allocated if written_during_the_list else listed)
+    assert bool(inventory.taken) == written_during_the_list

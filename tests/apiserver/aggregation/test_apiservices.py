@@ -9,6 +9,8 @@ import pytest
 
 from apimachinery.objects import Object
 from apiserver.aggregation import local
+from apiserver.aggregation.controller import Aggregator
+from apiserver.aggregation.documents import Documents
 from tests.apiserver.extensions.test_crds import CRDS, define
 from tests.apiserver.harness import Harness, run
 
@@ -167,5 +169,34 @@ def test_the_name_has_version_and_group() -> None:
         sent["metadata"]["name"] = "v1.other"
         status = await api.fails(422, "Invalid", "POST", SERVICES, sent)
         assert 'must be `spec.version+"."+spec.group`' in status["message"]
+
+    run(body)
+
+
+def test_a_new_apiservice_of_the_same_name_inherits_no_discovery(monkeypatch: pytest.MonkeyPatch) -> None:
+    started: asyncio.Queue[Aggregator] = asyncio.Queue()
+
+    async def without_passes(aggregator: Aggregator) -> None:
+        """The test makes the passes, so none falls between the deletion and the creation."""
+        started.put_nowait(aggregator)
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Aggregator, "run", without_passes)
+
+    async def body(api: Harness) -> None:
+        aggregator, version = await started.get(), ("sample.example.com", "v1")
+
+        async def documents_after_a_pass() -> Documents | None:
+            await api.ok("GET", SERVICES)  # waits for the cache
+            await aggregator._follow()
+            return aggregator.versions()[version]
+
+        await api.ok("POST", SERVICES, api_service("v1"))
+        assert await documents_after_a_pass() is None
+        learned = aggregator._extensions[version].documents = Documents([], "/openapi", {})
+        assert await documents_after_a_pass() is learned
+        await api.ok("DELETE", f"{SERVICES}/v1.sample.example.com")
+        await api.ok("POST", SERVICES, api_service("v1"))
+        assert await documents_after_a_pass() is None
 
     run(body)
