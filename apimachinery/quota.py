@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from apimachinery import objects as o
 from apimachinery import podresources, qos, quantity
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from apimachinery.quantity import ZERO, Quantity
 
 Usage = dict[str, Quantity]
@@ -119,14 +119,14 @@ _SCOPES: Mapping[str, Mapping[str, Scope]] = {
 }
 
 
-def scopes_of(quota: Object) -> list[Object]:
+def scopes_of(quota: AnyObject) -> list[Object]:
     """The requirements of a quota. With any, it counts only pods or only claims."""
     spec = o.spec(quota)
     wanted = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
     return [*wanted, *((spec.get("scopeSelector") or {}).get("matchExpressions") or ())]
 
 
-def in_scope(quota: Object, obj: Object, resource: str = "pods") -> bool:
+def in_scope(quota: AnyObject, obj: Object, resource: str = "pods") -> bool:
     """True if an object of this resource matches every scope of the quota."""
     known = _SCOPES.get(resource, {})
     return all(

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, Protocol
 
-from apimachinery.objects import Object
+from apimachinery.api import EndpointSlice, Service, ServiceSpec
 from componentbase import wellknown
 
 Name = tuple[str, ...]
@@ -28,19 +28,19 @@ MAX_CNAMES = 8
 class View(Protocol):
     """The source of the records."""
 
-    def service(self, namespace: str, name: str) -> Object | None: ...
+    def service(self, namespace: str, name: str) -> Service | None: ...
 
-    def slices(self, namespace: str, name: str) -> Iterable[Object]: ...
+    def slices(self, namespace: str, name: str) -> Iterable[EndpointSlice]: ...
 
     def has_namespace(self, namespace: str) -> bool: ...
 
     def has_pod(self, namespace: str, ip: str) -> bool: ...
 
-    def services_at(self, ip: str) -> Iterable[Object]:
+    def services_at(self, ip: str) -> Iterable[Service]:
         """Services with this cluster IP."""
         ...
 
-    def slices_at(self, ip: str) -> Iterable[Object]:
+    def slices_at(self, ip: str) -> Iterable[EndpointSlice]:
         """EndpointSlices that have an endpoint with this address."""
         ...
 
@@ -213,7 +213,7 @@ class Records:
         return None
 
     def _named_port(
-        self, name: str, rest: Name, service: Object, endpoints: list[_Endpoint], kind: str
+        self, name: str, rest: Name, service: Service, endpoints: list[_Endpoint], kind: str
     ) -> list[Record] | None:
         wanted = (rest[0][1:], rest[1][1:])
         records = self._srv(name, service, endpoints, wanted)
@@ -222,7 +222,7 @@ class Records:
         return records if kind == "SRV" else []
 
     def _srv(
-        self, name: str, service: Object, endpoints: list[_Endpoint], wanted: tuple[str, str] | None
+        self, name: str, service: Service, endpoints: list[_Endpoint], wanted: tuple[str, str] | None
     ) -> list[Record]:
         """SRV records for the service itself, or, if it is headless, for each endpoint's own name."""
         base = self._service_name(service)
@@ -284,7 +284,7 @@ class Records:
             ]
         return list(dict.fromkeys(names))
 
-    def _service_name(self, service: Object) -> str:
+    def _service_name(self, service: Service) -> str:
         metadata = service["metadata"]
         return f"{metadata['name']}.{metadata['namespace']}.svc.{self._zone}"
 
@@ -300,8 +300,8 @@ class Records:
         return Record(name, kind, data, self._ttl)
 
 
-def _cluster_ips(spec: Object) -> list[str]:
-    return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP")] if ip and ip != "None"]
+def _cluster_ips(spec: ServiceSpec) -> list[str]:
+    return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP", "")] if ip and ip != "None"]
 
 
 def _host_label(endpoint: _Endpoint) -> str:

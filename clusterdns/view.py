@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable
+from typing import Any
 
-from apimachinery.objects import Object
+from apimachinery.api import EndpointSlice, Pod, Service
+from apimachinery.objects import AnyObject
 from clusterdns import metrics
-from kubeclient.informer import InformerFactory
+from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, NAMESPACES, PODS, SERVICES
 from kubeclient.triggertime import trigger_time
 
@@ -16,22 +18,22 @@ _HEADLESS_LABEL = "service.kubernetes.io/headless"
 _RUNNING = "status.phase!=Succeeded,status.phase!=Failed,status.phase!=Unknown"
 
 
-def _cluster_ips(service: Object) -> Iterable[str]:
+def _cluster_ips(service: Service) -> Iterable[str]:
     spec = service["spec"]
-    return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP")] if ip and ip != "None"]
+    return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP", "")] if ip and ip != "None"]
 
 
-def _addresses(each: Object) -> Iterable[str]:
+def _addresses(each: EndpointSlice) -> Iterable[str]:
     return {ip for endpoint in each.get("endpoints") or [] for ip in endpoint.get("addresses") or []}
 
 
-def _owner(each: Object) -> Iterable[str]:
+def _owner(each: EndpointSlice) -> Iterable[str]:
     metadata = each["metadata"]
     name = (metadata.get("labels") or {}).get(_SERVICE_LABEL)
     return [f"{metadata['namespace']}/{name}"] if name else []
 
 
-def _pod_address(pod: Object) -> list[str]:
+def _pod_address(pod: Pod) -> list[str]:
     metadata = pod["metadata"]
     ip = (pod.get("status") or {}).get("podIP")
     return [f"{metadata['namespace']}/{ip}"] if ip and not metadata.get("deletionTimestamp") else []
@@ -42,24 +44,24 @@ class InformerView:
 
     def __init__(self, factory: InformerFactory, *, pods: bool = False) -> None:
         self._factory = factory
-        self._services = factory.informer(SERVICES.untyped)
-        self._slices = factory.informer(ENDPOINTSLICES.untyped)
-        self._namespaces = factory.informer(NAMESPACES.untyped)
+        self._services = factory.informer(SERVICES)
+        self._slices = factory.informer(ENDPOINTSLICES)
+        self._namespaces = factory.informer(NAMESPACES)
         self._services.add_index("ip", _cluster_ips)
         self._slices.add_index("ip", _addresses)
         self._slices.add_index("service", _owner)
         self._version = 0
         self._started = time.time()
         self._slices.add_handler(lambda new: self._measure(None, new), self._measure, lambda _: None)
-        informers = [self._services, self._slices, self._namespaces]
+        informers: list[Informer[Any]] = [self._services, self._slices, self._namespaces]
         if pods:
-            self._pods = factory.informer(PODS.untyped, field_selector=_RUNNING)
+            self._pods = factory.informer(PODS, field_selector=_RUNNING)
             self._pods.add_index("ip", _pod_address)
             informers.append(self._pods)
         for informer in informers:
             informer.add_handler(self._changed, lambda old, new: self._changed(new), self._changed)
 
-    def _measure(self, old: Object | None, new: Object) -> None:
+    def _measure(self, old: EndpointSlice | None, new: EndpointSlice) -> None:
         """Only the records of a headless Service follow its pods."""
         is_headless = _HEADLESS_LABEL in (new["metadata"].get("labels") or {})
         if is_headless and (moment := trigger_time(old, new, self._started)) is not None:
@@ -67,7 +69,7 @@ class InformerView:
                 max(0.0, time.time() - moment)
             )
 
-    def _changed(self, _: Object) -> None:
+    def _changed(self, _: AnyObject) -> None:
         self._version += 1
 
     def version(self) -> int:
@@ -77,10 +79,10 @@ class InformerView:
     def ready(self) -> bool:
         return self._factory.synced
 
-    def service(self, namespace: str, name: str) -> Object | None:
+    def service(self, namespace: str, name: str) -> Service | None:
         return self._services.store.get(f"{namespace}/{name}")
 
-    def slices(self, namespace: str, name: str) -> Iterable[Object]:
+    def slices(self, namespace: str, name: str) -> Iterable[EndpointSlice]:
         return self._slices.store.by_index("service", f"{namespace}/{name}")
 
     def has_namespace(self, namespace: str) -> bool:
@@ -89,8 +91,8 @@ class InformerView:
     def has_pod(self, namespace: str, ip: str) -> bool:
         return bool(self._pods.store.by_index("ip", f"{namespace}/{ip}"))
 
-    def services_at(self, ip: str) -> Iterable[Object]:
+    def services_at(self, ip: str) -> Iterable[Service]:
         return self._services.store.by_index("ip", ip)
 
-    def slices_at(self, ip: str) -> Iterable[Object]:
+    def slices_at(self, ip: str) -> Iterable[EndpointSlice]:
         return self._slices.store.by_index("ip", ip)

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import ObjectMeta, Secret, ServiceAccount
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from kubeclient.resources import SECRETS, SERVICEACCOUNTS
 from pki.signer import parse_key
@@ -37,7 +37,7 @@ def load_signing_key(path: Path) -> Key:
     return key
 
 
-def sign(account: Object, secret: Object, key: Key) -> str:
+def sign(account: ServiceAccount, secret: Secret, key: Key) -> str:
     """A token without expiry. It names its Secret and is valid as long as that Secret holds it."""
     namespace, name = o.namespace(account), o.name(account)
     claims = {
@@ -56,7 +56,7 @@ def sign(account: Object, secret: Object, key: Key) -> str:
     return jwt.encode(claims, key, method, {"kid": kid})
 
 
-def completed(secret: Object, account: Object, key: Key, ca_pem: str) -> Object | None:
+def completed(secret: Secret, account: ServiceAccount, key: Key, ca_pem: str) -> Secret | None:
     """The Secret with all data of a token Secret; None when nothing is missing."""
     data = secret.get("data") or {}
     wanted = {"namespace": _encode(o.namespace(secret))}
@@ -70,7 +70,7 @@ def completed(secret: Object, account: Object, key: Key, ca_pem: str) -> Object 
     ):
         return None
     token = data.get("token") or _encode(sign(account, secret, key))
-    metadata = {**o.meta(secret), "annotations": {**annotations, ACCOUNT_UID: o.uid(account)}}
+    metadata: ObjectMeta = {**o.meta(secret), "annotations": {**annotations, ACCOUNT_UID: o.uid(account)}}
     return {**secret, "metadata": metadata, "data": {**data, **wanted, "token": token}}
 
 
@@ -78,7 +78,7 @@ def _encode(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def is_token(secret: Object) -> bool:
+def is_token(secret: Secret) -> bool:
     return secret.get("type") == TYPE and bool(o.annotations_of(secret).get(ACCOUNT))
 
 
@@ -99,10 +99,10 @@ class TokensController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_serviceaccount_token_syncs)
         self.key = load_signing_key(Path(ctx.options.service_account_private_key_file))
-        self._deleted: dict[str, Object] = {}  # Secrets that their account may still list
-        self.secrets = self.watch(SECRETS.untyped, self._on_secret)
+        self._deleted: dict[str, Secret] = {}  # Secrets that their account may still list
+        self.secrets = self.watch(SECRETS, self._on_secret)
         self.secrets.add_handler(on_delete=self._on_secret_deleted)
-        self.accounts = self.watch(SERVICEACCOUNTS.untyped, self._on_account)
+        self.accounts = self.watch(SERVICEACCOUNTS, self._on_account)
 
     async def sync(self, key: str) -> float | None:
         secret = self.secrets.store.get(key)
@@ -126,7 +126,7 @@ class TokensController(Controller):
             await ignore_not_found(self.client.update(SECRETS, whole))
         return None
 
-    async def _unlist(self, secret: Object) -> None:
+    async def _unlist(self, secret: Secret) -> None:
         """Remove a deleted Secret from the `secrets` of its account."""
         account = await self._live_account(o.namespace(secret), o.annotations_of(secret)[ACCOUNT])
         if account is None or o.annotations_of(secret).get(ACCOUNT_UID) not in (None, "", o.uid(account)):
@@ -136,20 +136,20 @@ class TokensController(Controller):
         if kept != listed:
             await ignore_not_found(self.client.update(SERVICEACCOUNTS, {**account, "secrets": kept}))
 
-    async def _live_account(self, namespace: str, name: str) -> Object | None:
+    async def _live_account(self, namespace: str, name: str) -> ServiceAccount | None:
         """The account from the cache, or else from the API: it may be newer than the cache."""
         cached = self.accounts.store.get(f"{namespace}/{name}")
-        return cached or await ignore_not_found(self.client.get(SERVICEACCOUNTS.untyped, name, namespace))
+        return cached or await ignore_not_found(self.client.get(SERVICEACCOUNTS, name, namespace))
 
-    def _on_secret(self, secret: Object) -> None:
+    def _on_secret(self, secret: Secret) -> None:
         if is_token(secret):
             self.enqueue(secret)
 
-    def _on_secret_deleted(self, secret: Object) -> None:
+    def _on_secret_deleted(self, secret: Secret) -> None:
         if is_token(secret):
             self._deleted[o.key(secret)] = secret
 
-    def _on_account(self, account: Object) -> None:
+    def _on_account(self, account: ServiceAccount) -> None:
         for secret in in_namespace(self.secrets, o.namespace(account)):
             if is_token(secret) and o.annotations_of(secret)[ACCOUNT] == o.name(account):
                 self.enqueue(secret)

@@ -18,7 +18,18 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import (
+    AttachedVolume,
+    CSIDriver,
+    CSIPersistentVolumeSource,
+    Node,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+    VolumeAttachment,
+    VolumeAttachmentSpec,
+)
+from apimachinery.objects import AnyObject, Object, ObjectT
 from componentbase.log import V2
 from controllers import pods
 from controllers import taints as tt
@@ -42,36 +53,36 @@ LONGEST_UNMOUNT = 360.0  # seconds; the volume may then be used elsewhere, as in
 RETRY = 10.0  # seconds until the next attempt for a volume that is attached to another node
 
 
-def csi_of(volume: Object) -> Object:
+def csi_of(volume: PersistentVolume) -> CSIPersistentVolumeSource:
     return o.spec(volume).get("csi") or {}
 
 
-def unique_name(volume: Object) -> str:
+def unique_name(volume: PersistentVolume) -> str:
     """The name of a volume in a node's status, as kubelet and controller use it."""
     csi = csi_of(volume)
     return f"kubernetes.io/csi/{csi.get('driver')}^{csi.get('volumeHandle')}"
 
 
-def attachment_name(volume: Object, node: str) -> str:
+def attachment_name(volume: PersistentVolume, node: str) -> str:
     """The name depends only on volume, driver and node, so that nothing is attached twice."""
     csi = csi_of(volume)
     text = f"{csi.get('volumeHandle')}{csi.get('driver')}{node}"
     return f"csi-{hashlib.sha256(text.encode()).hexdigest()}"
 
 
-def attachable(volume: Object, drivers: Mapping[str, Object]) -> bool:
+def attachable(volume: PersistentVolume, drivers: Mapping[str, CSIDriver]) -> bool:
     """True if the volume has to be attached. A driver without a CSIDriver object needs attaching."""
     driver = drivers.get(csi_of(volume).get("driver", ""))
     return bool(csi_of(volume)) and (driver is None or o.spec(driver).get("attachRequired") is not False)
 
 
-def is_managed(node: Object) -> bool:
+def is_managed(node: Node) -> bool:
     return o.annotations_of(node).get(MANAGED) == "true"
 
 
 def compute_wanted(
-    on_it: Iterable[Object], claims: Mapping[str, Object], volumes: Mapping[str, Object]
-) -> dict[str, Object]:
+    on_it: Iterable[Pod], claims: Mapping[str, PersistentVolumeClaim], volumes: Mapping[str, PersistentVolume]
+) -> dict[str, PersistentVolume]:
     """The volumes, by name, that the pods of a node use.
 
     A terminating pod still counts, a finished one does not.
@@ -86,7 +97,7 @@ def compute_wanted(
     return found
 
 
-def _is_bound_to(volume: Object, claim: Object) -> bool:
+def _is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """False for a claim that only names the volume, which may be another claim's."""
     return o.status(claim).get("phase") == "Bound" and refers_to(volume, claim)
 
@@ -99,19 +110,19 @@ class Plan:
     the attachments that no pod needs, but whose volume the kubelet has mounted.
     """
 
-    attach: tuple[Object, ...] = ()
-    detach: tuple[Object, ...] = ()
-    blocked: tuple[Object, ...] = ()
-    attached: tuple[Object, ...] = ()
-    mounted: tuple[Object, ...] = ()
+    attach: tuple[PersistentVolume, ...] = ()
+    detach: tuple[VolumeAttachment, ...] = ()
+    blocked: tuple[PersistentVolume, ...] = ()
+    attached: tuple[AttachedVolume, ...] = ()
+    mounted: tuple[VolumeAttachment, ...] = ()
 
 
 def compute_plan(
     node: str,
-    state: Object | None,
-    wanted: Mapping[str, Object],
-    attachments: Sequence[Object],
-    volumes: Mapping[str, Object],
+    state: Node | None,
+    wanted: Mapping[str, PersistentVolume],
+    attachments: Sequence[VolumeAttachment],
+    volumes: Mapping[str, PersistentVolume],
     lost: Collection[str] = (),
 ) -> Plan:
     """Compare the volumes that a node needs with its attachments.
@@ -124,7 +135,8 @@ def compute_plan(
     missing = [volume for name, volume in wanted.items() if name not in mine]
     blocked = [v for v in missing if o.name(v) in taken and not SHARED & set(o.spec(v)["accessModes"])]
     in_use = set(_in_use(state))
-    detach, attached, held = [], [], []
+    detach, held = [], []
+    attached: list[AttachedVolume] = []
     for name, attachment in mine.items():
         volume = volumes.get(name)
         mounted = volume is not None and unique_name(volume) in in_use
@@ -146,11 +158,11 @@ def compute_plan(
     )
 
 
-def volume_of(attachment: Object) -> str:
+def volume_of(attachment: VolumeAttachment) -> str:
     return str((o.spec(attachment).get("source") or {}).get("persistentVolumeName") or "")
 
 
-def _in_use(node: Object | None) -> Sequence[str]:
+def _in_use(node: Node | None) -> Sequence[str]:
     """The volumes that a node has mounted: none if it is deleted or out of service (KEP-2268)."""
     if node is None or any(taint.get("key") == tt.OUT_OF_SERVICE for taint in tt.taints(node)):
         return ()
@@ -165,16 +177,16 @@ class AttachDetachController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="attachdetach-controller")
-        self.nodes = self.watch(NODES.untyped, self.enqueue)
+        self.nodes = self.watch(NODES, self.enqueue)
         self._blocked: set[str] = set()  # nodes that wait for a volume of another node
         self._silent: dict[str, float] = {}  # attachment -> since when its unready node should unmount it
         self._granted: dict[str, set[str]] = {}  # node -> its iSCSI volumes, which the cache may not show yet
-        self.pods = self.watch(PODS.untyped, self._on_pod)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
-        self.volumes = self.watch(PERSISTENTVOLUMES.untyped, self._on_volume)
-        self.drivers = self.watch(CSIDRIVERS.untyped, self._on_driver)
-        self._created: list[tuple[Object, Write]] = []
-        self.attachments = ctx.informers.informer(VOLUMEATTACHMENTS.untyped)
+        self.pods = self.watch(PODS, self._on_pod)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
+        self.volumes = self.watch(PERSISTENTVOLUMES, self._on_volume)
+        self.drivers = self.watch(CSIDRIVERS, self._on_driver)
+        self._created: list[tuple[VolumeAttachment, Write]] = []
+        self.attachments = ctx.informers.informer(VOLUMEATTACHMENTS)
         self.attachments.add_handler(self._on_attachment, self._on_attachment_update, self._on_detached)
 
     async def sync(self, key: str) -> float | None:
@@ -207,13 +219,13 @@ class AttachDetachController(Controller):
             self._report_blocked(key, volume)
         return RETRY if plan.blocked or taken or waiting else None
 
-    def _all_attachments(self) -> list[Object]:
+    def _all_attachments(self) -> list[VolumeAttachment]:
         """The cached attachments and those just created. Without them a taken volume would seem free."""
         self._created = [(obj, write) for obj, write in self._created if not self.attachments.has_seen(write)]
         created = [attachment for attachment, _ in self._created]
         return [each for each in (*self.attachments.store.list(), *created) if is_csi(each)]
 
-    def _report_blocked(self, node: str, volume: Object) -> None:
+    def _report_blocked(self, node: str, volume: PersistentVolume) -> None:
         """Name the pods that use the volume on other nodes. They are in the namespace of its claim."""
         self._blocked.add(node)
         claim = o.spec(volume).get("claimRef") or {}
@@ -230,8 +242,8 @@ class AttachDetachController(Controller):
         self._report(node, o.name(volume), f'Multi-Attach error for volume "{o.name(volume)}" {text}')
 
     def _grant_iscsi(
-        self, key: str, node: Object | None, used: Iterable[Object]
-    ) -> tuple[set[str], list[Object]]:
+        self, key: str, node: Node | None, used: Iterable[PersistentVolume]
+    ) -> tuple[set[str], list[PersistentVolume]]:
         """The node's iSCSI volumes, and those that it must wait for."""
         self._granted.pop(key, None)
         wanted = [volume for volume in used if "iscsi" in o.spec(volume)]
@@ -244,7 +256,9 @@ class AttachDetachController(Controller):
             self._granted[key] = disks
         return disks, taken
 
-    def _watch_unmounting(self, node: Object | None, plan: Plan, attachments: Sequence[Object]) -> bool:
+    def _watch_unmounting(
+        self, node: Node | None, plan: Plan, attachments: Sequence[VolumeAttachment]
+    ) -> bool:
         """Remember how long a node that is not ready has had unneeded volumes. True if there are any."""
         for uid in self._silent.keys() - {o.uid(each) for each in attachments}:
             del self._silent[uid]
@@ -259,15 +273,15 @@ class AttachDetachController(Controller):
                 self._silent.pop(o.uid(each), None)  # the node is back, or needs the volume again
         return bool(plan.mounted) and not ready
 
-    async def _attach(self, volume: Object, node: str) -> None:
-        spec = {
+    async def _attach(self, volume: PersistentVolume, node: str) -> None:
+        spec: VolumeAttachmentSpec = {
             "attacher": csi_of(volume)["driver"],
             "nodeName": node,
             "source": {"persistentVolumeName": o.name(volume)},
         }
-        body = {"metadata": {"name": attachment_name(volume, node)}, "spec": spec}
+        body: VolumeAttachment = {"metadata": {"name": attachment_name(volume, node)}, "spec": spec}
         try:
-            created = await self.client.create(VOLUMEATTACHMENTS.untyped, body)
+            created = await self.client.create(VOLUMEATTACHMENTS, body)
             self._created.append((created, self.attachments.expect(created)))
             self.log.log(V2, "attacherDetacher.AttachVolume started", extra=_log_fields(body))
         except errors.StatusError as error:
@@ -285,32 +299,34 @@ class AttachDetachController(Controller):
 
     # -- waking up -------------------------------------------------------------------------------------------
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         if pods.node_name(pod) and (any(claims_of(pod)) or iscsi.inline(pod)):
             self.queue.add(pods.node_name(pod))
 
-    def _on_claim(self, claim: Object) -> None:
+    def _on_claim(self, claim: PersistentVolumeClaim) -> None:
         for pod in in_namespace(self.pods, o.namespace(claim)):
             if pods.node_name(pod) and o.name(claim) in claims_of(pod):
                 self.queue.add(pods.node_name(pod))
 
-    def _on_attachment(self, attachment: Object) -> None:
+    def _on_attachment(self, attachment: VolumeAttachment) -> None:
         self.queue.add(str(o.spec(attachment).get("nodeName", "")))
 
-    def _on_detached(self, attachment: Object) -> None:
+    def _on_detached(self, attachment: VolumeAttachment) -> None:
         self._on_attachment(attachment)
         for node in self._blocked:
             self.queue.add(node)
 
-    def _on_volume(self, volume: Object) -> None:
+    def _on_volume(self, volume: PersistentVolume) -> None:
         if claim := o.spec(volume).get("claimRef"):
-            self._on_claim({"metadata": claim})
+            self._on_claim(
+                {"metadata": {"namespace": claim.get("namespace", ""), "name": claim.get("name", "")}}
+            )
 
-    def _on_driver(self, _: Object) -> None:
+    def _on_driver(self, _: AnyObject) -> None:
         for node in self.nodes.store.list():
             self.enqueue(node)
 
-    def _on_attachment_update(self, old: Object, new: Object) -> None:
+    def _on_attachment_update(self, old: VolumeAttachment, new: VolumeAttachment) -> None:
         self._on_attachment(new)
         node, volume = str(o.spec(new).get("nodeName", "")), volume_of(new)
         if o.status(new).get("attached") and not o.status(old).get("attached"):
@@ -321,15 +337,15 @@ class AttachDetachController(Controller):
             self._report(node, volume, f'AttachVolume.Attach failed for volume "{volume}" : {why}')
 
 
-def is_csi(attachment: Object) -> bool:
+def is_csi(attachment: VolumeAttachment) -> bool:
     """True if the attachment has a name that this controller gives; all others are left alone."""
     return o.name(attachment).startswith("csi-") and bool(volume_of(attachment))
 
 
-def _by_name(informer: Informer) -> dict[str, Object]:
+def _by_name(informer: Informer[ObjectT]) -> dict[str, ObjectT]:
     return {o.name(each): each for each in informer.store.list()}
 
 
-def _log_fields(attachment: Object) -> Object:
+def _log_fields(attachment: VolumeAttachment) -> Object:
     spec = o.spec(attachment)
     return {"volumeName": o.dig(spec, "source", "persistentVolumeName"), "node": spec.get("nodeName")}

@@ -19,7 +19,7 @@ from typing import ClassVar
 import orjson
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import ConfigMap, Secret
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from kubeclient.resources import CONFIGMAPS, SECRETS
 
@@ -44,7 +44,7 @@ class Token:
         return None if self.expires_at is None else self.expires_at - now
 
 
-def parse(secret: Object) -> Token | None:
+def parse(secret: Secret) -> Token | None:
     """The token in a Secret; None when it holds no usable one.
 
     Any secret can sign. Only the API server asks for 16 letters and digits.
@@ -76,7 +76,7 @@ def sign(content: str, token: Token) -> str:
     return f"{header}..{_base64url(signature)}"
 
 
-def compute_signatures(data: dict[str, str], secrets: Iterable[Object], now: float) -> dict[str, str]:
+def compute_signatures(data: dict[str, str], secrets: Iterable[Secret], now: float) -> dict[str, str]:
     """The data of cluster-info with exactly one signature for each unexpired token that may sign."""
     out = {name: value for name, value in data.items() if not name.startswith(SIGNATURE)}
     content = data.get("kubeconfig")
@@ -106,8 +106,8 @@ class BootstrapSigner(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.configs = self.watch(CONFIGMAPS.untyped, self._on_config)
-        self.secrets = self.watch(SECRETS.untyped, self._on_secret)
+        self.configs = self.watch(CONFIGMAPS, self._on_config)
+        self.secrets = self.watch(SECRETS, self._on_secret)
 
     async def sync(self, key: str) -> float | None:
         config = self.configs.store.get(key)
@@ -123,11 +123,11 @@ class BootstrapSigner(Controller):
         ]
         return min((left for left in remaining if left is not None and left > 0), default=None)
 
-    def _on_config(self, config: Object) -> None:
+    def _on_config(self, config: ConfigMap) -> None:
         if o.key(config) == CLUSTER_INFO:
             self.enqueue(config)
 
-    def _on_secret(self, secret: Object) -> None:
+    def _on_secret(self, secret: Secret) -> None:
         if secret.get("type") == TYPE and o.namespace(secret) == TOKENS_NAMESPACE:
             self.queue.add(CLUSTER_INFO)
 
@@ -141,7 +141,7 @@ class TokenCleaner(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.secrets = self.watch(SECRETS.untyped, self._on_secret)
+        self.secrets = self.watch(SECRETS, self._on_secret)
 
     async def sync(self, key: str) -> float | None:
         secret = self.secrets.store.get(key)
@@ -157,6 +157,6 @@ class TokenCleaner(Controller):
         )
         return None
 
-    def _on_secret(self, secret: Object) -> None:
+    def _on_secret(self, secret: Secret) -> None:
         if secret.get("type") == TYPE and o.namespace(secret) == TOKENS_NAMESPACE:
             self.enqueue(secret)

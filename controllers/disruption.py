@@ -11,7 +11,15 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.objects import Object
+from apimachinery.api import (
+    Condition,
+    HasMetadata,
+    OwnerReference,
+    Pod,
+    PodDisruptionBudget,
+    PodDisruptionBudgetSpec,
+)
+from apimachinery.objects import AnyObject, Object
 from controllers import pods
 from controllers.discovery import fetch
 from controllers.podgc import patch_status
@@ -44,7 +52,7 @@ class Need:
     desired: int
 
 
-def compute_need(spec: Object, selected: int, scale: int) -> Need:
+def compute_need(spec: PodDisruptionBudgetSpec, selected: int, scale: int) -> Need:
     """The number of pods that a budget expects, and how many of them must be healthy.
 
     `selected` is the number of matching pods, `scale` the sum of their controllers' replicas.
@@ -61,7 +69,7 @@ def compute_need(spec: Object, selected: int, scale: int) -> Need:
     return Need(0, 0) if least is None else Need(selected, int(least))
 
 
-def needs_scale(spec: Object) -> bool:
+def needs_scale(spec: PodDisruptionBudgetSpec) -> bool:
     """True unless minAvailable is an integer: only then the controllers' replicas do not matter."""
     return spec.get("maxUnavailable") is not None or isinstance(spec.get("minAvailable"), str)
 
@@ -71,11 +79,11 @@ class Disrupted:
     """Evictions in progress (name -> time), failed ones, and the seconds until the next one expires."""
 
     pods: Mapping[str, str]
-    failed: tuple[Object, ...] = ()
+    failed: tuple[Pod, ...] = ()
     wait: float | None = None
 
 
-def compute_disrupted(pdb: Object, selected: Sequence[Object], now: float) -> Disrupted:
+def compute_disrupted(pdb: PodDisruptionBudget, selected: Sequence[Pod], now: float) -> Disrupted:
     known = o.status(pdb).get("disruptedPods") or {}
     kept, failed, waits = {}, [], []
     for pod in selected:
@@ -92,7 +100,7 @@ def compute_disrupted(pdb: Object, selected: Sequence[Object], now: float) -> Di
 
 
 def compute_status(
-    pdb: Object, selected: Sequence[Object], need: Need, disrupted: Disrupted, now: float
+    pdb: PodDisruptionBudget, selected: Sequence[Pod], need: Need, disrupted: Disrupted, now: float
 ) -> Object:
     healthy = sum(
         pods.is_ready(pod) and not o.is_terminating(pod) and o.name(pod) not in disrupted.pods
@@ -113,30 +121,33 @@ def compute_status(
     return out
 
 
-def failed_status(pdb: Object, message: str, now: float) -> Object:
+def failed_status(pdb: PodDisruptionBudget, message: str, now: float) -> Object:
     """The status while the numbers are unknown: nothing may be evicted."""
     observed = int(o.status(pdb).get("observedGeneration") or 0)
     conditions = _conditions(pdb, observed, "SyncFailed", message, now)
     return {**o.status(pdb), "disruptionsAllowed": 0, "conditions": conditions}
 
 
-def _conditions(pdb: Object, generation: int, reason: str, message: str, now: float) -> list[Object]:
+def _conditions(
+    pdb: PodDisruptionBudget, generation: int, reason: str, message: str, now: float
+) -> list[Condition]:
     value = str(reason == "SufficientPods")
     old = o.status(pdb).get("conditions") or []
     found = o.find_condition(old, "DisruptionAllowed") or {}
     same = found.get("status") == value
-    new = {
+    new: Condition = {
         "type": "DisruptionAllowed",
         "status": value,
         "reason": reason,
         "message": message,
-        **({"observedGeneration": generation} if generation else {}),
         "lastTransitionTime": found["lastTransitionTime"] if same else o.format_time(now),
     }
+    if generation:
+        new["observedGeneration"] = generation
     return o.set_condition(old, new)
 
 
-def stale_target_in(pod: Object, now: float) -> float | None:
+def stale_target_in(pod: Pod, now: float) -> float | None:
     """Seconds until the pod's DisruptionTarget condition is reset; None when it stays."""
     found = o.condition(pod, "DisruptionTarget")
     if found is None or found.get("status") != "True" or o.is_terminating(pod) or pods.is_finished(pod):
@@ -153,10 +164,10 @@ class DisruptionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="controllermanager")
-        self.budgets = self.watch(PODDISRUPTIONBUDGETS.untyped, self.enqueue)
-        self.pods = self.watch(PODS.untyped, self._on_pod)
+        self.budgets = self.watch(PODDISRUPTIONBUDGETS, self.enqueue)
+        self.pods = self.watch(PODS, self._on_pod)
         self.owners = {
-            (gvr.group, gvr.kind): self.watch(gvr.untyped, self._on_owner)
+            (gvr.group, gvr.kind): self.watch(gvr, self._on_owner)
             for gvr in (DEPLOYMENTS, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS)
         }
         self.scales = ScaleTargets(self.client)
@@ -179,7 +190,7 @@ class DisruptionController(Controller):
             await self._write(pdb, failed_status(pdb, str(error), self.clock.now()))
             return None
 
-    async def _sync_budget(self, pdb: Object) -> float | None:
+    async def _sync_budget(self, pdb: PodDisruptionBudget) -> float | None:
         selected, now = self._selected(pdb), self.clock.now()
         if not selected:
             self.event(pdb, PODDISRUPTIONBUDGETS, "NoPods", "No matching pods found")
@@ -192,7 +203,7 @@ class DisruptionController(Controller):
         await self._write(pdb, compute_status(pdb, selected, need, disrupted, now))
         return disrupted.wait
 
-    async def _write(self, pdb: Object, status: Object) -> None:
+    async def _write(self, pdb: PodDisruptionBudget, status: Object) -> None:
         """Write the status with the resourceVersion that was read.
 
         An eviction in the meantime causes a conflict.
@@ -205,13 +216,13 @@ class DisruptionController(Controller):
 
     # -- the pods and their controllers ----------------------------------------------------------------------
 
-    def _selected(self, pdb: Object) -> list[Object]:
+    def _selected(self, pdb: PodDisruptionBudget) -> list[Pod]:
         """An empty selector selects all pods of the namespace, a missing one none."""
         selector = selectors.label_selector_from(o.spec(pdb).get("selector"))
         everyone = in_namespace(self.pods, o.namespace(pdb))
         return [pod for pod in everyone if selector.matches(o.labels(pod))]
 
-    async def _scale(self, pdb: Object, selected: Sequence[Object]) -> int:
+    async def _scale(self, pdb: PodDisruptionBudget, selected: Sequence[Pod]) -> int:
         """The sum of the replicas of the pods' controllers. Raises NoScale."""
         sizes: dict[str, int] = {}
         unmanaged = False
@@ -228,7 +239,7 @@ class DisruptionController(Controller):
             self.warn(pdb, PODDISRUPTIONBUDGETS, "UnmanagedPods", text)
         return sum(sizes.values())
 
-    async def _scale_of(self, pod: Object, reference: Object) -> tuple[str, int]:
+    async def _scale_of(self, pod: Pod, reference: OwnerReference) -> tuple[str, int]:
         """UID and replicas of the pod's controller, or of the Deployment that owns this ReplicaSet."""
         owner = self._cached(o.namespace(pod), reference)
         if owner is None:
@@ -238,13 +249,13 @@ class DisruptionController(Controller):
             owner = self._cached(o.namespace(pod), parent) or owner
         return o.uid(owner), o.replicas(owner)
 
-    def _cached(self, namespace: str, reference: Object) -> Object | None:
+    def _cached(self, namespace: str, reference: OwnerReference) -> HasMetadata | None:
         """The owner, if it has a built-in kind. A custom kind may have the same name in another group."""
         informer = self.owners.get((reference["apiVersion"].rpartition("/")[0], reference["kind"]))
         owner = informer.store.get(f"{namespace}/{reference['name']}") if informer else None
         return owner if owner is not None and o.uid(owner) == reference["uid"] else None
 
-    async def _read_scale(self, pod: Object, reference: Object) -> int:
+    async def _read_scale(self, pod: Pod, reference: OwnerReference) -> int:
         api_version, kind = reference["apiVersion"], reference["kind"]
         if found := await ignore_not_found(
             self.scales.get(api_version, kind, o.namespace(pod), reference["name"])
@@ -258,7 +269,7 @@ class DisruptionController(Controller):
             raise NoScale(f"{gvr.qualified} does not implement the scale subresource")
         raise NoScale(f'found no controllers for pod "{o.name(pod)}"')
 
-    async def _reset_condition(self, pod: Object | None) -> float | None:
+    async def _reset_condition(self, pod: Pod | None) -> float | None:
         left = stale_target_in(pod, self.clock.now()) if pod is not None else None
         if pod is None or left is None or left > 0:
             return left
@@ -270,14 +281,14 @@ class DisruptionController(Controller):
 
     # -- waking up -------------------------------------------------------------------------------------------
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         for pdb in in_namespace(self.budgets, o.namespace(pod)):
             if selectors.label_selector_from(o.spec(pdb).get("selector")).matches(o.labels(pod)):
                 self.enqueue(pdb)
         if o.condition_status(pod, "DisruptionTarget") == "True":
             self.queue.add(POD + o.key(pod))
 
-    def _on_owner(self, owner: Object) -> None:
+    def _on_owner(self, owner: AnyObject) -> None:
         """Enqueue the budgets whose expected number of pods depends on the replicas of this controller."""
         for pdb in in_namespace(self.budgets, o.namespace(owner)):
             if needs_scale(o.spec(pdb)):

@@ -10,6 +10,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import EndpointAddress, Endpoints, Pod, Service
 from apimachinery.objects import Object
 from controllers import pods
 from controllers import services as sv
@@ -22,7 +23,7 @@ OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 MANAGED_BY = ("endpoints.kubernetes.io/managed-by", "endpoint-controller")
 
 
-def compute_endpoints(service: Object, candidates: Iterable[Object]) -> Object:
+def compute_endpoints(service: Service, candidates: Iterable[Pod]) -> Object:
     """The Endpoints object that `service` should have, given the pods of its namespace."""
     addresses = []
     behind = [pod for pod in sv.members(service, candidates) if _may_serve(service, pod)]
@@ -46,21 +47,21 @@ def compute_endpoints(service: Object, candidates: Iterable[Object]) -> Object:
     return {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}
 
 
-def _may_serve(service: Object, pod: Object) -> bool:
+def _may_serve(service: Service, pod: Pod) -> bool:
     if pods.is_finished(pod) or not pods.node_name(pod):
         return False
     return not o.is_terminating(pod) or sv.publishes_unready(service)
 
 
-def _address(service: Object, pod: Object, ip: str) -> Object:
-    out: Object = {"ip": ip, "nodeName": pods.node_name(pod), "targetRef": sv.target_reference(pod)}
+def _address(service: Service, pod: Pod, ip: str) -> EndpointAddress:
+    out: EndpointAddress = {"ip": ip, "nodeName": pods.node_name(pod), "targetRef": sv.target_reference(pod)}
     hostname = sv.hostname_of(service, pod)
     if hostname:
         out["hostname"] = hostname
     return out
 
 
-def _labels(service: Object) -> dict[str, str]:
+def _labels(service: Service) -> dict[str, str]:
     out = {k: v for k, v in o.labels(service).items() if k != sv.HEADLESS_LABEL}
     out[MANAGED_BY[0]] = MANAGED_BY[1]
     if sv.is_headless(service):
@@ -97,7 +98,7 @@ def _port_dict(port: sv.Port) -> Object:
     return out
 
 
-def same_content(current: Object, wanted: Object) -> bool:
+def same_content(current: Endpoints, wanted: Object) -> bool:
     """True if both are equal apart from the trigger time, which alone is no reason to write."""
     mine = {k: v for k, v in o.annotations_of(current).items() if k != sv.TRIGGER_TIME}
     theirs = {k: v for k, v in o.annotations_of(wanted).items() if k != sv.TRIGGER_TIME}
@@ -116,10 +117,10 @@ class EndpointsController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_endpoint_syncs, component="endpoint-controller")
         self._deleted: set[str] = set()
-        self.services = self.watch(SERVICES.untyped, self.enqueue)
+        self.services = self.watch(SERVICES, self.enqueue)
         self.services.add_handler(on_delete=lambda service: self._deleted.add(o.key(service)))
-        self.endpoints = self.watch(ENDPOINTS.untyped, self._on_endpoints)
-        self.pods = ctx.informers.informer(PODS.untyped)
+        self.endpoints = self.watch(ENDPOINTS, self._on_endpoints)
+        self.pods = ctx.informers.informer(PODS)
         self.pods.add_handler(self._on_pod, self._on_pod_update, self._on_pod)
 
     async def sync(self, key: str) -> float | None:
@@ -134,7 +135,7 @@ class EndpointsController(Controller):
         await self._write(service, self.endpoints.store.get(key), wanted)
         return None
 
-    async def _write(self, service: Object, current: Object | None, wanted: Object) -> None:
+    async def _write(self, service: Service, current: Endpoints | None, wanted: Object) -> None:
         if current is not None and same_content(current, wanted):
             return
         try:
@@ -173,14 +174,14 @@ class EndpointsController(Controller):
             await ignore_not_found(self.client.delete(ENDPOINTS, o.name(current), o.namespace(current)))
         self._deleted.discard(key)
 
-    def _on_endpoints(self, endpoints: Object) -> None:
+    def _on_endpoints(self, endpoints: Endpoints) -> None:
         self.queue.add(o.key(endpoints))
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         for service in sv.selecting(in_namespace(self.services, o.namespace(pod)), pod):
             self.enqueue(service)
 
-    def _on_pod_update(self, old: Object, new: Object) -> None:
+    def _on_pod_update(self, old: Pod, new: Pod) -> None:
         if not sv.concerns_endpoints(old, new):
             return
         if o.labels(old) != o.labels(new):

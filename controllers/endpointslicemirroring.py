@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import Endpoint, EndpointAddress, Endpoints, EndpointSlice, ObjectMeta, Service
 from componentbase.tracing.objects import ANNOTATIONS as TRACE_ANNOTATIONS
 from controllers import endpointslices as es
 from controllers import services as sv
@@ -32,18 +32,18 @@ class Plan(SlicePlan):
     skipped: int = 0
 
 
-def is_mirrored(endpoints: Object | None, service: Object | None) -> bool:
+def is_mirrored(endpoints: Endpoints | None, service: Service | None) -> bool:
     """True for Endpoints of a Service without a selector, unless they are a leader lock or opt out."""
     if endpoints is None or service is None or sv.selector_of(service):
         return False
     return o.labels(endpoints).get(SKIP) != "true" and LEADER not in o.annotations_of(endpoints)
 
 
-def compute_plan(endpoints: Object, existing: Sequence[Object], limit: int) -> Plan:
+def compute_plan(endpoints: Endpoints, existing: Sequence[EndpointSlice], limit: int) -> Plan:
     """One slice per address family and set of ports; `limit` is the maximum of addresses per subset."""
     wanted, skipped = _groups(endpoints, limit)
     create, update, delete = [], [], []
-    free: dict[Group, Object] = {}
+    free: dict[Group, EndpointSlice] = {}
     for found in existing:
         group = (str(found.get("addressType")), es.ports_of(found))
         owned = all(each["uid"] == o.uid(endpoints) for each in o.owner_references(found))
@@ -61,15 +61,15 @@ def compute_plan(endpoints: Object, existing: Sequence[Object], limit: int) -> P
     return Plan(tuple(create), tuple(update), tuple(delete), skipped)
 
 
-def _groups(endpoints: Object, limit: int) -> tuple[dict[Group, list[Object]], int]:
+def _groups(endpoints: Endpoints, limit: int) -> tuple[dict[Group, list[Endpoint]], int]:
     """The endpoints of each slice, and the number of addresses beyond the limit."""
-    out: dict[Group, list[Object]] = {}
+    out: dict[Group, list[Endpoint]] = {}
     skipped = 0
     given = (
-        (address, part == "addresses", es.ports_of(subset))
+        (address, ready, es.ports_of(subset))
         for subset in endpoints.get("subsets") or ()
-        for part in ("addresses", "notReadyAddresses")
-        for address in subset.get(part) or ()
+        for addresses, ready in ((subset.get("addresses"), True), (subset.get("notReadyAddresses"), False))
+        for address in addresses or ()
     )
     for subset in sv.repack(given):
         listed = [(each, True) for each in subset.ready] + [(each, False) for each in subset.unready]
@@ -81,29 +81,41 @@ def _groups(endpoints: Object, limit: int) -> tuple[dict[Group, list[Object]], i
     return out, skipped
 
 
-def _endpoint(address: Object, ready: bool) -> Object:
-    out: Object = {"addresses": [address["ip"]], "conditions": {"ready": ready}}
-    out |= {part: address[part] for part in ("hostname", "nodeName", "targetRef") if address.get(part)}
+def _endpoint(address: EndpointAddress, ready: bool) -> Endpoint:
+    out: Endpoint = {"addresses": [address["ip"]], "conditions": {"ready": ready}}
+    for part in ("hostname", "nodeName"):
+        if address.get(part):
+            out[part] = address[part]
+    if target := address.get("targetRef"):
+        out["targetRef"] = target
     return out
 
 
-def _slice(endpoints: Object, group: Group, members: list[Object], kept: Object | None) -> Object:
+def _slice(
+    endpoints: Endpoints, group: Group, members: list[Endpoint], kept: EndpointSlice | None
+) -> EndpointSlice:
     family, ports = group
     labels = {**o.labels(endpoints), es.SERVICE_LABEL: o.name(endpoints), es.MANAGED_BY_LABEL: MANAGER}
     annotations = {name: v for name, v in o.annotations_of(endpoints).items() if name not in _NOT_COPIED}
-    content: Object = {"endpoints": members, "ports": [es.port_dict(port) for port in ports]}
-    changed: Object = {"labels": labels, **({"annotations": annotations} if annotations else {})}
-    if kept is not None:
-        rest = {part: value for part, value in o.meta(kept).items() if part != "annotations"}
-        return {**kept, "metadata": {**rest, **changed}, **content}
-    metadata = {
-        "generateName": f"{o.name(endpoints)}-",
-        "namespace": o.namespace(endpoints),
-        "ownerReferences": [o.owner_reference(endpoints, ENDPOINTS.api_version, ENDPOINTS.kind)],
-        **changed,
+    base: EndpointSlice = kept or {
+        "apiVersion": ENDPOINTSLICES.api_version,
+        "kind": ENDPOINTSLICES.kind,
+        "metadata": {
+            "generateName": f"{o.name(endpoints)}-",
+            "namespace": o.namespace(endpoints),
+            "ownerReferences": [o.owner_reference(endpoints, ENDPOINTS.api_version, ENDPOINTS.kind)],
+        },
+        "addressType": family,
     }
-    kind = {"apiVersion": ENDPOINTSLICES.api_version, "kind": ENDPOINTSLICES.kind}
-    return {**kind, "metadata": metadata, "addressType": family, **content}
+    metadata: ObjectMeta = {**o.meta(base), "labels": labels, "annotations": annotations}
+    if not annotations:
+        del metadata["annotations"]
+    return {
+        **base,
+        "metadata": metadata,
+        "endpoints": members,
+        "ports": [es.port_dict(port) for port in ports],
+    }
 
 
 class EndpointSliceMirroringController(Controller):
@@ -118,9 +130,9 @@ class EndpointSliceMirroringController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.mirroring_concurrent_service_endpoint_syncs)
-        self.endpoints = self.watch(ENDPOINTS.untyped, self.enqueue)
-        self.services = self.watch(SERVICES.untyped, self.enqueue)
-        self.slices = self.watch(ENDPOINTSLICES.untyped, self._on_slice)
+        self.endpoints = self.watch(ENDPOINTS, self.enqueue)
+        self.services = self.watch(SERVICES, self.enqueue)
+        self.slices = self.watch(ENDPOINTSLICES, self._on_slice)
         self.written = self.written_to(ENDPOINTSLICES)
         self.writer = SliceWriter(self.client, self.written)
 
@@ -144,11 +156,11 @@ class EndpointSliceMirroringController(Controller):
         await self.writer.execute(key, namespace, plan)
         return None
 
-    def _on_slice(self, existing: Object) -> None:
+    def _on_slice(self, existing: EndpointSlice) -> None:
         if o.labels(existing).get(es.MANAGED_BY_LABEL) == MANAGER:
             self.queue.add(f"{o.namespace(existing)}/{o.labels(existing).get(es.SERVICE_LABEL, '')}")
 
 
-def _is_mirror_of(existing: Object, name: str) -> bool:
+def _is_mirror_of(existing: EndpointSlice, name: str) -> bool:
     labels = o.labels(existing)
     return labels.get(es.SERVICE_LABEL) == name and labels.get(es.MANAGED_BY_LABEL) == MANAGER

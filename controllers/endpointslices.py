@@ -10,7 +10,17 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import (
+    DiscoveryV1EndpointPort,
+    Endpoint,
+    EndpointHints,
+    EndpointSlice,
+    EndpointSubset,
+    Node,
+    ObjectMeta,
+    Pod,
+    Service,
+)
 from controllers import pods, topologyhints
 from controllers import services as sv
 from controllers.runtime import SETTLE_RETRY, Context, Controller, in_namespace, on_node
@@ -28,9 +38,9 @@ Ports = tuple[sv.Port, ...]
 
 
 def compute_plan(
-    service: Object,
-    members: Sequence[Object],
-    existing: Sequence[Object],
+    service: Service,
+    members: Sequence[Pod],
+    existing: Sequence[EndpointSlice],
     zones: Mapping[str, str],
     capacity: int,
     shares: Mapping[str, float] | None = None,
@@ -40,9 +50,9 @@ def compute_plan(
     `zones` maps node names to zones; `existing` are this controller's slices of the Service. `shares` are
     the zones' shares of the CPUs, for a Service with topology aware routing.
     """
-    create: list[Object] = []
-    update: list[Object] = []
-    delete: list[Object] = []
+    create: list[EndpointSlice] = []
+    update: list[EndpointSlice] = []
+    delete: list[EndpointSlice] = []
     families = sv.ip_families(service)
     existing = [each for each in existing if not o.is_terminating(each)]
     usable = [s for s in existing if s.get("addressType") in families and _is_owned_by(s, service)]
@@ -62,14 +72,14 @@ def compute_plan(
     return SlicePlan(tuple(create), tuple(update), tuple(delete))
 
 
-def compute_endpoint(service: Object, pod: Object, family: str, zones: Mapping[str, str]) -> Object:
+def compute_endpoint(service: Service, pod: Pod, family: str, zones: Mapping[str, str]) -> Endpoint:
     """One endpoint.
 
     `ready` means serving and not terminating. It is always True when the Service publishes unready addresses.
     """
     serving, terminating = pods.is_ready(pod), o.is_terminating(pod)
     ready = sv.publishes_unready(service) or (serving and not terminating)
-    out: Object = {
+    out: Endpoint = {
         "addresses": sv.pod_ips(pod, family)[:1],
         "conditions": {"ready": ready, "serving": serving, "terminating": terminating},
         "targetRef": sv.target_reference(pod),
@@ -88,12 +98,12 @@ def compute_endpoint(service: Object, pod: Object, family: str, zones: Mapping[s
     return out
 
 
-def compute_hints(distribution: str | None, endpoint: Object) -> Object:
+def compute_hints(distribution: str | None, endpoint: Endpoint) -> EndpointHints:
     """The hints for clients (KEP-4444, KEP-3015): those in the endpoint's zone, or first those on its node.
 
     An endpoint that is not ready gets no hints.
     """
-    hints: Object = {}
+    hints: EndpointHints = {}
     if not endpoint["conditions"]["ready"] or distribution not in NEAR:
         return hints
     if endpoint.get("zone"):
@@ -104,13 +114,13 @@ def compute_hints(distribution: str | None, endpoint: Object) -> Object:
 
 
 def _group_by_ports(
-    service: Object, members: Iterable[Object], family: str, zones: Mapping[str, str]
-) -> dict[Ports, dict[str, Object]]:
+    service: Service, members: Iterable[Pod], family: str, zones: Mapping[str, str]
+) -> dict[Ports, dict[str, Endpoint]]:
     """Ports -> (pod UID -> endpoint).
 
     Pods with different numbers for a named port are in different groups.
     """
-    groups: dict[Ports, dict[str, Object]] = {}
+    groups: dict[Ports, dict[str, Endpoint]] = {}
     for pod in members:
         if pods.is_finished(pod) or not sv.pod_ips(pod, family):
             continue
@@ -120,16 +130,16 @@ def _group_by_ports(
 
 
 def _reconcile_family(
-    service: Object,
+    service: Service,
     family: str,
-    wanted: dict[Ports, dict[str, Object]],
-    have: Sequence[Object],
+    wanted: dict[Ports, dict[str, Endpoint]],
+    have: Sequence[EndpointSlice],
     capacity: int,
 ) -> SlicePlan:
-    create: list[Object] = []
-    update: list[Object] = []
-    delete: list[Object] = []
-    by_ports: dict[Ports, list[Object]] = {}
+    create: list[EndpointSlice] = []
+    update: list[EndpointSlice] = []
+    delete: list[EndpointSlice] = []
+    by_ports: dict[Ports, list[EndpointSlice]] = {}
     for existing in have:
         by_ports.setdefault(ports_of(existing), []).append(existing)
     for ports in sorted({*wanted, *by_ports}, key=lambda ps: list(map(sv.port_order, ps))):
@@ -154,20 +164,20 @@ def _reconcile_family(
 class _Filling:
     """Distributes the endpoints of one group of ports over slices."""
 
-    def __init__(self, service: Object, family: str, ports: Ports, capacity: int) -> None:
+    def __init__(self, service: Service, family: str, ports: Ports, capacity: int) -> None:
         self._service, self._family, self._ports, self._capacity = service, family, ports, capacity
-        self.create: list[Object] = []
-        self.update: list[Object] = []
-        self.delete: list[Object] = []
+        self.create: list[EndpointSlice] = []
+        self.update: list[EndpointSlice] = []
+        self.delete: list[EndpointSlice] = []
 
-    def run(self, have: Sequence[Object], missing: dict[str, Object]) -> None:
+    def run(self, have: Sequence[EndpointSlice], missing: dict[str, Endpoint]) -> None:
         """Place all endpoints and change as few slices as possible.
 
         Endpoints stay in their slice, and deleted ones are removed. New endpoints go first to slices that
         change anyway, then to the fullest slice with enough space.
         """
-        changed: list[tuple[Object, list[Object]]] = []
-        unchanged: list[tuple[Object, list[Object]]] = []
+        changed: list[tuple[EndpointSlice, list[Endpoint]]] = []
+        unchanged: list[tuple[EndpointSlice, list[Endpoint]]] = []
         for existing in have:
             before = existing.get("endpoints") or []
             after = [missing.pop(uid) for endpoint in before if (uid := _uid(endpoint)) in missing]
@@ -189,10 +199,10 @@ class _Filling:
 
     def _open_another(
         self,
-        rest: list[Object],
-        changed: list[tuple[Object, list[Object]]],
-        unchanged: list[tuple[Object, list[Object]]],
-    ) -> list[Object]:
+        rest: list[Endpoint],
+        changed: list[tuple[EndpointSlice, list[Endpoint]]],
+        unchanged: list[tuple[EndpointSlice, list[Endpoint]]],
+    ) -> list[Endpoint]:
         spacious = [entry for entry in unchanged if self._capacity - len(entry[1]) >= len(rest)]
         if spacious:
             chosen = max(spacious, key=lambda entry: len(entry[1]))
@@ -207,19 +217,23 @@ class _Filling:
         self.create.append(build_slice(self._service, self._family, self._ports, batch))
         return rest
 
-    def _fill(self, endpoints: list[Object], rest: list[Object]) -> list[Object]:
+    def _fill(self, endpoints: list[Endpoint], rest: list[Endpoint]) -> list[Endpoint]:
         space = max(self._capacity - len(endpoints), 0)
         endpoints.extend(rest[:space])
         return rest[space:]
 
 
 def build_slice(
-    service: Object, family: str, ports: Ports, endpoints: list[Object], existing: Object | None = None
-) -> Object:
+    service: Service,
+    family: str,
+    ports: Ports,
+    endpoints: list[Endpoint],
+    existing: EndpointSlice | None = None,
+) -> EndpointSlice:
     """A new slice, or `existing` with new content (its address type and name never change)."""
-    content: Object = {"endpoints": endpoints, "ports": [port_dict(port) for port in ports]}
+    content: EndpointSlice = {"endpoints": endpoints, "ports": [port_dict(port) for port in ports]}
     if existing is not None:
-        metadata = {**o.meta(existing), "labels": slice_labels(service)}
+        metadata: ObjectMeta = {**o.meta(existing), "labels": slice_labels(service)}
         return {**existing, "metadata": metadata, **content}
     reference = o.owner_reference(service, SERVICES.api_version, SERVICES.kind)
     return {
@@ -238,15 +252,17 @@ def build_slice(
 
 def stamped(plan: SlicePlan, time: str | None) -> SlicePlan:
     """The plan with the time of the change that caused it, from which proxies measure their delay."""
+    if not time:
+        return plan
 
-    def stamp(each: Object) -> Object:
+    def stamp(each: EndpointSlice) -> EndpointSlice:
         annotations = {**o.annotations_of(each), sv.TRIGGER_TIME: time}
-        return {**each, "metadata": {**o.meta(each), "annotations": annotations}} if time else each
+        return {**each, "metadata": {**o.meta(each), "annotations": annotations}}
 
     return SlicePlan(tuple(map(stamp, plan.create)), tuple(map(stamp, plan.update)), plan.delete)
 
 
-def slice_labels(service: Object) -> dict[str, str]:
+def slice_labels(service: Service) -> dict[str, str]:
     """The Service's labels, the Service's name, and the managing controller."""
     out = {k: v for k, v in o.labels(service).items() if k != sv.HEADLESS_LABEL}
     out[SERVICE_LABEL] = o.name(service)
@@ -256,7 +272,7 @@ def slice_labels(service: Object) -> dict[str, str]:
     return out
 
 
-def ports_of(existing: Object) -> Ports:
+def ports_of(existing: EndpointSlice | EndpointSubset) -> Ports:
     """A stored slice's ports in the order used for comparison."""
     found = [
         sv.Port(
@@ -267,28 +283,30 @@ def ports_of(existing: Object) -> Ports:
     return tuple(sorted(found, key=sv.port_order))
 
 
-def port_dict(port: sv.Port) -> Object:
+def port_dict(port: sv.Port) -> DiscoveryV1EndpointPort:
     """A port in the format of a slice."""
-    out: Object = {"name": port.name, "protocol": port.protocol, "port": port.port}
+    out: DiscoveryV1EndpointPort = {"name": port.name, "protocol": port.protocol}
+    if port.port is not None:
+        out["port"] = port.port
     if port.app_protocol:
         out["appProtocol"] = port.app_protocol
     return out
 
 
-def _uid(endpoint: Object) -> str:
+def _uid(endpoint: Endpoint) -> str:
     return str((endpoint.get("targetRef") or {}).get("uid", ""))
 
 
-def _is_owned_by(existing: Object, service: Object) -> bool:
+def _is_owned_by(existing: EndpointSlice, service: Service) -> bool:
     """False for the slices of an earlier Service of that name, which the garbage collector will delete."""
     return any(each["uid"] == o.uid(service) for each in o.owner_references(existing))
 
 
-def _same_labels(service: Object, existing: Object) -> bool:
+def _same_labels(service: Service, existing: EndpointSlice) -> bool:
     return o.labels(existing) == slice_labels(service)
 
 
-def _is_placeholder(service: Object, existing: Object) -> bool:
+def _is_placeholder(service: Service, existing: EndpointSlice) -> bool:
     return not existing.get("endpoints") and not existing.get("ports") and _same_labels(service, existing)
 
 
@@ -300,11 +318,11 @@ class EndpointSliceController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_service_endpoint_syncs)
         self._auto: set[str] = set()  # the Services with topology aware routing
-        self.services = self.watch(SERVICES.untyped, self.enqueue)
-        self.slices = self.watch(ENDPOINTSLICES.untyped, self._on_slice)
-        self.pods = ctx.informers.informer(PODS.untyped)
+        self.services = self.watch(SERVICES, self.enqueue)
+        self.slices = self.watch(ENDPOINTSLICES, self._on_slice)
+        self.pods = ctx.informers.informer(PODS)
         self.pods.add_handler(self._on_pod, self._on_pod_update, self._on_pod)
-        self.nodes = ctx.informers.informer(NODES.untyped)
+        self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_handler(self._on_node, self._on_node_update, self._on_node)
         self.written = self.written_to(ENDPOINTSLICES)
         self.writer = SliceWriter(self.client, self.written)
@@ -338,7 +356,7 @@ class EndpointSliceController(Controller):
         await self._execute(service, stamped(plan, sv.trigger_time(service, members)))
         return None
 
-    async def _execute(self, service: Object, plan: SlicePlan) -> None:
+    async def _execute(self, service: Service, plan: SlicePlan) -> None:
         try:
             await self.writer.execute(o.key(service), o.namespace(service), plan)
         except errors.StatusError as error:
@@ -347,28 +365,28 @@ class EndpointSliceController(Controller):
                 self.warn(service, SERVICES, "FailedToUpdateEndpointSlices", text)
             raise
 
-    def _on_slice(self, existing: Object) -> None:
+    def _on_slice(self, existing: EndpointSlice) -> None:
         if o.labels(existing).get(MANAGED_BY_LABEL) == MANAGER:
             self.queue.add(f"{o.namespace(existing)}/{o.labels(existing).get(SERVICE_LABEL, '')}")
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         for service in sv.selecting(in_namespace(self.services, o.namespace(pod)), pod):
             self.enqueue(service)
 
-    def _on_pod_update(self, old: Object, new: Object) -> None:
+    def _on_pod_update(self, old: Pod, new: Pod) -> None:
         if not sv.concerns_endpoints(old, new):
             return
         if o.labels(old) != o.labels(new):
             self._on_pod(old)
         self._on_pod(new)
 
-    def _on_node(self, node: Object) -> None:
+    def _on_node(self, node: Node) -> None:
         for pod in on_node(self.pods, o.name(node)):
             self._on_pod(pod)
         for key in self._auto:
             self.queue.add(key)
 
-    def _on_node_update(self, old: Object, new: Object) -> None:
+    def _on_node_update(self, old: Node, new: Node) -> None:
         """Enqueue the Services if the zone has changed, or the node's part in the zone's CPUs."""
         if zone_of(old) != zone_of(new) or (
             self._auto and topologyhints.cpus(old) != topologyhints.cpus(new)
@@ -376,10 +394,10 @@ class EndpointSliceController(Controller):
             self._on_node(new)
 
 
-def zone_of(node: Object) -> str:
+def zone_of(node: Node) -> str:
     return o.labels(node).get(topologyhints.ZONE_LABEL, "")
 
 
-def _is_slice_of(existing: Object, service_name: str) -> bool:
+def _is_slice_of(existing: EndpointSlice, service_name: str) -> bool:
     labels = o.labels(existing)
     return labels.get(SERVICE_LABEL) == service_name and labels.get(MANAGED_BY_LABEL) == MANAGER

@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import ConfigMap, Pod, Secret, ServiceAccount
 from controllers.accounttokens import ACCOUNT, ACCOUNT_UID, is_token
 from controllers.runtime import Context, Periodic, ignore_not_found, in_namespace
 from kubeclient.resources import CONFIGMAPS, PODS, SECRETS, SERVICEACCOUNTS
@@ -50,7 +50,7 @@ def day_at(seconds: float) -> dt.date:
     return dt.datetime.fromtimestamp(seconds, dt.UTC).date()
 
 
-def counts_since(tracking: Object | None) -> float | None:
+def counts_since(tracking: ConfigMap | None) -> float | None:
     """The start of the first day with complete tracking, the day after it began; None when unknown."""
     day = day_of(((tracking or {}).get("data") or {}).get("since"))
     if day is None:
@@ -58,7 +58,7 @@ def counts_since(tracking: Object | None) -> float | None:
     return dt.datetime.combine(day + dt.timedelta(days=1), dt.time(), dt.UTC).timestamp()
 
 
-def decide(secret: Object, account: Object | None, in_use: bool, now: float, period: float) -> Action:
+def decide(secret: Secret, account: ServiceAccount | None, in_use: bool, now: float, period: float) -> Action:
     """Decide about a token that was not used for `period` seconds: first it is invalidated, later deleted.
 
     `account` is the owner of the token. `in_use` is True if a pod refers to the Secret.
@@ -76,13 +76,13 @@ def decide(secret: Object, account: Object | None, in_use: bool, now: float, per
     return Action.KEEP if since >= oldest else Action.DELETE
 
 
-def _made_for(account: Object, secret: Object) -> bool:
+def _made_for(account: ServiceAccount, secret: Secret) -> bool:
     uid = o.annotations_of(secret).get(ACCOUNT_UID)
     named = any(each.get("name") == o.name(secret) for each in account.get("secrets") or ())
     return named and uid in (None, "", o.uid(account))
 
 
-def secrets_of(pod: Object) -> set[str]:
+def secrets_of(pod: Pod) -> set[str]:
     """Every Secret that the pod's spec refers to: environment, volumes, image pull secrets."""
     spec = o.spec(pod)
     return {str(each.get("name")) for each in spec.get("imagePullSecrets") or ()} | set(_named(spec))
@@ -108,13 +108,13 @@ class LegacyTokenCleaner(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=PERIOD)
         self.unused = ctx.options.legacy_service_account_token_clean_up_period
-        self.secrets = ctx.informers.informer(SECRETS.untyped)
-        self.accounts = ctx.informers.informer(SERVICEACCOUNTS.untyped)
-        self.pods = ctx.informers.informer(PODS.untyped)
+        self.secrets = ctx.informers.informer(SECRETS)
+        self.accounts = ctx.informers.informer(SERVICEACCOUNTS)
+        self.pods = ctx.informers.informer(PODS)
 
     async def step(self) -> None:
         self.period = RETRY
-        tracking = await ignore_not_found(self.client.get(CONFIGMAPS.untyped, TRACKING, "kube-system"))
+        tracking = await ignore_not_found(self.client.get(CONFIGMAPS, TRACKING, "kube-system"))
         since, now = counts_since(tracking), self.clock.now()
         if since is None:
             self.log.warning("no ConfigMap records since when tokens are tracked", extra={"key": TRACKING})
@@ -124,7 +124,7 @@ class LegacyTokenCleaner(Periodic):
         if all([await self._settle(each, now) for each in tokens]):
             self.period = PERIOD
 
-    async def _settle(self, secret: Object, now: float) -> bool:
+    async def _settle(self, secret: Secret, now: float) -> bool:
         """Mark or delete one Secret if that is due.
 
         Returns False if the write failed, so that it is repeated.
@@ -141,16 +141,16 @@ class LegacyTokenCleaner(Periodic):
             return False
         return True
 
-    def _in_use(self, secret: Object) -> bool:
+    def _in_use(self, secret: Secret) -> bool:
         return any(o.name(secret) in secrets_of(pod) for pod in in_namespace(self.pods, o.namespace(secret)))
 
-    async def _invalidate(self, secret: Object, day: dt.date) -> None:
+    async def _invalidate(self, secret: Secret, day: dt.date) -> None:
         self.log.info("token marked invalid: it is not used", extra={"secret": o.key(secret)})
         metadata = {"uid": o.uid(secret), "labels": {INVALID_SINCE: day.isoformat()}}
         body, name, namespace = {"metadata": metadata}, o.name(secret), o.namespace(secret)
         await ignore_not_found(self.client.patch(SECRETS, name, body, namespace, content_type=MERGE))
 
-    async def _delete(self, secret: Object) -> None:
+    async def _delete(self, secret: Secret) -> None:
         """Delete only this version: a token that was used or unmarked in the meantime stays."""
         self.log.info("token deleted: nobody missed it", extra={"secret": o.key(secret)})
         version = {"uid": o.uid(secret), "resourceVersion": o.meta(secret)["resourceVersion"]}

@@ -9,29 +9,30 @@ one.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Generic
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.objects import ObjectT
 from kubeclient.informer import Informer, Write
 
 
-class MutationCache:
+class MutationCache(Generic[ObjectT]):
     """Reads from one informer's store, combined with this process' own updates."""
 
-    def __init__(self, source: Informer) -> None:
+    def __init__(self, source: Informer[ObjectT]) -> None:
         self._source = source
-        self._written: dict[str, tuple[Object, Write]] = {}  # store key -> the response to the last update
+        self._written: dict[str, tuple[ObjectT, Write]] = {}  # store key -> the response to the last update
         source.add_handler(on_delete=self._forget)
 
-    def wrote(self, obj: Object) -> Object:
+    def wrote(self, obj: ObjectT) -> ObjectT:
         """Record the API's response to an update, and return it."""
         self._written[o.key(obj)] = obj, self._source.expect(obj)
         return obj
 
-    def get(self, key: str) -> Object | None:
+    def get(self, key: str) -> ObjectT | None:
         return self._newer(key, self._source.store.get(key))
 
-    def pending(self) -> Iterator[tuple[str, Object]]:
+    def pending(self) -> Iterator[tuple[str, ObjectT]]:
         """Written objects that the store does not show yet."""
         for key in list(self._written):
             cached = self._source.store.get(key)
@@ -39,10 +40,10 @@ class MutationCache:
             if current is not None and current is not cached:
                 yield key, current
 
-    def _forget(self, deleted: Object) -> None:
+    def _forget(self, deleted: ObjectT) -> None:
         self._written.pop(o.key(deleted), None)
 
-    def _newer(self, key: str, cached: Object | None) -> Object | None:
+    def _newer(self, key: str, cached: ObjectT | None) -> ObjectT | None:
         if key not in self._written:
             return cached
         written, write = self._written[key]

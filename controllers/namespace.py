@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import Namespace, NamespaceCondition, Pod
 from apimachinery.objects import Object
 from componentbase.log import V2
 from controllers.discovery import Discovered, discover
@@ -41,12 +42,12 @@ class Found:
         return not self.remaining and not self.content_errors and not self.discovery_errors
 
 
-def is_due(namespace: Object) -> bool:
+def is_due(namespace: Namespace) -> bool:
     """True if the namespace is terminating and still has our finalizer."""
     return o.is_terminating(namespace) and FINALIZER in (o.spec(namespace).get("finalizers") or ())
 
 
-def without_finalizer(namespace: Object) -> Object:
+def without_finalizer(namespace: Namespace) -> Namespace:
     """The body for the `finalize` subresource."""
     kept = [f for f in o.spec(namespace).get("finalizers") or () if f != FINALIZER]
     return {**namespace, "spec": {**o.spec(namespace), "finalizers": kept}}
@@ -65,12 +66,14 @@ def count_left(found: Found, gvr: GVR, items: Sequence[Object], now: float) -> N
         found.grace = max([found.grace, *(each - now for each in deadlines if each)])
 
 
-def compute_conditions(old: Sequence[Object], found: Found, now: float) -> list[Object]:
+def compute_conditions(
+    old: Sequence[NamespaceCondition], found: Found, now: float
+) -> list[NamespaceCondition]:
     """All five conditions of a terminating namespace, with the texts of Kubernetes."""
     out = list(old)
     for kind, (bad, good_reason, good, bad_reason, text) in _outcomes(found).items():
         before = o.find_condition(out, kind)
-        fresh: Object = {
+        fresh: NamespaceCondition = {
             "type": kind,
             "status": "True" if bad else "False",
             "reason": bad_reason if bad else good_reason,
@@ -78,7 +81,7 @@ def compute_conditions(old: Sequence[Object], found: Found, now: float) -> list[
             "lastTransitionTime": o.format_time(now),
         }
         if before is not None and before.get("status") == fresh["status"]:
-            fresh["lastTransitionTime"] = before.get("lastTransitionTime")
+            fresh["lastTransitionTime"] = before.get("lastTransitionTime") or o.format_time(now)
         out = o.set_condition(out, fresh)
     return out
 
@@ -149,8 +152,8 @@ class NamespaceController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_namespace_syncs)
-        self.namespaces = self.watch(NAMESPACES.untyped, self._on_namespace)
-        self.pods = self.watch(PODS.untyped)
+        self.namespaces = self.watch(NAMESPACES, self._on_namespace)
+        self.pods = self.watch(PODS)
         self.pods.add_handler(on_delete=self._on_pod_gone)
 
     async def sync(self, key: str) -> float | None:
@@ -169,7 +172,7 @@ class NamespaceController(Controller):
         fresh = await self._read_if_still_due(namespace)
         if fresh is None:
             return None
-        call = self.client.update(NAMESPACES.untyped, without_finalizer(fresh), subresource="finalize")
+        call = self.client.update(NAMESPACES, without_finalizer(fresh), subresource="finalize")
         updated = await ignore_not_found(call)
         self.log.info("Namespace is empty, removed its finalizer", extra={"namespace": key})
         return RETRY if updated is not None and is_due(updated) else None
@@ -183,9 +186,9 @@ class NamespaceController(Controller):
             text = f"deletion of namespace {namespace} failed: {', '.join(causes)}"
             self.log.warning("Error syncing, retrying", extra={"err": text})
 
-    async def _read_if_still_due(self, cached: Object) -> Object | None:
+    async def _read_if_still_due(self, cached: Namespace) -> Namespace | None:
         """This very namespace as the API has it now; None if it is gone, or needs no more work."""
-        fresh = await ignore_not_found(self.client.get(NAMESPACES.untyped, o.name(cached)))
+        fresh = await ignore_not_found(self.client.get(NAMESPACES, o.name(cached)))
         if fresh is None or o.uid(fresh) != o.uid(cached) or not is_due(fresh):
             return None
         return fresh
@@ -239,7 +242,7 @@ class NamespaceController(Controller):
         for item in items:
             await ignore_not_found(self.client.delete(gvr, o.name(item), namespace, options=background))
 
-    async def _write_conditions(self, namespace: Object, found: Found) -> None:
+    async def _write_conditions(self, namespace: Namespace, found: Found) -> None:
         old = o.status(namespace).get("conditions") or []
         new = compute_conditions(old, found, self.clock.now())
         if new != old:
@@ -248,11 +251,11 @@ class NamespaceController(Controller):
                 self.client.update(NAMESPACES, o.with_status(namespace, status), subresource="status")
             )
 
-    def _on_namespace(self, namespace: Object) -> None:
+    def _on_namespace(self, namespace: Namespace) -> None:
         if is_due(namespace):
             self.enqueue(namespace)
 
-    def _on_pod_gone(self, pod: Object) -> None:
+    def _on_pod_gone(self, pod: Pod) -> None:
         """Check the namespace at once when its last pod is gone: usually that is all it waits for."""
         namespace = self.namespaces.store.get(o.namespace(pod))
         if namespace is not None and not count_in_namespace(self.pods, o.name(namespace)):

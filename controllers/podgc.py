@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import Node, Pod
 from apimachinery.objects import AnyObject, Object
 from componentbase.log import V2, kobj
 from controllers import pods, taints
@@ -24,14 +25,14 @@ QUARANTINE = 40.0  # seconds that a node must be missing before its pods are del
 class Plan:
     """Pods to delete at once (grace period 0), by reason."""
 
-    terminated: tuple[Object, ...] = ()
-    orphaned: tuple[Object, ...] = ()
-    unscheduled: tuple[Object, ...] = ()
-    out_of_service: tuple[Object, ...] = ()
+    terminated: tuple[Pod, ...] = ()
+    orphaned: tuple[Pod, ...] = ()
+    unscheduled: tuple[Pod, ...] = ()
+    out_of_service: tuple[Pod, ...] = ()
 
 
 def compute_plan(
-    everyone: Sequence[Object], nodes: Mapping[str, Object], vanished: Collection[str], threshold: int
+    everyone: Sequence[Pod], nodes: Mapping[str, Node], vanished: Collection[str], threshold: int
 ) -> Plan:
     """Select the pods to delete.
 
@@ -53,7 +54,7 @@ def compute_plan(
     )
 
 
-def _is_out_of_service(node: Object | None) -> bool:
+def _is_out_of_service(node: Node | None) -> bool:
     """True if an administrator has declared the node dead (KEP-2268) and it is not Ready."""
     if node is None or o.condition_status(node, "Ready") == "True":
         return False
@@ -73,7 +74,7 @@ def failed_status(pod: AnyObject, reason: str, message: str, now: float) -> Obje
     return {**o.status(pod), "phase": "Failed", "conditions": conditions}
 
 
-async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Object | None:
+async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Pod | None:
     """Write phase and conditions of exactly this version of the pod; None when it is gone.
 
     It is a patch because the bootstrap roles allow no other verb on pods/status.
@@ -81,7 +82,7 @@ async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Ob
     version = {"uid": o.uid(pod), "resourceVersion": o.meta(pod)["resourceVersion"]}
     body = {"metadata": version, "status": {part: status[part] for part in ("phase", "conditions")}}
     return await ignore_not_found(
-        client.patch(PODS.untyped, o.name(pod), body, o.namespace(pod), subresource="status")
+        client.patch(PODS, o.name(pod), body, o.namespace(pod), subresource="status")
     )
 
 
@@ -91,8 +92,8 @@ class PodGarbageCollector(Periodic):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=PERIOD)
-        self.pods = ctx.informers.informer(PODS.untyped)
-        self.nodes = ctx.informers.informer(NODES.untyped)
+        self.pods = ctx.informers.informer(PODS)
+        self.nodes = ctx.informers.informer(NODES)
         self._missing_since: dict[str, float] = {}
 
     async def step(self) -> None:
@@ -109,7 +110,7 @@ class PodGarbageCollector(Periodic):
             for uid, pod in (victims | orphans).items()
         )
 
-    async def _vanished(self, used: Collection[str], nodes: Mapping[str, Object]) -> set[str]:
+    async def _vanished(self, used: Collection[str], nodes: Mapping[str, Node]) -> set[str]:
         """Nodes that pods refer to and that have been missing for a while.
 
         The API has to confirm it.
@@ -123,7 +124,7 @@ class PodGarbageCollector(Periodic):
                 gone.add(name)
         return gone
 
-    async def _collect(self, pod: Object, *, orphaned: bool) -> None:
+    async def _collect(self, pod: Pod, *, orphaned: bool) -> None:
         """Mark the pod as Failed, which no kubelet will do, and delete it. An error affects only this pod."""
         status = {"conditions": None, **o.status(pod), "phase": "Failed"}
         if orphaned:
@@ -136,7 +137,7 @@ class PodGarbageCollector(Periodic):
         except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
             self.log.warning("cannot remove pod: %s", error, extra={"pod": o.key(pod)})
 
-    async def _remove(self, pod: Object) -> None:
+    async def _remove(self, pod: Pod) -> None:
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}
         where = {"pod": o.key(pod), "node": pods.node_name(pod), "phase": pods.phase(pod)}
         self.log.info("PodGC is force deleting Pod", extra=where)

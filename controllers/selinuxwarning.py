@@ -9,11 +9,18 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain
 from typing import ClassVar, NamedTuple
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import (
+    Container,
+    CSIDriver,
+    EphemeralContainer,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+    Volume,
+)
 from componentbase import metrics
 from controllers import pods
 from controllers.attachdetach import csi_of, unique_name
@@ -62,21 +69,23 @@ class Conflict(NamedTuple):
         return f'{self.about} "{self.value}" conflicts with pod {name} that {same}. {end}'
 
 
-def label_of(pod: Object, volume: str) -> str:
+def label_of(pod: Pod, volume: str) -> str:
     """The label with which a pod uses one of its volumes, as far as the pod specifies it.
 
     Parts that only the node knows are empty. Raises `MultipleLabels`.
     """
     spec, labels = o.spec(pod), set()
-    every = chain.from_iterable(
-        spec.get(kind) or () for kind in ("initContainers", "containers", "ephemeralContainers")
-    )
+    every: list[Container | EphemeralContainer] = [
+        *(spec.get("initContainers") or ()),
+        *(spec.get("containers") or ()),
+        *(spec.get("ephemeralContainers") or ()),
+    ]
     for container in every:
         if all(mount["name"] != volume for mount in container.get("volumeMounts") or ()):
             continue
         for context in (container.get("securityContext"), spec.get("securityContext")):
             if (options := (context or {}).get("seLinuxOptions")) is not None:
-                parts = [options.get(part) or "" for part in ("user", "role", "type", "level")]
+                parts = [str(options.get(part) or "") for part in ("user", "role", "type", "level")]
                 labels.add(":".join(parts) if any(parts) else "")
                 break
     if len(labels) > 1:
@@ -84,7 +93,7 @@ def label_of(pod: Object, volume: str) -> str:
     return labels.pop() if labels else ""
 
 
-def compute_use(pod: Object, volume: str, supported: bool) -> Use:
+def compute_use(pod: Pod, volume: str, supported: bool) -> Use:
     """A use of a volume. `supported`: its driver can mount with a label. Raises `MultipleLabels`."""
     label = label_of(pod, volume)
     policy = (o.spec(pod).get("securityContext") or {}).get("seLinuxChangePolicy") or MOUNT_OPTION
@@ -121,10 +130,10 @@ class SELinuxWarningController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="selinux_warning")
-        self.pods = self.watch(PODS.untyped, self.enqueue)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
-        self.volumes = self.watch(PERSISTENTVOLUMES.untyped, self._on_volume)
-        self.drivers = self.watch(CSIDRIVERS.untyped, self._on_driver)
+        self.pods = self.watch(PODS, self.enqueue)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
+        self.volumes = self.watch(PERSISTENTVOLUMES, self._on_volume)
+        self.drivers = self.watch(CSIDRIVERS, self._on_driver)
         self._users: dict[str, dict[str, Use]] = defaultdict(dict)  # of each volume, by pod
         self._conflicts: dict[str, set[Conflict]] = defaultdict(set)  # of each volume
 
@@ -140,7 +149,7 @@ class SELinuxWarningController(Controller):
                 self._report(volume, list(compute_conflicts(key, self._users[volume])))
         return None
 
-    def _uses(self, pod: Object) -> Iterator[tuple[str, Use]]:
+    def _uses(self, pod: Pod) -> Iterator[tuple[str, Use]]:
         """The persistent CSI volumes of a pod, as far as their claims are bound."""
         for volume in o.spec(pod).get("volumes") or ():
             found = self._persistent(pod, volume)
@@ -154,7 +163,7 @@ class SELinuxWarningController(Controller):
                 text = f'Volume "{name}" is mounted twice with different SELinux labels inside this pod'
                 self.warn(pod, PODS, "MultipleSELinuxLabels", text)
 
-    def _persistent(self, pod: Object, volume: Object) -> Object | None:
+    def _persistent(self, pod: Pod, volume: Volume) -> PersistentVolume | None:
         """The PersistentVolume behind a pod's volume."""
         names = claims_of({"metadata": pod["metadata"], "spec": {"volumes": [volume]}})
         claim = self.claims.store.get(f"{o.namespace(pod)}/{next(names, '')}") or {}
@@ -177,16 +186,18 @@ class SELinuxWarningController(Controller):
             if (pod := self.pods.store.get(conflict.pod)) is not None:
                 self.event(pod, PODS, f"{conflict.about}Conflict", conflict.message)
 
-    def _on_claim(self, claim: Object) -> None:
+    def _on_claim(self, claim: PersistentVolumeClaim) -> None:
         for pod in in_namespace(self.pods, o.namespace(claim)):
             if o.name(claim) in claims_of(pod):
                 self.enqueue(pod)
 
-    def _on_volume(self, volume: Object) -> None:
+    def _on_volume(self, volume: PersistentVolume) -> None:
         if holder := o.spec(volume).get("claimRef"):
-            self._on_claim({"metadata": holder})
+            self._on_claim(
+                {"metadata": {"namespace": holder.get("namespace", ""), "name": holder.get("name", "")}}
+            )
 
-    def _on_driver(self, driver: Object) -> None:
+    def _on_driver(self, driver: CSIDriver) -> None:
         """Look at all users of the driver's volumes again. None may be compared with an old result."""
         own = f"kubernetes.io/csi/{o.name(driver)}^"
         for volume in [name for name in self._users if name.startswith(own)]:

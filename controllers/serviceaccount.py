@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import ConfigMap, Namespace
 from controllers.podcontrol import namespace_terminating
 from controllers.runtime import Context, Controller
 from kubeclient.resources import CONFIGMAPS, NAMESPACES, SERVICEACCOUNTS
@@ -20,7 +20,7 @@ DESCRIPTION = (
 )
 
 
-def accepts_content(namespace: Object | None) -> bool:
+def accepts_content(namespace: Namespace | None) -> bool:
     """False for a missing or terminating namespace: nothing can be created there."""
     return (
         namespace is not None
@@ -29,7 +29,7 @@ def accepts_content(namespace: Object | None) -> bool:
     )
 
 
-def root_ca_config_map(namespace: str, ca_pem: str) -> Object:
+def root_ca_config_map(namespace: str, ca_pem: str) -> ConfigMap:
     """The ConfigMap that projected service-account volumes mount beside the token."""
     return {
         "apiVersion": "v1",
@@ -52,7 +52,7 @@ class ServiceAccountController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.namespaces = self.watch(NAMESPACES.untyped, self.enqueue)
+        self.namespaces = self.watch(NAMESPACES, self.enqueue)
         self.accounts = self.watch(SERVICEACCOUNTS, lambda account: self.queue.add(o.namespace(account)))
 
     async def sync(self, key: str) -> float | None:
@@ -79,8 +79,8 @@ class RootCAPublisher(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
         self.ca_pem = ctx.options.root_ca_pem
-        self.namespaces = self.watch(NAMESPACES.untyped, self.enqueue)
-        self.maps = self.watch(CONFIGMAPS.untyped, self._on_config_map)
+        self.namespaces = self.watch(NAMESPACES, self.enqueue)
+        self.maps = self.watch(CONFIGMAPS, self._on_config_map)
 
     async def sync(self, key: str) -> float | None:
         if not accepts_content(self.namespaces.store.get(key)):
@@ -101,12 +101,12 @@ class RootCAPublisher(Controller):
                 raise
         return None
 
-    def _on_config_map(self, config_map: Object) -> None:
+    def _on_config_map(self, config_map: ConfigMap) -> None:
         if o.name(config_map) == ROOT_CA:
             self.queue.add(o.namespace(config_map))
 
 
-def _described(config_map: Object) -> bool:
+def _described(config_map: ConfigMap) -> bool:
     return bool(o.annotations_of(config_map).get("kubernetes.io/description"))
 
 

@@ -13,6 +13,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import Condition, IPAddress, ServiceCIDR
 from apimachinery.objects import Object
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import IPADDRESSES, SERVICECIDRS
@@ -35,16 +36,16 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 class Plan:
     """The changes to write; `again` is the number of seconds until the next check."""
 
-    condition: Object | None = None
+    condition: Condition | None = None
     finalizers: list[str] | None = None
     again: float | None = None
 
 
-def networks(cidr: Object) -> list[Network]:
+def networks(cidr: ServiceCIDR) -> list[Network]:
     return [ipaddress.ip_network(each) for each in o.spec(cidr).get("cidrs") or ()]
 
 
-def blocking(cidr: Object, others: Sequence[Object], addresses: Iterable[Object]) -> list[str]:
+def blocking(cidr: ServiceCIDR, others: Sequence[ServiceCIDR], addresses: Iterable[IPAddress]) -> list[str]:
     """The addresses that no other range contains. `others` are the ranges that stay."""
     own = networks(cidr)
     kept = [net for other in others for net in networks(other)]
@@ -58,7 +59,9 @@ def blocking(cidr: Object, others: Sequence[Object], addresses: Iterable[Object]
     return found
 
 
-def compute_plan(cidr: Object, everyone: Iterable[Object], addresses: Iterable[Object], now: float) -> Plan:
+def compute_plan(
+    cidr: ServiceCIDR, everyone: Iterable[ServiceCIDR], addresses: Iterable[IPAddress], now: float
+) -> Plan:
     """The next condition and finalizers of a range. `everyone` are all ranges, with or without this one."""
     have = list(o.finalizers(cidr))
     if not o.is_terminating(cidr):
@@ -75,7 +78,7 @@ def compute_plan(cidr: Object, everyone: Iterable[Object], addresses: Iterable[O
     return Plan(finalizers=[name for name in have if name != FINALIZER])
 
 
-def _condition(cidr: Object, status: str, reason: str, message: str, now: float) -> Object | None:
+def _condition(cidr: ServiceCIDR, status: str, reason: str, message: str, now: float) -> Condition | None:
     """The Ready condition; None when it has that status already."""
     if o.condition_status(cidr, "Ready") == status:
         return None
@@ -101,8 +104,8 @@ class ServiceCIDRController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.cidrs = self.watch(SERVICECIDRS.untyped, self._on_cidr)
-        self.addresses = self.watch(IPADDRESSES.untyped, lambda _: self._wake_terminating())
+        self.cidrs = self.watch(SERVICECIDRS, self._on_cidr)
+        self.addresses = self.watch(IPADDRESSES, lambda _: self._wake_terminating())
 
     async def sync(self, key: str) -> float | None:
         cidr = self.cidrs.store.get(key)
@@ -119,7 +122,7 @@ class ServiceCIDRController(Controller):
             self.log.info("the API server lets nobody write ServiceCIDRs")
             return None
 
-    async def _execute(self, cidr: Object, plan: Plan) -> float | None:
+    async def _execute(self, cidr: ServiceCIDR, plan: Plan) -> float | None:
         if plan.finalizers is not None and o.is_terminating(cidr):
             # Removing the finalizer is final, so the addresses are read from the API, not from the cache.
             live = (await self.client.list(IPADDRESSES))["items"]
@@ -133,7 +136,7 @@ class ServiceCIDRController(Controller):
             await self._patch(cidr, {"metadata": {"finalizers": plan.finalizers}})
         return plan.again
 
-    async def _patch(self, cidr: Object, change: Object, subresource: str | None = None) -> None:
+    async def _patch(self, cidr: ServiceCIDR, change: Object, subresource: str | None = None) -> None:
         body = {**change, "metadata": {**change.get("metadata", {}), "uid": o.uid(cidr)}}
         if subresource is None:
             body["metadata"]["resourceVersion"] = o.meta(cidr)["resourceVersion"]
@@ -142,7 +145,7 @@ class ServiceCIDRController(Controller):
             self.client.patch(SERVICECIDRS, name, body, content_type=MERGE, subresource=subresource)
         )
 
-    def _on_cidr(self, cidr: Object) -> None:
+    def _on_cidr(self, cidr: ServiceCIDR) -> None:
         self.enqueue(cidr)
         self._wake_terminating()  # a new range may contain the addresses that block another one
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.objects import Object
+from apimachinery.api import Container, EndpointAddress, ObjectReference, Pod, Service, ServicePort
 from apimachinery.podresources import is_sidecar
 from controllers import pods
 
@@ -31,40 +31,40 @@ class Subset(NamedTuple):
     """Addresses that all have these ports."""
 
     ports: tuple[Port, ...]
-    ready: list[Object]
-    unready: list[Object]
+    ready: list[EndpointAddress]
+    unready: list[EndpointAddress]
 
 
-def selector_of(service: Object) -> Mapping[str, str]:
+def selector_of(service: Service) -> Mapping[str, str]:
     return o.spec(service).get("selector") or {}
 
 
-def is_headless(service: Object) -> bool:
+def is_headless(service: Service) -> bool:
     return o.spec(service).get("clusterIP") == "None"
 
 
-def is_external(service: Object) -> bool:
+def is_external(service: Service) -> bool:
     return o.spec(service).get("type") == "ExternalName"
 
 
-def publishes_unready(service: Object) -> bool:
+def publishes_unready(service: Service) -> bool:
     return bool(o.spec(service).get("publishNotReadyAddresses"))
 
 
-def members(service: Object, candidates: Iterable[Object]) -> Iterator[Object]:
+def members(service: Service, candidates: Iterable[Pod]) -> Iterator[Pod]:
     """Pods of the Service's namespace that its selector matches."""
     matches = selectors.from_set(selector_of(service)).matches
     return (pod for pod in candidates if matches(o.labels(pod)))
 
 
-def selecting(services: Iterable[Object], pod: Object) -> Iterator[Object]:
+def selecting(services: Iterable[Service], pod: Pod) -> Iterator[Service]:
     """Services whose selector matches this pod."""
     for service in services:
         if selector_of(service) and selectors.from_set(selector_of(service)).matches(o.labels(pod)):
             yield service
 
 
-def pod_ips(pod: Object, family: str) -> list[str]:
+def pod_ips(pod: Pod, family: str) -> list[str]:
     """The pod's addresses of one family, "IPv4" or "IPv6"."""
     found = [entry["ip"] for entry in o.status(pod).get("podIPs") or () if entry.get("ip")]
     single = o.status(pod).get("podIP")
@@ -73,7 +73,7 @@ def pod_ips(pod: Object, family: str) -> list[str]:
     return [ip for ip in found if f"IPv{ipaddress.ip_address(ip).version}" == family]
 
 
-def ip_families(service: Object) -> Sequence[str]:
+def ip_families(service: Service) -> Sequence[str]:
     families = o.spec(service).get("ipFamilies")
     if families:
         return tuple(families)
@@ -83,7 +83,7 @@ def ip_families(service: Object) -> Sequence[str]:
     return ("IPv4",)
 
 
-def resolve_ports(service: Object, pod: Object) -> tuple[Port, ...]:
+def resolve_ports(service: Service, pod: Pod) -> tuple[Port, ...]:
     """The Service's ports with their numbers on this pod. A named port that the pod lacks is left out."""
     out = []
     for port in o.spec(service).get("ports") or ():
@@ -94,7 +94,7 @@ def resolve_ports(service: Object, pod: Object) -> tuple[Port, ...]:
     return tuple(sorted(out, key=port_order))
 
 
-def target_port(port: Object, pod: Object) -> int | None:
+def target_port(port: ServicePort, pod: Pod) -> int | None:
     """`targetPort` on this pod: a number, a container port's name, or the Service port when absent."""
     target = port.get("targetPort")
     if target in (None, 0, ""):
@@ -109,31 +109,31 @@ def target_port(port: Object, pod: Object) -> int | None:
     return None
 
 
-def _containers(pod: Object) -> Iterator[Object]:
+def _containers(pod: Pod) -> Iterator[Container]:
     yield from o.spec(pod).get("containers") or ()
     for container in o.spec(pod).get("initContainers") or ():
         if is_sidecar(container):
             yield container
 
 
-def hostname_of(service: Object, pod: Object) -> str | None:
+def hostname_of(service: Service, pod: Pod) -> str | None:
     """The pod's host name in the Service's domain, if it has one (`hostname` and `subdomain`)."""
     wanted = o.spec(pod).get("hostname")
     return str(wanted) if wanted and o.spec(pod).get("subdomain") == o.name(service) else None
 
 
-def target_reference(pod: Object) -> Object:
+def target_reference(pod: Pod) -> ObjectReference:
     return {"kind": "Pod", "namespace": o.namespace(pod), "name": o.name(pod), "uid": o.uid(pod)}
 
 
-def repack(addresses: Iterable[tuple[Object, bool, Iterable[Port]]]) -> list[Subset]:
+def repack(addresses: Iterable[tuple[EndpointAddress, bool, Iterable[Port]]]) -> list[Subset]:
     """Group addresses, each with its readiness and its ports, as Kubernetes does in Endpoints.
 
     Ports share a subset if they have the same addresses. So an address may be in several subsets. An address
     that is given twice for a port counts once, and as not ready if the two disagree. Everything is sorted, so
     that equal content is equal bytes.
     """
-    known: dict[tuple[str, str], Object] = {}
+    known: dict[tuple[str, str], EndpointAddress] = {}
     by_port: dict[Port | None, dict[tuple[str, str], bool]] = {}
     for address, ready, ports in addresses:
         key = address["ip"], (address.get("targetRef") or {}).get("uid", "")
@@ -158,7 +158,7 @@ def port_order(port: Port) -> tuple[str, str, int]:
     return port.name, port.protocol, port.port or 0
 
 
-def trigger_time(service: Object, behind: Iterable[Object]) -> str | None:
+def trigger_time(service: Service, behind: Iterable[Pod]) -> str | None:
     """The time of the latest change that affects this Service's endpoints.
 
     Such changes are the creation of the Service and the readiness of its pods.
@@ -172,12 +172,12 @@ def trigger_time(service: Object, behind: Iterable[Object]) -> str | None:
     return o.format_time(newest) if newest else None
 
 
-def concerns_endpoints(old: Object, new: Object) -> bool:
+def concerns_endpoints(old: Pod, new: Pod) -> bool:
     """True if the update changed anything that an endpoint shows."""
     return _published(old) != _published(new)
 
 
-def _published(pod: Object) -> tuple[object, ...]:
+def _published(pod: Pod) -> tuple[object, ...]:
     return (
         o.labels(pod),
         o.status(pod).get("podIPs") or o.status(pod).get("podIP"),

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import EndpointSlice
 from controllers.podcontrol import namespace_terminating
 from controllers.runtime import ignore_not_found
 from kubeclient.manager.written import Written
@@ -18,9 +18,9 @@ from kubeclient.rest import RestClient
 class SlicePlan:
     """Slices to create, update and delete."""
 
-    create: tuple[Object, ...] = ()
-    update: tuple[Object, ...] = ()
-    delete: tuple[Object, ...] = ()
+    create: tuple[EndpointSlice, ...] = ()
+    update: tuple[EndpointSlice, ...] = ()
+    delete: tuple[EndpointSlice, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 
 from apimachinery import objects as o
 from apimachinery import quantity
-from apimachinery.objects import Object
+from apimachinery.api import Endpoint, EndpointHints, Node, Service
 
 MODE, OLD_MODE = "service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"
 ZONE_LABEL = "topology.kubernetes.io/zone"
@@ -20,19 +20,19 @@ OVERLOAD = 1.2  # the most that an endpoint may carry, compared with an even loa
 _CONTROL_PLANE = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
 
 
-def is_enabled(service: Object) -> bool:
+def is_enabled(service: Service) -> bool:
     annotations = o.annotations_of(service)
     return annotations.get(OLD_MODE, annotations.get(MODE)) in ("Auto", "auto")
 
 
-def cpus(node: Object) -> int | None:
+def cpus(node: Node) -> int | None:
     """A node's allocatable millicores; None if it does not count, because it runs no clients."""
     if o.condition_status(node, "Ready") != "True" or _CONTROL_PLANE & o.labels(node).keys():
         return None
     return quantity.parse(o.dig(node, "status", "allocatable", "cpu") or 0).milli()
 
 
-def cpu_shares(nodes: Iterable[Object]) -> dict[str, float]:
+def cpu_shares(nodes: Iterable[Node]) -> dict[str, float]:
     """Each zone's share of the CPUs. It is empty with only one zone, or if a node lacks its zone or CPUs."""
     totals: Counter[str] = Counter()
     for node in nodes:
@@ -46,7 +46,7 @@ def cpu_shares(nodes: Iterable[Object]) -> dict[str, float]:
 
 
 def assign(
-    endpoints: Mapping[str, Object], shares: Mapping[str, float], before: Mapping[str, Object]
+    endpoints: Mapping[str, Endpoint], shares: Mapping[str, float], before: Mapping[str, EndpointHints]
 ) -> None:
     """Write the hints into the ready endpoints, which are given by UID. `before` are their present hints.
 
@@ -73,5 +73,5 @@ def assign(
         surplus[taker] += 1
 
 
-def _for_zone(zone: str) -> Object:
+def _for_zone(zone: str) -> EndpointHints:
     return {"forZones": [{"name": zone}]}

@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator
 from typing import ClassVar
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import PersistentVolumeClaim, Pod
+from apimachinery.objects import AnyObject
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from kubeclient.resources import (
@@ -27,7 +28,7 @@ VOLUME_FINALIZER = "kubernetes.io/pv-protection"
 CLASS_FINALIZER = "kubernetes.io/vac-protection"
 
 
-def claims_of(pod: Object) -> Iterator[str]:
+def claims_of(pod: Pod) -> Iterator[str]:
     """Names of the claims that the pod's volumes use. An ephemeral volume's claim is `<pod>-<volume>`."""
     for volume in o.spec(pod).get("volumes") or ():
         if volume.get("persistentVolumeClaim"):
@@ -36,7 +37,7 @@ def claims_of(pod: Object) -> Iterator[str]:
             yield f"{o.name(pod)}-{volume['name']}"
 
 
-def uses(pod: Object, claim: Object) -> bool:
+def uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """True if the pod has a node and names the claim. A finished pod still counts.
 
     The claim of an ephemeral volume is free as soon as the kubelet has released its pod.
@@ -48,7 +49,7 @@ def uses(pod: Object, claim: Object) -> bool:
     return o.name(claim) in named or (o.is_controlled_by(claim, pod) and not released)
 
 
-def compute_finalizers(obj: Object, finalizer: str, in_use: bool) -> list[str] | None:
+def compute_finalizers(obj: AnyObject, finalizer: str, in_use: bool) -> list[str] | None:
     """The new finalizers of the object; None when nothing changes.
 
     Every object gets the finalizer, except a terminating one, which loses it once it is unused.
@@ -68,8 +69,8 @@ class ClaimProtectionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self.enqueue)
-        self.pods = self.watch(PODS.untyped, self._on_pod)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self.enqueue)
+        self.pods = self.watch(PODS, self._on_pod)
 
     async def sync(self, key: str) -> float | None:
         claim = self.claims.store.get(key)
@@ -88,10 +89,10 @@ class ClaimProtectionController(Controller):
         return None
 
     @staticmethod
-    def _in_use(claim: Object, everyone: Iterable[Object]) -> bool:
+    def _in_use(claim: PersistentVolumeClaim, everyone: Iterable[Pod]) -> bool:
         return any(uses(pod, claim) for pod in everyone)
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         for name in claims_of(pod):
             self.queue.add(f"{o.namespace(pod)}/{name}")
 
@@ -103,7 +104,7 @@ class VolumeProtectionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.volumes = self.watch(PERSISTENTVOLUMES.untyped, self.enqueue)
+        self.volumes = self.watch(PERSISTENTVOLUMES, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         volume = self.volumes.store.get(key)
@@ -116,7 +117,7 @@ class VolumeProtectionController(Controller):
         return None
 
 
-def classes_of(obj: Object) -> set[str]:
+def classes_of(obj: AnyObject) -> set[str]:
     """The attributes classes that a claim or volume has, is changing to, or requests."""
     modifying = o.status(obj).get("modifyVolumeStatus") or {}
     named = (
@@ -134,10 +135,8 @@ class ClassProtectionController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.classes = self.watch(VOLUMEATTRIBUTESCLASSES.untyped, self.enqueue)
-        self.users = [
-            self.watch(gvr.untyped, self._on_user) for gvr in (PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES)
-        ]
+        self.classes = self.watch(VOLUMEATTRIBUTESCLASSES, self.enqueue)
+        self.users = [self.watch(gvr, self._on_user) for gvr in (PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES)]
 
     async def sync(self, key: str) -> float | None:
         found = self.classes.store.get(key)
@@ -154,7 +153,7 @@ class ClassProtectionController(Controller):
         await write_finalizers(self.client, VOLUMEATTRIBUTESCLASSES, found, finalizers)
         return None
 
-    def _on_user(self, obj: Object) -> None:
+    def _on_user(self, obj: AnyObject) -> None:
         """Check all terminating classes, because the object may have stopped using one.
 
         There are only few.
@@ -164,7 +163,7 @@ class ClassProtectionController(Controller):
                 self.enqueue(each)
 
 
-async def write_finalizers(client: RestClient, gvr: GVR, obj: Object, finalizers: list[str]) -> None:
+async def write_finalizers(client: RestClient, gvr: GVR, obj: AnyObject, finalizers: list[str]) -> None:
     """Replace the finalizers by an update, because the roles of these accounts do not allow patch."""
     body = {**obj, "metadata": {**o.meta(obj), "finalizers": finalizers}}
     await ignore_not_found(client.update(gvr, body))

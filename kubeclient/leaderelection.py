@@ -18,9 +18,10 @@ import random
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Self
+from typing import Self
 
 from apimachinery import objects as o
+from apimachinery.api import Lease, LeaseSpec
 from apimachinery.errors import StatusError, is_conflict, is_not_found
 from componentbase import metrics
 from componentbase.clock import RealClock, Timer, TimerClock, until_beat
@@ -44,8 +45,6 @@ _status = metrics.gauge(
     "leader_election_master_status", "Whether this process is the leader: 1 or 0.", ["name"]
 )
 
-Spec = dict[str, Any]
-
 
 class LeaseLost(Exit):
     """Terminates a daemon that has lost the lease. Its supervisor starts it again as a normal candidate."""
@@ -61,10 +60,10 @@ class Observation:
     Pure.
     """
 
-    spec: Spec = field(default_factory=dict)
+    spec: LeaseSpec = field(default_factory=LeaseSpec)
     seen_at: float = float("-inf")
 
-    def see(self, spec: Spec, now: float) -> None:
+    def see(self, spec: LeaseSpec, now: float) -> None:
         """Record the lease's state; only a change counts as a sign of life."""
         if spec != self.spec:
             self.spec = spec
@@ -79,10 +78,10 @@ class Observation:
         duration = float(self.spec.get("leaseDurationSeconds") or 0)
         return not self.holder or self.seen_at + duration <= now
 
-    def claim(self, identity: str, duration: int, wall: str) -> Spec:
+    def claim(self, identity: str, duration: int, wall: str) -> LeaseSpec:
         """The spec that makes `identity` the holder, or keeps it."""
         transitions = int(self.spec.get("leaseTransitions") or 0)
-        acquired = self.spec.get("acquireTime")
+        acquired = self.spec.get("acquireTime") or wall
         if self.holder != identity:
             transitions += 1
             acquired = wall
@@ -125,7 +124,7 @@ class LeaderElector:
         self._clock = clock or RealClock()
         self._rng = rng
         self._observed = Observation()
-        self._lease: dict[str, Any] = {}
+        self._lease: Lease = {}
         self._stalls = StallMeter(self._clock, _STALL_INTERVAL)
         self._looked_at, self._stalled_then = self._clock.monotonic(), 0.0  # when it last saw the lease
         self.fence = Fence(f"{namespace}/{name}", identity, int(lease_duration), self._clock)
@@ -274,9 +273,9 @@ class LeaderElector:
         if self._lease:
             wall = o.format_micro_time(self._clock.now())
             spec = self._observed.claim(self._identity, int(self._duration), wall)
-            self._see(await self._in_time(self._client.update(LEASES.untyped, {**self._lease, "spec": spec})))
+            self._see(await self._in_time(self._client.update(LEASES, {**self._lease, "spec": spec})))
         else:
-            self._see(await self._in_time(self._client.create(LEASES.untyped, self._new_lease())))
+            self._see(await self._in_time(self._client.create(LEASES, self._new_lease())))
         self.fence.renewed(now)
         return True
 
@@ -288,15 +287,15 @@ class LeaderElector:
         store. Older versions are ignored.
         """
         if not self._lease:
-            self._see(await self._in_time(self._client.get(LEASES.untyped, self._name, self._namespace)))
+            self._see(await self._in_time(self._client.get(LEASES, self._name, self._namespace)))
             return
         found = await self._in_time(
-            self._client.get(LEASES.untyped, self._name, self._namespace, params={"resourceVersion": "0"})
+            self._client.get(LEASES, self._name, self._namespace, params={"resourceVersion": "0"})
         )
         if _revision(found) >= _revision(self._lease):
             self._see(found)
 
-    async def _in_time(self, request: Awaitable[dict[str, Any]]) -> dict[str, Any]:
+    async def _in_time(self, request: Awaitable[Lease]) -> Lease:
         """Give a request half of the renew deadline, so a second try fits in. Raises ConnectionFailed."""
         seconds = max(1.0, self._renew_deadline / 2)
         timer: Timer
@@ -317,7 +316,7 @@ class LeaderElector:
         finally:
             timer.cancel()
 
-    def _new_lease(self) -> dict[str, Any]:
+    def _new_lease(self) -> Lease:
         wall = o.format_micro_time(self._clock.now())
         spec = Observation().claim(self._identity, int(self._duration), wall) | {"leaseTransitions": 0}
         return {
@@ -327,7 +326,7 @@ class LeaderElector:
             "spec": spec,
         }
 
-    def _see(self, lease: dict[str, Any]) -> None:
+    def _see(self, lease: Lease) -> None:
         now = self._clock.monotonic()
         if self._stood_still(self._stalled_then):
             self._observed.seen_at += now - self._looked_at
@@ -355,7 +354,7 @@ class LeaderElector:
 
         async def release() -> None:
             """A renewal that was cancelled may have been written, or may still be. So this reads first."""
-            self._see(await self._client.get(LEASES.untyped, self._name, self._namespace))
+            self._see(await self._client.get(LEASES, self._name, self._namespace))
             if self._observed.holder == self._identity:
                 await self._client.update(LEASES, {**self._lease, "spec": spec})
 
@@ -366,5 +365,5 @@ class LeaderElector:
             log.warning("lease not released: %s", error, extra={"lease": self._name})
 
 
-def _revision(lease: dict[str, Any]) -> int:
+def _revision(lease: Lease) -> int:
     return int(lease["metadata"]["resourceVersion"])

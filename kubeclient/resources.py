@@ -39,7 +39,7 @@ class GVR(NamedTuple, Generic[_Object_co]):
 
     @property
     def untyped(self) -> GVR[Object]:
-        """The same resource, for code that handles its objects as plain dicts. mypy checks no field there."""
+        """The same resource, for a subresource that returns another kind. mypy checks no field of that."""
         return cast("GVR[Object]", self)
 
     def path(

@@ -9,9 +9,10 @@ import ipaddress
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
-from apimachinery.objects import Object
+from apimachinery import api
+from apimachinery.api import EndpointHints, EndpointSlice, Service, ServiceSpec
 
 SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 PROXY_NAME_LABEL = "service.kubernetes.io/service-proxy-name"
@@ -121,7 +122,7 @@ def _ipv4(addresses: Iterable[str | None]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(each for each in addresses if each and is_ipv4(each)))
 
 
-def is_proxied(service: Object) -> bool:
+def is_proxied(service: Service) -> bool:
     """True if the service has addresses of its own that this proxy serves."""
     spec = service.get("spec", {})
     if PROXY_NAME_LABEL in (service["metadata"].get("labels") or {}):
@@ -129,7 +130,9 @@ def is_proxied(service: Object) -> bool:
     return spec.get("type") != "ExternalName" and spec.get("clusterIP") not in (None, "", "None")
 
 
-def service_ports(service: Object, slices: Iterable[Object], here: Location | str) -> list[ServicePort]:
+def service_ports(
+    service: Service, slices: Iterable[EndpointSlice], here: Location | str
+) -> list[ServicePort]:
     """The ports of `service` as seen from this node. `slices` are its EndpointSlices."""
     if not is_proxied(service):
         return []
@@ -138,7 +141,9 @@ def service_ports(service: Object, slices: Iterable[Object], here: Location | st
     return [_service_port(service, port, slices, location) for port in service["spec"].get("ports") or []]
 
 
-def _service_port(service: Object, port: Object, slices: list[Object], here: Location) -> ServicePort:
+def _service_port(
+    service: Service, port: api.ServicePort, slices: list[EndpointSlice], here: Location
+) -> ServicePort:
     spec, metadata = service["spec"], service["metadata"]
     protocol = str(port.get("protocol", "TCP"))
     ready, serving = _endpoints(slices, port.get("name") or "", protocol, here.node)
@@ -188,7 +193,7 @@ def _usable(ready: list[Endpoint], serving: list[Endpoint]) -> tuple[Endpoint, .
     return tuple(sorted(set(ready or serving)))
 
 
-def _affinity(spec: Object) -> int:
+def _affinity(spec: ServiceSpec) -> int:
     if spec.get("sessionAffinity") != "ClientIP":
         return 0
     config = (spec.get("sessionAffinityConfig") or {}).get("clientIP") or {}
@@ -202,7 +207,7 @@ def _ranges(texts: Iterable[str]) -> tuple[str, ...]:
 
 
 def _endpoints(
-    slices: list[Object], port_name: str, protocol: str, node: str
+    slices: list[EndpointSlice], port_name: str, protocol: str, node: str
 ) -> tuple[list[_Candidate], list[Endpoint]]:
     """The ready endpoints, and the terminating ones that still serve, for the port called `port_name`."""
     ready: list[_Candidate] = []
@@ -227,11 +232,11 @@ def _endpoints(
     return ready, serving
 
 
-def _hinted(hints: Object, field: str) -> frozenset[str]:
+def _hinted(hints: EndpointHints, field: Literal["forZones", "forNodes"]) -> frozenset[str]:
     return frozenset(each["name"] for each in hints.get(field) or ())
 
 
-def _target_port(each: Object, port_name: str, protocol: str) -> int | None:
+def _target_port(each: EndpointSlice, port_name: str, protocol: str) -> int | None:
     for port in each.get("ports") or []:
         if (port.get("name") or "") == port_name and port.get("protocol", "TCP") == protocol:
             return int(port["port"]) if port.get("port") else None

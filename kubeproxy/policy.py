@@ -18,7 +18,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from apimachinery.objects import Object
+from apimachinery import api
+from apimachinery.api import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
+from apimachinery.objects import AnyObject
 from apimachinery.selectors import LabelSelector, from_label_selector
 from kubeproxy.model import is_ipv4
 from kubeproxy.rules import (
@@ -63,7 +65,7 @@ class Pod(NamedTuple):
     ports: tuple[tuple[str, str, int], ...] = ()
 
 
-def pod_of(obj: Object) -> Pod | None:
+def pod_of(obj: api.Pod) -> Pod | None:
     """The Pod, or None if policies do not apply: without an address, terminated, or in the host's network."""
     spec, status = obj.get("spec") or {}, obj.get("status") or {}
     ip = status.get("podIP") or ""
@@ -118,7 +120,7 @@ class _Compilation:
 
 
 def compile_policies(
-    policies: Iterable[Object],
+    policies: Iterable[NetworkPolicy],
     pods: Iterable[Pod],
     namespaces: Mapping[str, Mapping[str, str]],
     node: str,
@@ -142,17 +144,17 @@ def compile_policies(
     return RuleSet(state.chains, state.maps, state.sets)
 
 
-def _name(policy: Object) -> str:
+def _name(policy: NetworkPolicy) -> str:
     return f"{policy['metadata']['namespace']}/{policy['metadata']['name']}"
 
 
-def _types(policy: Object) -> list[str]:
+def _types(policy: NetworkPolicy) -> list[str]:
     """`policyTypes`, or the default: Ingress always, and Egress if the policy has egress rules."""
     spec = policy.get("spec") or {}
     return list(spec.get("policyTypes") or ["Ingress", *(["Egress"] if spec.get("egress") else [])])
 
 
-def _direction(state: _Compilation, policies: list[Object], way: _Direction) -> None:
+def _direction(state: _Compilation, policies: list[NetworkPolicy], way: _Direction) -> None:
     selectors = [from_label_selector(each["spec"].get("podSelector") or {}) for each in policies]
     by_policies: dict[tuple[int, ...], list[Pod]] = {}
     for pod in state.pods:
@@ -174,10 +176,12 @@ def _direction(state: _Compilation, policies: list[Object], way: _Direction) -> 
             state.maps[way.map][AddressKey(pod.ip)] = Jump(name)
 
 
-def _rules(state: _Compilation, policy: Object, isolated: list[Pod], way: _Direction) -> list[Rule]:
+def _rules(state: _Compilation, policy: NetworkPolicy, isolated: list[Pod], way: _Direction) -> list[Rule]:
     """One rule per allowed peer and port. An entry without peers or without ports allows all of them."""
     rules: list[Rule] = []
-    for entry in policy["spec"].get(way.name) or []:
+    # The rules of the two directions have different types, and `way` names their fields.
+    spec: AnyObject = policy["spec"]
+    for entry in spec.get(way.name) or []:
         peers = entry.get(way.peers) or []
         ends = [_peer(state, policy["metadata"]["namespace"], peer, way) for peer in peers] or [()]
         targets = isolated if way is _INGRESS else state.pods  # the peer's own match narrows them
@@ -186,7 +190,7 @@ def _rules(state: _Compilation, policy: Object, isolated: list[Pod], way: _Direc
     return rules
 
 
-def _peer(state: _Compilation, namespace: str, peer: Object, way: _Direction) -> tuple[Match, ...]:
+def _peer(state: _Compilation, namespace: str, peer: NetworkPolicyPeer, way: _Direction) -> tuple[Match, ...]:
     if block := peer.get("ipBlock"):
         if not is_ipv4(str(block["cidr"]).partition("/")[0]):
             # The other address family: an empty set, so that no packet matches.
@@ -198,7 +202,7 @@ def _peer(state: _Compilation, namespace: str, peer: Object, way: _Direction) ->
     return _in_set(state.named_set(members, _identity(namespace, peer)), way)
 
 
-def _identity(namespace: str, peer: Object) -> tuple[str, str, str]:
+def _identity(namespace: str, peer: NetworkPolicyPeer) -> tuple[str, str, str]:
     """The key by which equal peers share a set.
 
     A peer without a namespace selector means the policy's own namespace, which is then part of the key.
@@ -212,7 +216,7 @@ def _in_set(name: str, way: _Direction) -> tuple[Match, ...]:
     return (SourceInSet(name) if way is _INGRESS else DestinationInSet(name),)
 
 
-def _selected(state: _Compilation, namespace: str, peer: Object) -> list[Pod]:
+def _selected(state: _Compilation, namespace: str, peer: NetworkPolicyPeer) -> list[Pod]:
     spaces = peer.get("namespaceSelector")
     if spaces is None:
         within = {namespace}
@@ -224,7 +228,7 @@ def _selected(state: _Compilation, namespace: str, peer: Object) -> list[Pod]:
 
 
 def _port(
-    state: _Compilation, port: Object, targets: list[Pod], identity: tuple[str, str]
+    state: _Compilation, port: NetworkPolicyPort, targets: list[Pod], identity: tuple[str, str]
 ) -> tuple[Match, ...]:
     protocol = str(port.get("protocol") or "TCP").lower()
     number = port.get("port")

@@ -6,7 +6,7 @@ import asyncio
 import logging
 
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject
 from componentbase import metrics
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
@@ -60,14 +60,14 @@ class PolicyAgent:
         """Enforce policies until cancelled. Rules stay in place when the process exits."""
         await self._permitted()
         for resource in _RESOURCES:
-            self._factory.informer(resource.untyped).add_handler(
+            self._factory.informer(resource).add_handler(
                 self._touch, lambda old, new: self._touch(new), self._touch
             )
         async with asyncio.TaskGroup() as group:
             group.create_task(self._factory.run(), name="policy-informers")
             await self._reconciler.run(self._factory)
 
-    def _touch(self, _: Object) -> None:
+    def _touch(self, _: AnyObject) -> None:
         self._reconciler.touch()
 
     async def _permitted(self) -> None:
@@ -104,14 +104,14 @@ class PolicyAgent:
         started = self._clock.monotonic()
         pods = [
             pod
-            for each in self._factory.informer(PODS.untyped).store.list()
+            for each in self._factory.informer(PODS).store.list()
             if (pod := policy.pod_of(each)) is not None
         ]
         namespaces = {
             each["metadata"]["name"]: each["metadata"].get("labels") or {}
             for each in self._factory.informer(NAMESPACES).store.list()
         }
-        policies = self._factory.informer(NETWORKPOLICIES.untyped).store.list()
+        policies = self._factory.informer(NETWORKPOLICIES).store.list()
         wanted = policy.compile_policies(policies, pods, namespaces, self._node, ipvs=self._ipvs)
         changed = await self._nft.program(self._reconciler.programmed, wanted)
         self._reconciler.programmed = wanted

@@ -8,7 +8,8 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
-from apimachinery.objects import Object, key
+from apimachinery.api import EndpointSlice, Node, Service
+from apimachinery.objects import key
 from componentbase.clock import RealClock
 from componentbase.log import V2, V3
 from kubeclient.informer import Informer, InformerFactory
@@ -31,7 +32,7 @@ from kubeproxy.reconcile import Reconciler
 
 log = logging.getLogger(__name__)
 
-Signature = tuple[str, Object, list[Object]]  # what rules are made from: zone, Service and EndpointSlices
+Signature = tuple[str, Service, list[EndpointSlice]]  # what rules are made from, with the zone first
 ZONE_LABEL = "topology.kubernetes.io/zone"
 UNSYNCED_IS_SICK = 60.0
 """Seconds a change may wait for its rules before the proxy reports unhealthy (twice the sync period)."""
@@ -119,17 +120,17 @@ class Proxy:
         )
         self._nodes.add_handler(lambda _: self._touch(), self._on_node_update, lambda _: self._touch())
 
-    def _on_service(self, service: Object) -> None:
+    def _on_service(self, service: Service) -> None:
         self._service_changes.add(key(service))
         self._touch()
 
-    def _on_slice(self, old: Object | None, new: Object) -> None:
+    def _on_slice(self, old: EndpointSlice | None, new: EndpointSlice) -> None:
         self._slice_changes.add(key(new))
         if (moment := trigger_time(old, new, self._started)) is not None:
             self._trigger_times.append(moment)
         self._touch()
 
-    def _on_node_update(self, old: Object, new: Object) -> None:
+    def _on_node_update(self, old: Node, new: Node) -> None:
         """Rules depend only on the node's zone, so the reports of its kubelet need no sync."""
         if _zone(old) != _zone(new):
             self._touch()
@@ -221,7 +222,7 @@ class Proxy:
 
     def _compile(self) -> list[tuple[ServicePort, Fragment]]:
         """The rules of every service port. Services without changed objects reuse their last rules."""
-        slices: dict[str, list[Object]] = defaultdict(list)
+        slices: dict[str, list[EndpointSlice]] = defaultdict(list)
         for each in self._slices.store.list():
             metadata = each["metadata"]
             if name := (metadata.get("labels") or {}).get(SERVICE_NAME_LABEL):
@@ -261,18 +262,20 @@ def _log_endpoints(ports: Iterable[ServicePort]) -> None:
         log.log(V3, "Setting endpoints for service port name", extra=details)
 
 
-def _informers(factory: InformerFactory, node: str) -> tuple[Informer, Informer, Informer]:
+def _informers(
+    factory: InformerFactory, node: str
+) -> tuple[Informer[Service], Informer[EndpointSlice], Informer[Node]]:
     """The informers for the Services of this proxy, for their EndpointSlices, and for its Node."""
     return (
-        factory.informer(SERVICES.untyped, label_selector=f"!{PROXY_NAME_LABEL}"),
-        factory.informer(ENDPOINTSLICES.untyped, label_selector=f"!{PROXY_NAME_LABEL},!{HEADLESS_LABEL}"),
-        factory.informer(NODES.untyped, field_selector=f"metadata.name={node}"),
+        factory.informer(SERVICES, label_selector=f"!{PROXY_NAME_LABEL}"),
+        factory.informer(ENDPOINTSLICES, label_selector=f"!{PROXY_NAME_LABEL},!{HEADLESS_LABEL}"),
+        factory.informer(NODES, field_selector=f"metadata.name={node}"),
     )
 
 
-def _zone(node: Object) -> str:
+def _zone(node: Node) -> str:
     return str((node["metadata"].get("labels") or {}).get(ZONE_LABEL, ""))
 
 
-def _age(service: Object) -> tuple[str, str]:
+def _age(service: Service) -> tuple[str, str]:
     return service["metadata"].get("creationTimestamp") or "", key(service)

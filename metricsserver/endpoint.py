@@ -14,6 +14,7 @@ import logging
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.api import EndpointSlice, OwnerReference, Service
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from kubeclient.informer import Informer
@@ -25,7 +26,7 @@ MANAGER = "metrics-server"
 log = logging.getLogger(__name__)
 
 
-def slice_of(namespace: str, service: str, address: str, port: int) -> dict[str, Any]:
+def slice_of(namespace: str, service: str, address: str, port: int) -> EndpointSlice:
     """The EndpointSlice with `address` as its only endpoint. Pure."""
     return {
         "apiVersion": ENDPOINTSLICES.api_version,
@@ -44,20 +45,25 @@ def slice_of(namespace: str, service: str, address: str, port: int) -> dict[str,
     }
 
 
-def owned(wanted: dict[str, Any], service: dict[str, Any] | None) -> dict[str, Any] | None:
+def owned(wanted: EndpointSlice, service: Service | None) -> EndpointSlice | None:
     """The slice with its owner, or None if the Service needs none from us. Pure."""
     if service is None or o.spec(service).get("selector"):
         return None
-    owner = {"apiVersion": "v1", "kind": "Service", "name": o.name(service), "uid": o.uid(service)}
+    owner: OwnerReference = {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "name": o.name(service),
+        "uid": o.uid(service),
+    }
     return {**wanted, "metadata": {**wanted["metadata"], "ownerReferences": [owner]}}
 
 
-def leads_alike(found: dict[str, Any] | None, wanted: dict[str, Any]) -> bool:
+def leads_alike(found: EndpointSlice | None, wanted: EndpointSlice) -> bool:
     """True if both slices lead to the same endpoint, and have the same owner. Pure."""
     return found is not None and _leads_to(found) == _leads_to(wanted)
 
 
-def _leads_to(endpoint_slice: dict[str, Any]) -> tuple[Any, ...]:
+def _leads_to(endpoint_slice: EndpointSlice) -> tuple[Any, ...]:
     service = (endpoint_slice["metadata"].get("labels") or {}).get("kubernetes.io/service-name")
     ports = [(each.get("name"), each.get("port")) for each in endpoint_slice.get("ports") or ()]
     endpoints = endpoint_slice.get("endpoints") or ()
@@ -73,7 +79,7 @@ class Endpoint:
     present leader sees that and writes again.
     """
 
-    def __init__(self, client: RestClient, wanted: dict[str, Any]) -> None:
+    def __init__(self, client: RestClient, wanted: EndpointSlice) -> None:
         self._client, self._wanted = client, wanted
         metadata = wanted["metadata"]
         self._name, self._namespace = metadata["name"], metadata["namespace"]
@@ -81,10 +87,8 @@ class Endpoint:
     async def keep(self) -> None:
         """Run until cancelled."""
         only, key = f"metadata.name={self._name}", f"{self._namespace}/{self._name}"
-        slices, services = (
-            Informer(self._client, kind.untyped, namespace=self._namespace, field_selector=only)
-            for kind in (ENDPOINTSLICES, SERVICES)
-        )
+        slices = Informer(self._client, ENDPOINTSLICES, namespace=self._namespace, field_selector=only)
+        services = Informer(self._client, SERVICES, namespace=self._namespace, field_selector=only)
         changed = asyncio.Event()
 
         def wake(*_: object) -> None:
@@ -108,7 +112,7 @@ class Endpoint:
                 backoff.reset()
                 await changed.wait()
 
-    async def _write(self, wanted: dict[str, Any]) -> None:
+    async def _write(self, wanted: EndpointSlice) -> None:
         params = {"fieldManager": MANAGER, "force": "true"}
         await self._client.patch(
             ENDPOINTSLICES, self._name, wanted, self._namespace, content_type=APPLY, params=params

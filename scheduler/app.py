@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
-from apimachinery.api import DeviceClass, Namespace, Node, Pod, ResourceClaim, ResourceSlice
+from apimachinery.api import Namespace, Node, Pod
+from apimachinery.objects import ObjectT
 from componentbase import commonflags, features, tasks, tracingflags, wellknown
 from componentbase import log as logs
 from componentbase.flags import Flags, Values
@@ -205,50 +205,41 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
     pods.add_handler(
         before_list=cluster.before_pod_list, after_list=partial(cluster.after_pod_list, pods.store.get)
     )
-    factory.informer(PODDISRUPTIONBUDGETS.untyped).add_handler(
-        cluster.set_budget, lambda _, new: cluster.set_budget(new), cluster.delete_budget
-    )
+    _follow(factory.informer(PODDISRUPTIONBUDGETS), cluster.set_budget, cluster.delete_budget)
     _watch_workloads(factory, cluster.columns.workloads)
     _watch_devices(factory, cluster.columns.devices)
-    for gvr, seen, gone in (
-        (PERSISTENTVOLUMECLAIMS, cluster.set_claim, cluster.delete_claim),
-        (PERSISTENTVOLUMES, cluster.set_volume, cluster.delete_volume),
-        (STORAGECLASSES, cluster.set_storage_class, cluster.delete_storage_class),
-        (CSINODES, cluster.set_csi_node, cluster.delete_csi_node),
-        (CSIDRIVERS, cluster.set_csi_driver, cluster.delete_csi_driver),
-        (CSISTORAGECAPACITIES, cluster.set_capacity, cluster.delete_capacity),
-        (VOLUMEATTACHMENTS, cluster.set_attachment, cluster.delete_attachment),
-    ):
-        factory.informer(gvr.untyped).add_handler(seen, partial(_second, seen), gone)
+    _follow(factory.informer(PERSISTENTVOLUMECLAIMS), cluster.set_claim, cluster.delete_claim)
+    _follow(factory.informer(PERSISTENTVOLUMES), cluster.set_volume, cluster.delete_volume)
+    _follow(factory.informer(STORAGECLASSES), cluster.set_storage_class, cluster.delete_storage_class)
+    _follow(factory.informer(CSINODES), cluster.set_csi_node, cluster.delete_csi_node)
+    _follow(factory.informer(CSIDRIVERS), cluster.set_csi_driver, cluster.delete_csi_driver)
+    _follow(factory.informer(CSISTORAGECAPACITIES), cluster.set_capacity, cluster.delete_capacity)
+    _follow(factory.informer(VOLUMEATTACHMENTS), cluster.set_attachment, cluster.delete_attachment)
     return factory
 
 
 def _watch_devices(factory: InformerFactory, devices: Inventory) -> None:
-    classes: Informer[DeviceClass] = factory.informer(DEVICECLASSES)
-    classes.add_handler(devices.set_class, lambda _, new: devices.set_class(new), devices.delete_class)
-    slices: Informer[ResourceSlice] = factory.informer(RESOURCESLICES)
-    slices.add_handler(devices.set_slice, lambda _, new: devices.set_slice(new), devices.delete_slice)
-    claims: Informer[ResourceClaim] = factory.informer(RESOURCECLAIMS)
-    claims.add_handler(devices.set_claim, lambda _, new: devices.set_claim(new), devices.delete_claim)
+    _follow(factory.informer(DEVICECLASSES), devices.set_class, devices.delete_class)
+    _follow(factory.informer(RESOURCESLICES), devices.set_slice, devices.delete_slice)
+    claims = factory.informer(RESOURCECLAIMS)
+    _follow(claims, devices.set_claim, devices.delete_claim)
     claims.add_handler(
         before_list=devices.before_claim_list, after_list=partial(devices.after_claim_list, claims.store.get)
     )
 
 
 def _watch_workloads(factory: InformerFactory, workloads: Workloads) -> None:
-    factory.informer(SERVICES.untyped).add_handler(
-        workloads.set_service, lambda _, new: workloads.set_service(new), workloads.remove_service
-    )
+    _follow(factory.informer(SERVICES), workloads.set_service, workloads.remove_service)
     for gvr in (REPLICASETS, STATEFULSETS, REPLICATIONCONTROLLERS):
-        seen = partial(workloads.set_owner, gvr.kind)
-        factory.informer(gvr).add_handler(
-            seen, partial(_second, seen), partial(workloads.remove_owner, gvr.kind)
-        )
+        on_set = partial(workloads.set_owner, gvr.kind)
+        _follow(factory.informer(gvr), on_set, partial(workloads.remove_owner, gvr.kind))
 
 
-def _second(seen: Callable[[dict[str, Any]], None], _: dict[str, Any], new: dict[str, Any]) -> None:
-    """Handle an update with a function that needs only the new object."""
-    seen(new)
+def _follow(
+    informer: Informer[ObjectT], on_set: Callable[[ObjectT], None], on_delete: Callable[[ObjectT], None]
+) -> None:
+    """Handle additions and updates with one function, which needs only the new object."""
+    informer.add_handler(on_set, lambda _, new: on_set(new), on_delete)
 
 
 def _elector(client: RestClient, values: Values, config: Configuration) -> LeaderElector | None:

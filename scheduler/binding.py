@@ -27,7 +27,7 @@ from typing import Any, TypeVar
 
 from apimachinery import errors
 from apimachinery.api import Binding
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from componentbase import features
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -176,7 +176,7 @@ class PluginHandle:
         async with asyncio.timeout(BIND_TIMEOUT):
             return await self._client.get(gvr, name, namespace)
 
-    async def update(self, gvr: Any, obj: Object, subresource: str | None = None) -> Object:
+    async def update(self, gvr: Any, obj: AnyObject, subresource: str | None = None) -> Object:
         """Replace an object in the apiserver, with a deadline."""
         async with asyncio.timeout(BIND_TIMEOUT):
             return await self._client.update(gvr, obj, subresource=subresource)

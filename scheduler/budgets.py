@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from apimachinery.objects import Object
+from apimachinery.api import PodDisruptionBudget
 from apimachinery.selectors import LabelSelector, label_selector_from
 from scheduler.podinfo import PodInfo
 
@@ -25,7 +25,7 @@ class Budget:
         return pod.name not in self.disrupted and self.selector.matches(pod.labels)
 
 
-def compile_budget(budget: Object) -> Budget:
+def compile_budget(budget: PodDisruptionBudget) -> Budget:
     """The fields of a policy/v1 PodDisruptionBudget that preemption needs."""
     spec, status = budget.get("spec") or {}, budget.get("status") or {}
     return Budget(

@@ -22,8 +22,20 @@ from collections.abc import Callable, Collection, Container
 from dataclasses import replace
 
 from apimachinery import nodefeatures, objects
-from apimachinery.api import Namespace, Node, Pod
-from apimachinery.objects import Object
+from apimachinery.api import (
+    CSIDriver,
+    CSINode,
+    CSIStorageCapacity,
+    Namespace,
+    Node,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+    PodDisruptionBudget,
+    StorageClass,
+    VolumeAttachment,
+)
+from apimachinery.objects import ObjectT
 from scheduler.budgets import compile_budget
 from scheduler.columns import Columns
 from scheduler.framework import NOTHING, ClusterEvent
@@ -284,70 +296,70 @@ class Cluster:
 
     # -- disruption budgets: they only rank the victims of a preemption, and so wake nobody ------------------
 
-    def set_budget(self, budget: Object) -> None:
+    def set_budget(self, budget: PodDisruptionBudget) -> None:
         self.columns.budgets[objects.key(budget)] = compile_budget(budget)
 
-    def delete_budget(self, budget: Object) -> None:
+    def delete_budget(self, budget: PodDisruptionBudget) -> None:
         self.columns.budgets.pop(objects.key(budget), None)
 
     # -- storage, for the volume plugins ---------------------------------------------------------------------
     # A change is announced if it can let a pod fit, or end the wait of a binding cycle.
 
-    def _store_and_announce(self, kind: str, stored: dict[str, Object], obj: Object) -> None:
+    def _store_and_announce(self, kind: str, stored: dict[str, ObjectT], obj: ObjectT) -> None:
         """Keep an object that the volume plugins read as it is."""
         key = objects.key(obj)
         cause = _cause_of_write(kind, key, stored)
         stored[key] = obj
         self._announce(ClusterEvent.VOLUMES, cause)
 
-    def set_claim(self, claim: Object) -> None:
+    def set_claim(self, claim: PersistentVolumeClaim) -> None:
         self._store_and_announce("PersistentVolumeClaim", self.columns.volumes.claims, claim)
 
-    def delete_claim(self, claim: Object) -> None:
+    def delete_claim(self, claim: PersistentVolumeClaim) -> None:
         self.columns.volumes.claims.pop(objects.key(claim), None)
         self._announce(ClusterEvent.VOLUMES, "PersistentVolumeClaimDelete")
 
-    def set_volume(self, volume: Object) -> None:
+    def set_volume(self, volume: PersistentVolume) -> None:
         cause = _cause_of_write("PersistentVolume", objects.name(volume), self.columns.volumes.volumes)
         self.columns.volumes.set_volume(volume)
         self._announce(ClusterEvent.VOLUMES, cause)
 
-    def delete_volume(self, volume: Object) -> None:
+    def delete_volume(self, volume: PersistentVolume) -> None:
         self.columns.volumes.remove_volume(volume)
         self._announce(ClusterEvent.VOLUMES, "PersistentVolumeDelete")
 
-    def set_storage_class(self, storage_class: Object) -> None:
+    def set_storage_class(self, storage_class: StorageClass) -> None:
         self._store_and_announce("storage.k8s.io/StorageClass", self.columns.volumes.classes, storage_class)
 
-    def delete_storage_class(self, storage_class: Object) -> None:
+    def delete_storage_class(self, storage_class: StorageClass) -> None:
         self.columns.volumes.classes.pop(objects.name(storage_class), None)
 
-    def set_csi_node(self, csi_node: Object) -> None:
+    def set_csi_node(self, csi_node: CSINode) -> None:
         self._store_and_announce("storage.k8s.io/CSINode", self.columns.volumes.csi_nodes, csi_node)
 
-    def delete_csi_node(self, csi_node: Object) -> None:
+    def delete_csi_node(self, csi_node: CSINode) -> None:
         self.columns.volumes.csi_nodes.pop(objects.name(csi_node), None)
         self._announce(ClusterEvent.VOLUMES, "storage.k8s.io/CSINodeDelete")
 
-    def set_csi_driver(self, driver: Object) -> None:
+    def set_csi_driver(self, driver: CSIDriver) -> None:
         self._store_and_announce("storage.k8s.io/CSIDriver", self.columns.volumes.csi_drivers, driver)
 
-    def delete_csi_driver(self, driver: Object) -> None:
+    def delete_csi_driver(self, driver: CSIDriver) -> None:
         self.columns.volumes.csi_drivers.pop(objects.name(driver), None)
         self._announce(ClusterEvent.VOLUMES, "storage.k8s.io/CSIDriverDelete")
 
-    def set_capacity(self, capacity: Object) -> None:
+    def set_capacity(self, capacity: CSIStorageCapacity) -> None:
         key = objects.key(capacity)
         cause = _cause_of_write("storage.k8s.io/CSIStorageCapacity", key, self.columns.volumes.capacities)
         self.columns.volumes.capacities[key] = compile_capacity(capacity)
         self._announce(ClusterEvent.VOLUMES, cause)
 
-    def delete_capacity(self, capacity: Object) -> None:
+    def delete_capacity(self, capacity: CSIStorageCapacity) -> None:
         self.columns.volumes.capacities.pop(objects.key(capacity), None)
 
-    def set_attachment(self, attachment: Object) -> None:
+    def set_attachment(self, attachment: VolumeAttachment) -> None:
         self.columns.volumes.attachments[objects.name(attachment)] = attachment
 
-    def delete_attachment(self, attachment: Object) -> None:
+    def delete_attachment(self, attachment: VolumeAttachment) -> None:
         self.columns.volumes.attachments.pop(objects.name(attachment), None)
         self._announce(ClusterEvent.VOLUMES, "storage.k8s.io/VolumeAttachmentDelete")

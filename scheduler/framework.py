@@ -34,7 +34,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from apimachinery.api import ResourceClaim
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject
 from componentbase import deprecated
 from scheduler.columns import Columns, Rows
 from scheduler.labelcolumn import Mask
@@ -239,7 +239,7 @@ class Handle(Protocol):
     async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Any:
         """Read the newest version of an object. `gvr` is a constant of `kubeclient.resources`."""
 
-    async def update(self, gvr: Any, obj: Object, subresource: str | None = None) -> Any:
+    async def update(self, gvr: Any, obj: AnyObject, subresource: str | None = None) -> Any:
         """Replace an object, or its "status". Returns it as it is stored."""
 
     async def changed(self, pod: PodInfo, ready: Callable[[], bool], seconds: float) -> None:

@@ -12,8 +12,17 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery import quantity
-from apimachinery.api import LabelSelector
-from apimachinery.objects import Object
+from apimachinery.api import (
+    CSIDriver,
+    CSINode,
+    CSIStorageCapacity,
+    LabelSelector,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    StorageClass,
+    VolumeAttachment,
+)
+from apimachinery.objects import AnyObject
 from apimachinery.selectors import label_selector_from
 from scheduler.constraints import NodeTerm, Requirement, compile_node_selector
 from scheduler.podinfo import PodInfo
@@ -28,13 +37,13 @@ def size_of(text: Any) -> int:
     return quantity.parse(str(text)).value()
 
 
-def is_bound(claim: Object) -> bool:
+def is_bound(claim: PersistentVolumeClaim) -> bool:
     """True if claim and volume are bound to each other, as the volume controller marks it."""
     annotations = claim["metadata"].get("annotations") or {}
     return bool(claim["spec"].get("volumeName")) and BIND_COMPLETED in annotations
 
 
-def class_of(claim_or_volume: Object) -> str:
+def class_of(claim_or_volume: AnyObject) -> str:
     annotations = claim_or_volume["metadata"].get("annotations") or {}
     found = annotations.get(_CLASS_ANNOTATION, claim_or_volume["spec"].get("storageClassName"))
     return found or ""
@@ -57,7 +66,7 @@ class Capacity:
     topology: NodeTerm | None  # None: on no node
 
 
-def compile_capacity(capacity: Object) -> Capacity:
+def compile_capacity(capacity: CSIStorageCapacity) -> Capacity:
     """The driver's own limit for one volume counts more than the free space (KEP-1472)."""
     topology, largest = capacity.get("nodeTopology"), capacity.get("maximumVolumeSize")
     term = None
@@ -76,25 +85,25 @@ def compile_capacity(capacity: Object) -> Capacity:
 class Volumes:
     """The storage objects by key."""
 
-    claims: dict[str, Object] = field(default_factory=dict)
-    volumes: dict[str, Object] = field(default_factory=dict)
-    classes: dict[str, Object] = field(default_factory=dict)
-    csi_nodes: dict[str, Object] = field(default_factory=dict)
-    csi_drivers: dict[str, Object] = field(default_factory=dict)
+    claims: dict[str, PersistentVolumeClaim] = field(default_factory=dict)
+    volumes: dict[str, PersistentVolume] = field(default_factory=dict)
+    classes: dict[str, StorageClass] = field(default_factory=dict)
+    csi_nodes: dict[str, CSINode] = field(default_factory=dict)
+    csi_drivers: dict[str, CSIDriver] = field(default_factory=dict)
     capacities: dict[str, Capacity] = field(default_factory=dict)
-    attachments: dict[str, Object] = field(default_factory=dict)
+    attachments: dict[str, VolumeAttachment] = field(default_factory=dict)
     plans: dict[str, Plan] = field(default_factory=dict)  # pod uid -> plan in progress
     reserved: dict[str, str] = field(default_factory=dict)  # volume name -> claim key
     selected: dict[str, str] = field(default_factory=dict)  # claim key -> node name
     _affinity: dict[str, tuple[NodeTerm, ...] | None] = field(default_factory=dict)
 
-    def set_volume(self, volume: Object) -> None:
+    def set_volume(self, volume: PersistentVolume) -> None:
         name = volume["metadata"]["name"]
         self.volumes[name] = volume
         affinity = (volume["spec"].get("nodeAffinity") or {}).get("required")
         self._affinity[name] = compile_node_selector(affinity)
 
-    def remove_volume(self, volume: Object) -> None:
+    def remove_volume(self, volume: PersistentVolume) -> None:
         name = volume["metadata"]["name"]
         self.volumes.pop(name, None)
         self._affinity.pop(name, None)
@@ -103,17 +112,17 @@ class Volumes:
         """The node terms of a volume; None when every node can access it."""
         return self._affinity.get(volume)
 
-    def claims_of(self, pod: PodInfo) -> list[tuple[str, Object | None]]:
+    def claims_of(self, pod: PodInfo) -> list[tuple[str, PersistentVolumeClaim | None]]:
         """The pod's claims by key; None for a missing one."""
         keys = [f"{pod.namespace}/{name}" for name in pod.claims]
         return [(key, self.claims.get(key)) for key in keys]
 
-    def waits_for_consumer(self, claim: Object) -> bool:
+    def waits_for_consumer(self, claim: PersistentVolumeClaim) -> bool:
         """True for binding mode WaitForFirstConsumer, unless the claim names a volume."""
         mode = self.classes.get(class_of(claim), {}).get("volumeBindingMode")
         return mode == "WaitForFirstConsumer" and not claim["spec"].get("volumeName")
 
-    def with_capacity(self, claim: Object) -> list[NodeTerm] | None:
+    def with_capacity(self, claim: PersistentVolumeClaim) -> list[NodeTerm] | None:
         """The nodes with enough storage for a new volume; None if the driver does not report any."""
         storage_class = self.classes.get(class_of(claim), {})
         driver = self.csi_drivers.get(storage_class.get("provisioner", ""), {})
@@ -125,25 +134,25 @@ class Volumes:
             if each.topology and each.storage_class == class_of(claim) and each.largest >= wanted(claim)
         ]
 
-    def delayed(self, pod: PodInfo) -> list[tuple[str, Object]]:
+    def delayed(self, pod: PodInfo) -> list[tuple[str, PersistentVolumeClaim]]:
         """The pod's claims that are not bound yet, the largest request last."""
         found = [
             (key, claim) for key, claim in self.claims_of(pod) if claim is not None and not is_bound(claim)
         ]
         return sorted(found, key=lambda item: wanted(item[1]))
 
-    def selected_node(self, key: str, claim: Object) -> str:
+    def selected_node(self, key: str, claim: PersistentVolumeClaim) -> str:
         """The node for which the claim is being provisioned; "" if there is none."""
         return o.annotations_of(claim).get(SELECTED_NODE) or self.selected.get(key, "")
 
-    def prebound(self, key: str, claim: Object) -> str:
+    def prebound(self, key: str, claim: PersistentVolumeClaim) -> str:
         """The volume that is reserved for the claim, here or in the API; "" if there is none."""
         for name, volume in self.volumes.items():
             if (self.reserved.get(name) == key or refers_to(volume, claim)) and _can_hold(volume, claim):
                 return name
         return ""
 
-    def available(self, claim: Object) -> list[str]:
+    def available(self, claim: PersistentVolumeClaim) -> list[str]:
         """The free volumes that suit a claim, the smallest first."""
         spec = claim["spec"]
         selector = label_selector_from(spec.get("selector") or LabelSelector())
@@ -171,11 +180,11 @@ class Volumes:
             self.selected = dict(pair for plan in self.plans.values() for pair in plan.provisioned)
 
 
-def wanted(claim: Object) -> int:
+def wanted(claim: PersistentVolumeClaim) -> int:
     return size_of(o.dig(claim, "spec", "resources", "requests", "storage") or 0)
 
 
-def refers_to(volume: Object, claim: Object) -> bool:
+def refers_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """True if the volume's `claimRef` names the claim, and has its UID or none."""
     ref = volume["spec"].get("claimRef")
     if not ref or (ref.get("namespace"), ref.get("name")) != (o.namespace(claim), o.name(claim)):
@@ -183,11 +192,11 @@ def refers_to(volume: Object, claim: Object) -> bool:
     return ref.get("uid") in (None, "", o.uid(claim))
 
 
-def _size(volume: Object) -> int:
+def _size(volume: PersistentVolume) -> int:
     return size_of(o.dig(volume, "spec", "capacity", "storage") or 0)
 
 
-def _can_hold(volume: Object, claim: Object) -> bool:
+def _can_hold(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """The conditions that hold even for a volume that is reserved for the claim."""
     offered, spec = volume["spec"], claim["spec"]
     return (

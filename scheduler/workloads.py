@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from apimachinery.objects import Object
+from apimachinery.api import Service
+from apimachinery.objects import AnyObject
 from apimachinery.selectors import LabelSelector, from_set, label_selector_from
 from scheduler.podinfo import PodInfo
 
@@ -19,19 +20,19 @@ class Workloads:
         self._owners: dict[tuple[str, str, str], LabelSelector] = {}  # kind, namespace, name
         self._known: dict[Any, LabelSelector | None] = {}
 
-    def set_service(self, service: Object) -> None:
+    def set_service(self, service: Service) -> None:
         meta, selector = service["metadata"], (service.get("spec") or {}).get("selector") or {}
         self._services.setdefault(meta["namespace"], {})[meta["name"]] = selector
         self._known.clear()
 
-    def remove_service(self, service: Object) -> None:
+    def remove_service(self, service: Service) -> None:
         meta = service["metadata"]
         self._services.get(meta["namespace"], {}).pop(meta["name"], None)
         if not self._services.get(meta["namespace"]):
             self._services.pop(meta["namespace"], None)
         self._known.clear()
 
-    def set_owner(self, kind: str, owner: Object) -> None:
+    def set_owner(self, kind: str, owner: AnyObject) -> None:
         meta = owner["metadata"]
         selector: Any = (owner.get("spec") or {}).get("selector") or {}
         if kind == "ReplicationController":
@@ -41,7 +42,7 @@ class Workloads:
             self._owners[kind, meta["namespace"], meta["name"]] = compiled
             self._known.clear()
 
-    def remove_owner(self, kind: str, owner: Object) -> None:
+    def remove_owner(self, kind: str, owner: AnyObject) -> None:
         meta = owner["metadata"]
         self._owners.pop((kind, meta["namespace"], meta["name"]), None)
         self._known.clear()

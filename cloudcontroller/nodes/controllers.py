@@ -6,6 +6,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import Node
 from apimachinery.objects import Object
 from cloudcontroller.cloud import CloudError
 from cloudcontroller.nodes import conditions, plan
@@ -27,10 +28,10 @@ class NodeController(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.node_status_update_frequency)
         self.cloud = ctx.options.cloud
-        self.nodes = ctx.informers.informer(NODES.untyped)
+        self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_handler(self.wake, self._on_update, lambda _: None)
 
-    def _on_update(self, old: Object, new: Object) -> None:
+    def _on_update(self, old: Node, new: Node) -> None:
         if conditions.has_taint(new, UNINITIALIZED) or o.labels(old) != o.labels(new):
             self.wake()
 
@@ -43,7 +44,7 @@ class NodeController(Periodic):
                 self.log.warning("node not updated: %s", error, extra={"node": o.name(node)})
                 self.clock.call_later(self.ctx.options.node_monitor_period, self.wake)
 
-    async def _look_at(self, node: Object) -> None:
+    async def _look_at(self, node: Node) -> None:
         name = o.name(node)
         instance = await self.cloud.instance(name, plan.provider_id(node))
         if instance is None:
@@ -54,7 +55,7 @@ class NodeController(Periodic):
         if addresses is not None:
             # This must be a merge patch: a strategic one would merge the list with the old one.
             change = {"status": {"addresses": addresses}}
-            node = await self.client.patch(NODES.untyped, name, change, subresource="status")
+            node = await self.client.patch(NODES, name, change, subresource="status")
         if body := plan.initialisation(node, instance):
             # The whole list of taints is replaced, so this must fail if somebody has changed it. The
             # conflict means that there is a new event, and so another pass.
@@ -75,7 +76,7 @@ class NodeLifecycleController(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.node_monitor_period)
         self.cloud = ctx.options.cloud
-        self.nodes = ctx.informers.informer(NODES.untyped)
+        self.nodes = ctx.informers.informer(NODES)
 
     async def step(self) -> None:
         for node in self.nodes.store.list():
@@ -84,7 +85,7 @@ class NodeLifecycleController(Periodic):
             except (errors.StatusError, ConnectionFailed, CloudError) as error:
                 self.log.warning("node not checked: %s", error, extra={"node": o.name(node)})
 
-    async def _look_at(self, node: Object) -> None:
+    async def _look_at(self, node: Node) -> None:
         if not plan.is_silent(node):
             if conditions.has_taint(node, SHUT_DOWN):
                 await self._set_taints(node, conditions.without_taint(node, SHUT_DOWN))
@@ -99,14 +100,14 @@ class NodeLifecycleController(Periodic):
             if taints is not None:
                 await self._set_taints(node, taints)
 
-    async def _delete(self, node: Object) -> None:
+    async def _delete(self, node: Node) -> None:
         name = o.name(node)
         text = f"Deleting node {name} because it does not exist in the cloud provider"
         self.event(node, NODES, "DeletingNode", text)
         self.log.info("deleting node: it is not in the cloud", extra={"node": name})
         await self.client.delete(NODES, name, options={"preconditions": {"uid": o.uid(node)}})
 
-    async def _set_taints(self, node: Object, taints: list[Object]) -> None:
+    async def _set_taints(self, node: Node, taints: list[Object]) -> None:
         version = {"resourceVersion": node["metadata"]["resourceVersion"]}
         body = {"metadata": version, "spec": {"taints": taints or None}}
         await self.client.patch(NODES, o.name(node), body)

@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import Node
 from cloudcontroller.cloud import CloudError, Route
 from cloudcontroller.routes.plan import compute_plan, network_condition
 from cloudcontroller.runtime import Context, Periodic
@@ -25,7 +25,7 @@ class RouteController(Periodic):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=ctx.options.route_reconciliation_period, component="route_controller")
         self.cloud = ctx.options.cloud
-        self.nodes = ctx.informers.informer(NODES.untyped)
+        self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_handler(self.wake, self._on_update, self.wake)
 
     async def step(self) -> None:
@@ -40,7 +40,7 @@ class RouteController(Periodic):
             if mine:
                 await self._set_condition(node, routed=not failed.intersection(mine))
 
-    async def _created(self, route: Route, nodes: list[Object]) -> bool:
+    async def _created(self, route: Route, nodes: list[Node]) -> bool:
         try:
             await self.cloud.create_route(route)
         except CloudError as error:
@@ -53,7 +53,7 @@ class RouteController(Periodic):
         self.log.info("created route", extra={"cidr": route.cidr, "via": route.target})
         return True
 
-    async def _set_condition(self, node: Object, *, routed: bool) -> None:
+    async def _set_condition(self, node: Node, *, routed: bool) -> None:
         conditions = network_condition(node, routed, self.clock.now())
         if conditions is None:
             return
@@ -67,7 +67,7 @@ class RouteController(Periodic):
                 raise
             self.wake()  # the kubelet has changed the node in the meantime: check again
 
-    def _on_update(self, old: Object, new: Object) -> None:
+    def _on_update(self, old: Node, new: Node) -> None:
         addresses = [(side.get("status") or {}).get("addresses") for side in (old, new)]
         ranges = [(side.get("spec") or {}).get("podCIDRs") for side in (old, new)]
         if ranges[0] != ranges[1] or addresses[0] != addresses[1]:

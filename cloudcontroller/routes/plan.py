@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apimachinery import objects as o
+from apimachinery.api import Node
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Route
 from cloudcontroller.nodes import conditions
@@ -23,7 +24,7 @@ class Plan:
     wanted: dict[str, tuple[Route, ...]]
 
 
-def internal_ip(node: Object, version: int) -> str | None:
+def internal_ip(node: Node, version: int) -> str | None:
     for address in (node.get("status") or {}).get("addresses") or ():
         if (
             address.get("type") == "InternalIP"
@@ -33,7 +34,7 @@ def internal_ip(node: Object, version: int) -> str | None:
     return None
 
 
-def compute_plan(nodes: Sequence[Object], routes: Sequence[Route], cluster_cidr: str) -> Plan:
+def compute_plan(nodes: Sequence[Node], routes: Sequence[Route], cluster_cidr: str) -> Plan:
     """One route per pod CIDR. Only routes inside the cluster CIDR are ever deleted."""
     cluster = ipaddress.ip_network(cluster_cidr)
     wanted: dict[str, tuple[Route, ...]] = {}
@@ -67,7 +68,7 @@ def _inside(cidr: str, cluster: ipaddress.IPv4Network | ipaddress.IPv6Network) -
     return False
 
 
-def network_condition(node: Object, routed: bool, now: float) -> list[Object] | None:
+def network_condition(node: Node, routed: bool, now: float) -> list[Object] | None:
     """The node's conditions with NetworkUnavailable set; None when nothing changes."""
     current = conditions.find(node, CONDITION)
     status = "False" if routed else "True"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from apimachinery import objects as o
+from apimachinery.api import Node, Service
 from apimachinery.objects import Object
 from cloudcontroller.cloud import CloudError
 from cloudcontroller.runtime import Context, Controller
@@ -34,8 +35,8 @@ class ServiceController(Controller):
         workers = ctx.options.concurrent_service_syncs
         super().__init__(ctx, workers=workers, component="service-controller", limiter=limiter)
         self.cloud = ctx.options.cloud
-        self.nodes = self.watch(NODES.untyped, self._nodes_changed)
-        self.services = self.watch(SERVICES.untyped, self.enqueue)
+        self.nodes = self.watch(NODES, self._nodes_changed)
+        self.services = self.watch(SERVICES, self.enqueue)
         self.written = self.written_to(SERVICES)
         self._taken: dict[str, str] = {}  # address -> key of the Service
         self._targets: tuple[str, ...] = ()
@@ -83,7 +84,7 @@ class ServiceController(Controller):
 
     # -- one service -----------------------------------------------------------------------------------------
 
-    async def _ensure(self, key: str, service: Object) -> None:
+    async def _ensure(self, key: str, service: Service) -> None:
         others = {address for address, holder in self._taken.items() if holder != key}
         address = plan.choose_address(service, self.cloud.pool, others, self._address_of(key))
         fresh = plan.ingress_ips(service) != [address]
@@ -101,14 +102,14 @@ class ServiceController(Controller):
         if fresh:
             self.event(service, SERVICES, "EnsuredLoadBalancer", "Ensured load balancer")
 
-    def _behind(self, service: Object) -> tuple[str, ...]:
+    def _behind(self, service: Service) -> tuple[str, ...]:
         behind = plan.targets(self.nodes.store.list())
         if not behind:
             text = "There are no available nodes for LoadBalancer"
             self.event(service, SERVICES, "UnAvailableLoadBalancer", text, "Warning")
         return behind
 
-    async def _end(self, key: str, service: Object) -> None:
+    async def _end(self, key: str, service: Service) -> None:
         """Remove the balancer of a Service that is being deleted, or has another type or class now."""
         self.event(service, SERVICES, "DeletingLoadBalancer", "Deleting load balancer")
         await self._withdraw(key)
@@ -117,7 +118,7 @@ class ServiceController(Controller):
             self._ended[key] = o.uid(service)
         self.event(service, SERVICES, "DeletedLoadBalancer", "Deleted load balancer")
 
-    async def _clear(self, service: Object) -> None:
+    async def _clear(self, service: Service) -> None:
         if plan.ingress_ips(service):
             service = await self._set_status(service, None)
         if plan.FINALIZER in o.finalizers(service):
@@ -137,23 +138,23 @@ class ServiceController(Controller):
 
     # -- writes ----------------------------------------------------------------------------------------------
 
-    async def _set_finalizers(self, service: Object, finalizers: list[str]) -> Object:
+    async def _set_finalizers(self, service: Service, finalizers: list[str]) -> Service:
         version = {"resourceVersion": service["metadata"]["resourceVersion"]}
         return await self._patch(service, {"metadata": {**version, "finalizers": finalizers}})
 
-    async def _set_status(self, service: Object, balancer: Object | None) -> Object:
+    async def _set_status(self, service: Service, balancer: Object | None) -> Service:
         body = {"status": {"loadBalancer": balancer}}
         return await self._patch(service, body, subresource="status")
 
-    async def _patch(self, service: Object, body: Object, subresource: str | None = None) -> Object:
+    async def _patch(self, service: Service, body: Object, subresource: str | None = None) -> Service:
         name, namespace = o.name(service), o.namespace(service)
-        written = await self.client.patch(SERVICES.untyped, name, body, namespace, subresource=subresource)
+        written = await self.client.patch(SERVICES, name, body, namespace, subresource=subresource)
         self.written.wrote(o.key(service), written)
         return written
 
     # -- event handlers --------------------------------------------------------------------------------------
 
-    def _nodes_changed(self, _: Object) -> None:
+    def _nodes_changed(self, _: Node) -> None:
         """Enqueue the Services only if the eligible nodes have changed: most changes are heartbeats."""
         now = plan.targets(self.nodes.store.list())
         if now != self._targets:

@@ -8,6 +8,7 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.api import Node, Service
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Balancer, Listener
 from cloudcontroller.routes.plan import internal_ip
@@ -32,7 +33,7 @@ class DesiredState:
     finalizer: bool  # our finalizer is set
 
 
-def desired_state(service: Object) -> DesiredState:
+def desired_state(service: Service) -> DesiredState:
     """Services with a loadBalancerClass are left to other controllers (KEP-1959)."""
     spec, going = service.get("spec") or {}, o.is_terminating(service)
     ours = spec.get("type") == "LoadBalancer" and not spec.get("loadBalancerClass")
@@ -53,7 +54,7 @@ def is_eligible(node: Mapping[str, Any]) -> bool:
     return not excluded and not terminating and bool(spec.get("providerID"))
 
 
-def targets(nodes: Iterable[Object]) -> tuple[str, ...]:
+def targets(nodes: Iterable[Node]) -> tuple[str, ...]:
     """The addresses of the eligible nodes."""
     found = (internal_ip(node, 4) for node in nodes if is_eligible(node))
     return tuple(sorted(address for address in found if address))

@@ -5,8 +5,10 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from apimachinery import objects as o
+from apimachinery.api import HorizontalPodAutoscaler
 from apimachinery.objects import Object
 
 UP: Object = {
@@ -46,13 +48,15 @@ class Limited:
     limited: tuple[str, str, str]
 
 
-def rules(hpa: Object, direction: str, default_window: float) -> Object:
+def rules(
+    hpa: HorizontalPodAutoscaler, direction: Literal["scaleUp", "scaleDown"], default_window: float
+) -> Object:
     given = (o.spec(hpa).get("behavior") or {}).get(direction) or {}
     base = UP if direction == "scaleUp" else {**DOWN, "stabilizationWindowSeconds": default_window}
     return {**base, **{name: value for name, value in given.items() if value is not None}}
 
 
-def longest_window(hpa: Object, default_window: float) -> float:
+def longest_window(hpa: HorizontalPodAutoscaler, default_window: float) -> float:
     """The seconds for which history must be kept."""
     seconds = [default_window]
     for direction in ("scaleUp", "scaleDown"):
@@ -63,7 +67,12 @@ def longest_window(hpa: Object, default_window: float) -> float:
 
 
 def compute(
-    hpa: Object, current: int, desired: int, history: History, default_window: float, now: float
+    hpa: HorizontalPodAutoscaler,
+    current: int,
+    desired: int,
+    history: History,
+    default_window: float,
+    now: float,
 ) -> Limited:
     """The replicas to set: `desired` after stabilization, policies, minReplicas and maxReplicas."""
     up, down = rules(hpa, "scaleUp", default_window), rules(hpa, "scaleDown", default_window)

@@ -8,9 +8,11 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from apimachinery import objects as o
 from apimachinery import podresources, quantity
+from apimachinery.api import HorizontalPodAutoscalerBehavior, Pod
 from apimachinery.objects import Object
 from controllers import pods
 from controllers.options import Options
@@ -32,10 +34,10 @@ class Tuning:
     cpu_initialization: float = _DEFAULTS.horizontal_pod_autoscaler_cpu_initialization_period
     initial_readiness: float = _DEFAULTS.horizontal_pod_autoscaler_initial_readiness_delay
 
-    def of(self, behavior: Object) -> Tuning:
+    def of(self, behavior: HorizontalPodAutoscalerBehavior) -> Tuning:
         """The settings for an autoscaler, whose `spec.behavior` may have tolerances of its own."""
 
-        def own(direction: str, default: float) -> float:
+        def own(direction: Literal["scaleUp", "scaleDown"], default: float) -> float:
             given = (behavior.get(direction) or {}).get("tolerance")
             return default if given is None else quantity.parse(str(given)).milli() / 1000
 
@@ -72,7 +74,7 @@ class Samples:
     since: Mapping[str, float] = field(default_factory=dict)
 
 
-def group(mine: Sequence[Object], samples: Samples, resource: str, tuning: Tuning, now: float) -> Groups:
+def group(mine: Sequence[Pod], samples: Samples, resource: str, tuning: Tuning, now: float) -> Groups:
     """Sorts pods into groups.
 
     The CPU use of a starting pod does not predict its later load, so it is "unready".
@@ -93,7 +95,7 @@ def group(mine: Sequence[Object], samples: Samples, resource: str, tuning: Tunin
     return Groups(**{part: tuple(names) for part, names in out.items()})
 
 
-def _is_warming_up(pod: Object, since: float | None, tuning: Tuning, now: float) -> bool:
+def _is_warming_up(pod: Pod, since: float | None, tuning: Tuning, now: float) -> bool:
     """True if the sample may include the work of starting up.
 
     `since` is the start of the sample's window. In the first minutes of a pod it must lie after
@@ -110,12 +112,12 @@ def _is_warming_up(pod: Object, since: float | None, tuning: Tuning, now: float)
     return not ready and began + tuning.initial_readiness > changed
 
 
-def requests_of(mine: Sequence[Object], resource: str, container: str = "") -> dict[str, int]:
+def requests_of(mine: Sequence[Pod], resource: str, container: str = "") -> dict[str, int]:
     """The requested amount per pod. Raises NoMetric when a container has no request."""
     return {o.name(pod): _request(pod, resource, container) for pod in mine}
 
 
-def _request(pod: Object, resource: str, container: str) -> int:
+def _request(pod: Pod, resource: str, container: str) -> int:
     spec, total = o.spec(pod), 0
     if not container and podresources.pod_level(spec, "requests"):
         whole = podresources.pod_requests(spec).get(resource)
@@ -184,7 +186,7 @@ def replicas_for(
 
 def per_pod(
     target: Object,
-    mine: Sequence[Object],
+    mine: Sequence[Pod],
     samples: Samples,
     current: int,
     tuning: Tuning,
@@ -210,7 +212,7 @@ def per_pod(
 
 
 def in_total(
-    target: Object, usage: int, mine: Sequence[Object], scale: Object, tuning: Tuning
+    target: Object, usage: int, mine: Sequence[Pod], scale: Object, tuning: Tuning
 ) -> tuple[int, Object]:
     """The replicas and the current value for an Object or External metric. Raises NoMetric.
 

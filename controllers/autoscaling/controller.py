@@ -8,6 +8,7 @@ from typing import ClassVar
 
 from apimachinery import errors, selectors
 from apimachinery import objects as o
+from apimachinery.api import HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec, MetricSpec, Pod
 from apimachinery.objects import Object
 from componentbase.log import kobj
 from controllers.autoscaling import behavior as hb
@@ -34,7 +35,7 @@ class Memory:
     """The state kept for one autoscaler. After a restart the history begins with the current size."""
 
     uid: str
-    spec: Object | None = None  # at the last reconcile
+    spec: HorizontalPodAutoscalerSpec | None = None  # at the last reconcile
     due: float = 0.0
     selector: selectors.LabelSelector | None = None
     history: hb.History = field(default_factory=hb.History)
@@ -48,8 +49,8 @@ class HorizontalPodAutoscalerController(Controller):
     def __init__(self, ctx: Context) -> None:
         workers = ctx.options.concurrent_horizontal_pod_autoscaler_syncs
         super().__init__(ctx, workers=workers, component="horizontal-pod-autoscaler")
-        self.scalers = self.watch(HORIZONTALPODAUTOSCALERS.untyped, self.enqueue)
-        self.pods = ctx.informers.informer(PODS.untyped)
+        self.scalers = self.watch(HORIZONTALPODAUTOSCALERS, self.enqueue)
+        self.pods = ctx.informers.informer(PODS)
         self.targets = ScaleTargets(self.client)
         self.metrics = MetricsClient(self.client, self.targets)
         self._memory: dict[str, Memory] = {}
@@ -84,7 +85,7 @@ class HorizontalPodAutoscalerController(Controller):
             )
         return period
 
-    async def _reconcile(self, hpa: Object, memory: Memory) -> Object:
+    async def _reconcile(self, hpa: HorizontalPodAutoscaler, memory: Memory) -> Object:
         """Reads the target and its metrics once, scales if needed, and returns the new status."""
         ref = o.spec(hpa)["scaleTargetRef"]
         status = {"desiredReplicas": 0, **o.status(hpa), "observedGeneration": o.generation(hpa)}
@@ -108,7 +109,9 @@ class HorizontalPodAutoscalerController(Controller):
             return self._with(status, "ScalingActive", "False", "ScalingDisabled", ZERO)
         return await self._decide(hpa, memory, gvr, scale, status)
 
-    async def _decide(self, hpa: Object, memory: Memory, gvr: GVR, scale: Object, status: Object) -> Object:
+    async def _decide(
+        self, hpa: HorizontalPodAutoscaler, memory: Memory, gvr: GVR, scale: Object, status: Object
+    ) -> Object:
         current = int(o.spec(scale).get("replicas") or 0)
         least, most = int(o.spec(hpa).get("minReplicas", 1)), int(o.spec(hpa)["maxReplicas"])
         if current > most:
@@ -137,7 +140,7 @@ class HorizontalPodAutoscalerController(Controller):
 
     # -- metrics ---------------------------------------------------------------------------------------------
 
-    def _pods_of(self, hpa: Object, memory: Memory, scale: Object) -> list[Object]:
+    def _pods_of(self, hpa: HorizontalPodAutoscaler, memory: Memory, scale: Object) -> list[Pod]:
         """The target's pods. Raises Inactive, also if another autoscaler has one of them."""
         text, namespace = o.status(scale).get("selector"), o.namespace(hpa)
         if not text:
@@ -164,7 +167,9 @@ class HorizontalPodAutoscalerController(Controller):
             raise Inactive(message, "AmbiguousSelector")
         return mine
 
-    async def _best(self, hpa: Object, scale: Object, mine: list[Object], entries: list[Object]) -> Proposal:
+    async def _best(
+        self, hpa: HorizontalPodAutoscaler, scale: Object, mine: list[Pod], entries: list[Object]
+    ) -> Proposal:
         """The largest proposal. `entries` gets one status for each metric, in the order of the spec.
 
         If a metric cannot be read, the target is never scaled down. Raises Inactive.
@@ -173,7 +178,7 @@ class HorizontalPodAutoscalerController(Controller):
         tuning = self.tuning.of(o.spec(hpa).get("behavior") or {})
         target = Target(o.namespace(hpa), scale, mine, tuning, self.clock.now())
         found: list[Proposal] = []
-        failures: list[tuple[Object, NoMetric]] = []
+        failures: list[tuple[MetricSpec, NoMetric]] = []
         for metric in metrics:
             try:
                 found.append(await propose(self.metrics, target, metric))
@@ -192,7 +197,7 @@ class HorizontalPodAutoscalerController(Controller):
 
     # -- acting ----------------------------------------------------------------------------------------------
 
-    def _limit(self, hpa: Object, memory: Memory, current: int, desired: int) -> hb.Limited:
+    def _limit(self, hpa: HorizontalPodAutoscaler, memory: Memory, current: int, desired: int) -> hb.Limited:
         window = self.ctx.options.horizontal_pod_autoscaler_downscale_stabilization
         now, history = self.clock.now(), memory.history
         oldest = now - hb.longest_window(hpa, window)
@@ -210,7 +215,7 @@ class HorizontalPodAutoscalerController(Controller):
         memory.history = hb.History(old.recommended, raised, lowered)
 
     async def _rescale(
-        self, hpa: Object, gvr: GVR, scale: Object, wanted: int, reason: str, status: Object
+        self, hpa: HorizontalPodAutoscaler, gvr: GVR, scale: Object, wanted: int, reason: str, status: Object
     ) -> Object:
         """Set the size if it differs."""
         current = int(o.spec(scale).get("replicas") or 0)

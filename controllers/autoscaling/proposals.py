@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.objects import Object
+from apimachinery.api import Pod
+from apimachinery.objects import AnyObject, Object
 from controllers.autoscaling.calculator import NoMetric, Proposal, Tuning, in_total, per_pod
 from controllers.autoscaling.metrics import MetricsClient
 
@@ -18,7 +19,7 @@ class Target:
 
     namespace: str
     scale: Object
-    pods: Sequence[Object]
+    pods: Sequence[Pod]
     tuning: Tuning
     now: float
 
@@ -31,12 +32,12 @@ class Target:
         return str(o.status(self.scale)["selector"])
 
 
-def _field(metric: Object) -> str:
+def _field(metric: AnyObject) -> str:
     """The field that describes a metric of this type, in the spec and in the status."""
     return str(metric["type"][0].lower() + metric["type"][1:])
 
 
-def title(metric: Object) -> str:
+def title(metric: AnyObject) -> str:
     """The metric's name in the text of an error."""
     source = metric[_field(metric)]
     return {
@@ -46,7 +47,7 @@ def title(metric: Object) -> str:
     }.get(metric["type"], f"{_field(metric)} metric")
 
 
-async def propose(client: MetricsClient, target: Target, metric: Object) -> Proposal:
+async def propose(client: MetricsClient, target: Target, metric: AnyObject) -> Proposal:
     """Read a metric and compute its replicas. Raises NoMetric."""
     source = metric[_field(metric)]
     read = {"Pods": _pods, "Object": _object, "External": _external}.get(metric["type"], _resource)
@@ -97,6 +98,6 @@ async def _external(client: MetricsClient, target: Target, source: Object) -> tu
     return *found, _external_name(source["metric"])
 
 
-def _external_name(metric: Object) -> str:
+def _external_name(metric: AnyObject) -> str:
     """Kubernetes also gives this name to an Object metric with an average value."""
     return f"external metric {metric['name']}({selectors.format_as_go(metric.get('selector'))})"

@@ -8,7 +8,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import CertificateSigningRequest
 from controllers.certificates import signing
 from controllers.runtime import Context, Controller, Periodic, TryAgain, ignore_not_found
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS, SUBJECTACCESSREVIEWS
@@ -23,11 +23,13 @@ _APPROVALS = (
 )
 
 
-def has(csr: Object, kind: str) -> bool:
+def has(csr: CertificateSigningRequest, kind: str) -> bool:
     return o.condition(csr, kind) is not None
 
 
-def with_condition(csr: Object, kind: str, reason: str, message: str, now: float) -> Object:
+def with_condition(
+    csr: CertificateSigningRequest, kind: str, reason: str, message: str, now: float
+) -> CertificateSigningRequest:
     stamp = o.format_time(now)
     new = {
         "type": kind,
@@ -49,7 +51,7 @@ class CSRApprover(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS.untyped, self.enqueue)
+        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         csr = self.requests.store.get(key)
@@ -70,7 +72,7 @@ class CSRApprover(Controller):
         # Permissions may be granted later, and that causes no event for the request.
         raise TryAgain(f"recognized csr {key} but subject access review was not approved")
 
-    async def _may(self, csr: Object, subresource: str) -> bool:
+    async def _may(self, csr: CertificateSigningRequest, subresource: str) -> bool:
         spec = o.spec(csr)
         review = {
             "apiVersion": SUBJECTACCESSREVIEWS.api_version,
@@ -106,7 +108,7 @@ class CSRSigner(Controller):
         self.authority = load_signer(
             Path(options.cluster_signing_cert_file), Path(options.cluster_signing_key_file)
         )
-        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS.untyped, self.enqueue)
+        self.requests = self.watch(CERTIFICATESIGNINGREQUESTS, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         csr = self.requests.store.get(key)
@@ -125,7 +127,7 @@ class CSRSigner(Controller):
         return None
 
 
-def is_due(csr: Object, now: float) -> bool:
+def is_due(csr: CertificateSigningRequest, now: float) -> bool:
     """True if the request can be deleted.
 
     That is one hour after the decision, one day without a decision, or when its certificate has expired. An
@@ -154,7 +156,7 @@ class CSRCleaner(Periodic):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, period=PERIOD)
-        self.requests = ctx.informers.informer(CERTIFICATESIGNINGREQUESTS.untyped)
+        self.requests = ctx.informers.informer(CERTIFICATESIGNINGREQUESTS)
 
     async def step(self) -> None:
         now = self.clock.now()
@@ -162,7 +164,7 @@ class CSRCleaner(Periodic):
             if is_due(csr, now):
                 await self._delete(csr)
 
-    async def _delete(self, csr: Object) -> None:
+    async def _delete(self, csr: CertificateSigningRequest) -> None:
         """A request that cannot be deleted does not keep the others. The next pass tries again."""
         options = {"preconditions": {"uid": o.uid(csr)}}
         try:

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, ObjectIdentifier
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import CertificateSigningRequest
 from pki.ca import BACKDATE, certificate_pem
 from pki.signer import Signer
 
@@ -70,7 +70,7 @@ class Requested:
     usages: frozenset[str]
 
 
-def load(csr: Object) -> x509.CertificateSigningRequest:
+def load(csr: CertificateSigningRequest) -> x509.CertificateSigningRequest:
     """The X.509 request in the object. Raises Refused."""
     try:
         request = x509.load_pem_x509_csr(base64.b64decode(o.spec(csr)["request"]))
@@ -81,7 +81,7 @@ def load(csr: Object) -> x509.CertificateSigningRequest:
     return request
 
 
-def requested(csr: Object, request: x509.CertificateSigningRequest) -> Requested:
+def requested(csr: CertificateSigningRequest, request: x509.CertificateSigningRequest) -> Requested:
     def names(oid: ObjectIdentifier) -> tuple[str, ...]:
         return tuple(str(a.value) for a in request.subject.get_attributes_for_oid(oid))
 
@@ -151,7 +151,7 @@ def _without(**names: Collection[str]) -> None:
             raise Refused(f"{kind} subjectAltNames are not allowed")
 
 
-def recognized(csr: Object) -> Requested | None:
+def recognized(csr: CertificateSigningRequest) -> Requested | None:
     """The content of a kubelet's request for its own client certificate; None for any other request."""
     if o.spec(csr).get("signerName") != KUBELET_CLIENT:
         return None
@@ -166,13 +166,13 @@ def recognized(csr: Object) -> Requested | None:
 # -- certificates --------------------------------------------------------------------------------------------
 
 
-def lifetime(csr: Object, longest: float) -> float:
+def lifetime(csr: CertificateSigningRequest, longest: float) -> float:
     """Seconds of validity: the requested ones, at least ten minutes and at most `longest`."""
     wanted = o.spec(csr).get("expirationSeconds")
     return longest if wanted is None else max(min(float(wanted), longest), SHORTEST)
 
 
-def sign(csr: Object, authority: Signer, longest: float, now: float) -> bytes:
+def sign(csr: CertificateSigningRequest, authority: Signer, longest: float, now: float) -> bytes:
     """The certificate in PEM form. Raises Refused."""
     request = load(csr)
     check(str(o.spec(csr).get("signerName")), requested(csr, request))
@@ -207,7 +207,7 @@ def sign(csr: Object, authority: Signer, longest: float, now: float) -> bytes:
     return certificate_pem(authority.sign(builder))
 
 
-def _key_usage(csr: Object) -> x509.KeyUsage | None:
+def _key_usage(csr: CertificateSigningRequest) -> x509.KeyUsage | None:
     """None when no bit is set: such an extension is malformed (RFC 5280, 4.2.1.3) and clients reject it."""
     usages = set(o.spec(csr).get("usages") or ())
     flags = {flag: bool(usages & set(words)) for flag, words in _PLAIN.items()}
@@ -221,7 +221,7 @@ def _key_usage(csr: Object) -> x509.KeyUsage | None:
     )
 
 
-def expires_at(csr: Object) -> float | None:
+def expires_at(csr: CertificateSigningRequest) -> float | None:
     """The expiry of the issued certificate in seconds since the epoch; None when there is no readable one."""
     text = o.status(csr).get("certificate")
     if not text:

@@ -10,7 +10,7 @@ from typing import ClassVar
 
 from apimachinery import cron, errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import CronJob, CronJobStatus, Job, ObjectMeta
 from componentbase import metrics
 from componentbase.log import V2, kobj
 from controllers.cronjob import plan as cp
@@ -36,8 +36,8 @@ class CronJobController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_cron_job_syncs)
-        self.crons = self.watch(CRONJOBS.untyped, self.enqueue)
-        self.jobs = self.watch(JOBS.untyped, enqueue_owner(self, CRONJOBS.kind, lambda _: None))
+        self.crons = self.watch(CRONJOBS, self.enqueue)
+        self.jobs = self.watch(JOBS, enqueue_owner(self, CRONJOBS.kind, lambda _: None))
         self.wrote_jobs = self.written_to(JOBS)
         self.wrote_crons = self.written_to(CRONJOBS)
 
@@ -64,7 +64,7 @@ class CronJobController(Controller):
             return None
         return await self._run(cj)
 
-    async def _missing(self, cj: Object, mine: Sequence[Object]) -> list[str]:
+    async def _missing(self, cj: CronJob, mine: Sequence[Job]) -> list[str]:
         """UIDs in status.active that neither the cache nor the API has."""
         known, out = {o.uid(job) for job in mine}, []
         for ref in o.status(cj).get("active") or ():
@@ -75,7 +75,7 @@ class CronJobController(Controller):
                 out.append(ref.get("uid", ""))
         return out
 
-    async def _run(self, cj: Object) -> float | None:
+    async def _run(self, cj: CronJob) -> float | None:
         """Create the Job that is due; returns the seconds until the next scheduled time."""
         text, now = o.spec(cj).get("schedule", ""), self.clock.now()
         try:
@@ -99,7 +99,7 @@ class CronJobController(Controller):
             cj = await self._start(cj, due.at, zone, now) or cj
         return cp.seconds_to_next(plan, cj, zone, now)
 
-    async def _start(self, cj: Object, at: float, zone: dt.tzinfo, now: float) -> Object | None:
+    async def _start(self, cj: CronJob, at: float, zone: dt.tzinfo, now: float) -> CronJob | None:
         """Create the Job for one scheduled time, if concurrencyPolicy and deadline allow it.
 
         Returns the CronJob with its new status, or None when no Job was created.
@@ -115,33 +115,38 @@ class CronJobController(Controller):
             return None
         if policy == "Replace":
             for ref in active:
-                await self._delete_job(cj, {"metadata": {**ref}})
+                named: ObjectMeta = {
+                    "namespace": o.namespace(cj),
+                    "name": ref.get("name", ""),
+                    "uid": ref.get("uid", ""),
+                }
+                await self._delete_job(cj, {"metadata": named})
             active = []
         job = await self._create_job(cj, at, zone)
         if job is None:
             return None
-        status = {
+        status: CronJobStatus = {
             **o.status(cj),
             "active": [*(ref for ref in active if ref.get("uid") != o.uid(job)), cp.reference(job)],
             "lastScheduleTime": o.format_time(at),
         }
         return await self._write_status(cj, status)
 
-    async def _create_job(self, cj: Object, at: float, zone: dt.tzinfo) -> Object | None:
+    async def _create_job(self, cj: CronJob, at: float, zone: dt.tzinfo) -> Job | None:
         """The Job for that time, perhaps created by an earlier manager.
 
         None when the namespace is terminating, or a Job of another owner has the name.
         """
         body = cp.build_job(cj, at, zone)
         try:
-            job = await self.client.create(JOBS.untyped, body, o.namespace(cj))
+            job = await self.client.create(JOBS, body, o.namespace(cj))
         except errors.StatusError as error:
             if namespace_terminating(error):
                 return None
             if not errors.is_already_exists(error):
                 self.warn(cj, CRONJOBS, "FailedCreate", f"Error creating job: {error}")
                 raise
-            job = await self.client.get(JOBS.untyped, o.name(body), o.namespace(cj))
+            job = await self.client.get(JOBS, o.name(body), o.namespace(cj))
             return job if o.is_controlled_by(job, cj) else None
         self.wrote_jobs.wrote(o.key(cj), job)
         _creation_skew.observe(o.created_at(job) - at)
@@ -149,7 +154,7 @@ class CronJobController(Controller):
         self.event(cj, CRONJOBS, "SuccessfulCreate", f"Created job {o.name(job)}")
         return job
 
-    async def _delete_job(self, cj: Object, job: Object) -> None:
+    async def _delete_job(self, cj: CronJob, job: Job) -> None:
         options = {"propagationPolicy": "Background", "preconditions": {"uid": o.uid(job)}}
         try:
             await self.client.delete(JOBS, o.name(job), o.namespace(cj), options=options)
@@ -162,9 +167,9 @@ class CronJobController(Controller):
         self.log.log(V2, "Deleted Job", extra={"job": kobj(job), "cronjob": kobj(cj)})
         self.event(cj, CRONJOBS, "SuccessfulDelete", f"Deleted job {o.name(job)}")
 
-    async def _write_status(self, cj: Object, status: Object) -> Object | None:
+    async def _write_status(self, cj: CronJob, status: CronJobStatus) -> CronJob | None:
         written = await ignore_not_found(
-            self.client.update(CRONJOBS.untyped, o.with_status(cj, status), subresource="status")
+            self.client.update(CRONJOBS, o.with_status(cj, status), subresource="status")
         )
         if written is not None:
             self.wrote_crons.wrote(o.key(cj), written)

@@ -10,19 +10,19 @@ from dataclasses import dataclass
 
 from apimachinery import cron
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import CronJob, CronJobStatus, Job, ObjectMeta, ObjectReference
 from kubeclient.resources import CRONJOBS, JOBS
 
 SCHEDULED_AT = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 MANY_MISSED = 100
 
 
-def result(job: Object) -> str:
+def result(job: Job) -> str:
     """Complete, Failed, or "" while the job is not finished."""
     return next((kind for kind in ("Complete", "Failed") if o.condition_status(job, kind) == "True"), "")
 
 
-def zone_of(cj: Object) -> dt.tzinfo:
+def zone_of(cj: CronJob) -> dt.tzinfo:
     """The time zone, UTC by default. Raises zoneinfo.ZoneInfoNotFoundError or ValueError."""
     name = o.spec(cj).get("timeZone")
     return zoneinfo.ZoneInfo(name) if name else dt.UTC
@@ -35,12 +35,12 @@ def zone_of(cj: Object) -> dt.tzinfo:
 class Review:
     """The status updated from the existing jobs, with the events to record and the jobs to delete."""
 
-    status: Object
+    status: CronJobStatus
     events: tuple[tuple[str, str, str], ...] = ()  # (type, reason, message)
-    surplus: tuple[Object, ...] = ()  # finished jobs beyond the history limits, oldest first
+    surplus: tuple[Job, ...] = ()  # finished jobs beyond the history limits, oldest first
 
 
-def compute_review(cj: Object, mine: Sequence[Object], missing: Sequence[str] = ()) -> Review:
+def compute_review(cj: CronJob, mine: Sequence[Job], missing: Sequence[str] = ()) -> Review:
     """Update the status from the existing jobs.
 
     `mine` are the jobs that this CronJob controls. `missing` are UIDs of active jobs that no longer exist in
@@ -49,7 +49,7 @@ def compute_review(cj: Object, mine: Sequence[Object], missing: Sequence[str] = 
     lastScheduleTime is at least the time of the latest existing job. So if the manager crashed after creating
     a job, that run is not repeated once the job has been deleted.
     """
-    status = dict(o.status(cj))
+    status = o.status(cj).copy()
     lost = [ref for ref in status.get("active") or () if ref.get("uid") in missing]
     events = [("Normal", "MissingJob", f"Active job went missing: {ref.get('name')}") for ref in lost]
     active = [ref for ref in status.get("active") or () if ref.get("uid") not in missing]
@@ -66,7 +66,7 @@ def compute_review(cj: Object, mine: Sequence[Object], missing: Sequence[str] = 
             events.append(("Warning", "UnexpectedJob", text))
         if finished == "Complete":
             done = o.status(job).get("completionTime")
-            if o.parse_time(done) > o.parse_time(status.get("lastSuccessfulTime")):
+            if done and o.parse_time(done) > o.parse_time(status.get("lastSuccessfulTime")):
                 status["lastSuccessfulTime"] = done
         at = _scheduled_time(job)
         if at > o.parse_time(status.get("lastScheduleTime")):
@@ -77,7 +77,7 @@ def compute_review(cj: Object, mine: Sequence[Object], missing: Sequence[str] = 
     return Review(status, tuple(events), _surplus(cj, mine))
 
 
-def _scheduled_time(job: Object) -> float:
+def _scheduled_time(job: Job) -> float:
     text = o.annotations_of(job).get(SCHEDULED_AT)
     try:
         return dt.datetime.fromisoformat(text).timestamp() if text else 0.0
@@ -85,10 +85,14 @@ def _scheduled_time(job: Object) -> float:
         return 0.0
 
 
-def _surplus(cj: Object, mine: Sequence[Object]) -> tuple[Object, ...]:
-    out: list[Object] = []
-    for kind, limit in (("Complete", "successfulJobsHistoryLimit"), ("Failed", "failedJobsHistoryLimit")):
-        keep = o.spec(cj).get(limit)
+def _surplus(cj: CronJob, mine: Sequence[Job]) -> tuple[Job, ...]:
+    out: list[Job] = []
+    spec = o.spec(cj)
+    limits = {
+        "Complete": spec.get("successfulJobsHistoryLimit"),
+        "Failed": spec.get("failedJobsHistoryLimit"),
+    }
+    for kind, keep in limits.items():
         finished = [job for job in mine if result(job) == kind and not o.is_terminating(job)]
         finished.sort(key=lambda job: (o.parse_time(o.status(job).get("startTime")) or math.inf, o.name(job)))
         if keep is not None:
@@ -107,7 +111,7 @@ class Due:
     many: bool = False
 
 
-def compute_due(cj: Object, status: Object, plan: cron.Schedule, zone: dt.tzinfo, now: float) -> Due:
+def compute_due(cj: CronJob, status: CronJobStatus, plan: cron.Schedule, zone: dt.tzinfo, now: float) -> Due:
     """The run that is due.
 
     Searches back to the last run or the creation, but at most startingDeadlineSeconds.
@@ -146,7 +150,7 @@ def _latest(plan: cron.Schedule, zone: dt.tzinfo, first: float, second: float, n
     return at
 
 
-def seconds_to_next(plan: cron.Schedule, cj: Object, zone: dt.tzinfo, now: float) -> float | None:
+def seconds_to_next(plan: cron.Schedule, cj: CronJob, zone: dt.tzinfo, now: float) -> float | None:
     """Seconds until the next scheduled time. `@every` counts from the last run, or from the creation."""
     since = now
     if isinstance(plan, cron.Every):
@@ -159,15 +163,15 @@ def seconds_to_next(plan: cron.Schedule, cj: Object, zone: dt.tzinfo, now: float
 # -- the job -------------------------------------------------------------------------------------------------
 
 
-def job_name(cj: Object, at: float) -> str:
+def job_name(cj: CronJob, at: float) -> str:
     """The name contains the scheduled minute, so that one run never creates two jobs."""
     return f"{o.name(cj)}-{int(at) // 60}"
 
 
-def build_job(cj: Object, at: float, zone: dt.tzinfo) -> Object:
+def build_job(cj: CronJob, at: float, zone: dt.tzinfo) -> Job:
     template = o.spec(cj)["jobTemplate"]
     stamp = dt.datetime.fromtimestamp(int(at), zone).isoformat().replace("+00:00", "Z")
-    metadata: Object = {
+    metadata: ObjectMeta = {
         "name": job_name(cj, at),
         "namespace": o.namespace(cj),
         "annotations": {**o.annotations_of(template), SCHEDULED_AT: stamp},
@@ -178,7 +182,7 @@ def build_job(cj: Object, at: float, zone: dt.tzinfo) -> Object:
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]}
 
 
-def reference(job: Object) -> Object:
+def reference(job: Job) -> ObjectReference:
     """An entry of status.active."""
     return {
         "apiVersion": JOBS.api_version,

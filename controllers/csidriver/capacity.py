@@ -10,6 +10,7 @@ import hashlib
 from typing import Any, ClassVar
 
 from apimachinery import objects as o
+from apimachinery.api import Node
 from apimachinery.objects import Object
 from componentbase.csi.client import invoke
 from componentbase.csi.pb import csi_pb2 as pb
@@ -23,7 +24,7 @@ DRIVER = "csi.storage.k8s.io/drivername"
 STEP = 1 << 24  # smaller changes of the free space, in bytes, are not written
 
 
-def new_capacity(storage_class: str, free: int, node: Object, topology: pb.Topology, driver: str) -> Object:
+def new_capacity(storage_class: str, free: int, node: Node, topology: pb.Topology, driver: str) -> Object:
     """The object for one class on one node. It is deleted together with the Node."""
     digest = hashlib.sha256(f"{storage_class}/{o.name(node)}".encode()).hexdigest()[:10]
     owner = {"apiVersion": "v1", "kind": "Node", "name": o.name(node), "uid": o.uid(node)}
@@ -55,7 +56,7 @@ class CapacityController(Periodic):
         self.classes.add_handler(self.wake, self.wake, self.wake)
 
     async def step(self) -> None:
-        node = await ignore_not_found(self.client.get(NODES.untyped, self.node))
+        node = await ignore_not_found(self.client.get(NODES, self.node))
         if node is None:
             return
         response = await invoke(self.driver, "GetCapacity", pb.GetCapacityRequest(), 15.0)

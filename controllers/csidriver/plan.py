@@ -10,6 +10,12 @@ from collections.abc import Iterable
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.api import (
+    PersistentVolume,
+    PersistentVolumeClaim,
+    PersistentVolumeClaimStatus,
+    StorageClass,
+)
 from apimachinery.objects import Object
 from componentbase.csi.pb import csi_pb2 as pb
 from controllers.localpath.plan import FINALIZER, Settings, Unprovisionable, volume_name
@@ -33,7 +39,9 @@ _MODES = {
 # -- provisioning --------------------------------------------------------------------------------------------
 
 
-def request_for(claim: Object, storage_class: Object, node: pb.Topology) -> pb.CreateVolumeRequest:
+def request_for(
+    claim: PersistentVolumeClaim, storage_class: StorageClass, node: pb.Topology
+) -> pb.CreateVolumeRequest:
     """The request for a claim's volume on a node. Raises `Unprovisionable`."""
     for source in ("dataSource", "dataSourceRef", "selector", "volumeAttributesClassName"):
         if o.spec(claim).get(source):
@@ -52,7 +60,7 @@ def request_for(claim: Object, storage_class: Object, node: pb.Topology) -> pb.C
     )
 
 
-def _capabilities(claim: Object, options: Iterable[str]) -> Iterable[pb.VolumeCapability]:
+def _capabilities(claim: PersistentVolumeClaim, options: Iterable[str]) -> Iterable[pb.VolumeCapability]:
     for mode in o.spec(claim).get("accessModes") or ():
         made = pb.VolumeCapability(access_mode=_Mode(mode=_MODES[mode]))
         if m.mode_of(claim) == "Block":
@@ -62,7 +70,9 @@ def _capabilities(claim: Object, options: Iterable[str]) -> Iterable[pb.VolumeCa
         yield made
 
 
-def new_volume(claim: Object, storage_class: Object, made: pb.Volume, settings: Settings) -> Object:
+def new_volume(
+    claim: PersistentVolumeClaim, storage_class: StorageClass, made: pb.Volume, settings: Settings
+) -> Object:
     """The PersistentVolume for a volume that the driver has created, reserved for its claim."""
     spec: dict[str, Any] = {
         "capacity": {STORAGE: _size(made.capacity_bytes) or o.spec(claim)["resources"]["requests"][STORAGE]},
@@ -104,7 +114,7 @@ def _size(count: int) -> str:
     return str(count) if count else ""
 
 
-def is_at(volume: Object, node: pb.Topology) -> bool:
+def is_at(volume: PersistentVolume, node: pb.Topology) -> bool:
     """True if the volume is on this node."""
     required = (o.spec(volume).get("nodeAffinity") or {}).get("required") or {}
     return any(term.get("matchExpressions") == _rules(node) for term in required.get("nodeSelectorTerms", ()))
@@ -113,7 +123,7 @@ def is_at(volume: Object, node: pb.Topology) -> bool:
 # -- expansion -----------------------------------------------------------------------------------------------
 
 
-def unfinished(claim: Object) -> bool:
+def unfinished(claim: PersistentVolumeClaim) -> bool:
     """True if the resizer has to act: nobody has expanded the volume to this size, or found it impossible."""
     status = o.status(claim)
     allocated = (status.get("allocatedResources") or {}).get(STORAGE)
@@ -122,7 +132,7 @@ def unfinished(claim: Object) -> bool:
     return not done or allocated is None or m.size(allocated) != m.requested(claim)
 
 
-def resizing(claim: Object, now: str) -> Object:
+def resizing(claim: PersistentVolumeClaim, now: str) -> Object:
     """The status of a claim whose volume is being expanded."""
     status = o.status(claim)
     requested = o.spec(claim)["resources"]["requests"][STORAGE]
@@ -134,12 +144,12 @@ def resizing(claim: Object, now: str) -> Object:
     }
 
 
-def infeasible(claim: Object) -> Object:
+def infeasible(claim: PersistentVolumeClaim) -> Object:
     """The status of a claim whose driver can never expand the volume to this size."""
     return {**o.status(claim), "allocatedResourceStatuses": _stage(o.status(claim), CONTROLLER_INFEASIBLE)}
 
 
-def left_to_node(claim: Object, now: str) -> Object:
+def left_to_node(claim: PersistentVolumeClaim, now: str) -> Object:
     """The status when the volume is larger, but its node has to finish the expansion."""
     status = o.status(claim)
     conditions = o.drop_condition(status.get("conditions") or (), RESIZING)
@@ -154,15 +164,18 @@ def left_to_node(claim: Object, now: str) -> Object:
     }
 
 
-def expanded(claim: Object, size: str) -> Object:
+def expanded(claim: PersistentVolumeClaim, size: str) -> Object:
     """The status when nothing is left to do."""
-    status = {**o.status(claim), "capacity": {**(o.status(claim).get("capacity") or {}), STORAGE: size}}
+    status: Object = {
+        **o.status(claim),
+        "capacity": {**(o.status(claim).get("capacity") or {}), STORAGE: size},
+    }
     status["conditions"] = o.drop_condition(status.get("conditions") or (), RESIZING)
     status.pop("allocatedResourceStatuses", None)
     return status
 
 
-def _stage(status: Object, stage: str) -> dict[str, str]:
+def _stage(status: PersistentVolumeClaimStatus, stage: str) -> dict[str, str]:
     return {**(status.get("allocatedResourceStatuses") or {}), STORAGE: stage}
 
 

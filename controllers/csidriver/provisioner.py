@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from componentbase.csi.client import DriverFailure, invoke
 from componentbase.csi.pb import csi_pb2 as pb
 from controllers.csidriver import plan as p
@@ -34,13 +34,13 @@ class ProvisionerController(Controller):
     ) -> None:
         super().__init__(ctx, workers=4, component=settings.provisioner)
         self.settings, self.driver, self.node, self.topology = settings, driver, node, topology
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
         self.claims.add_index("volume", lambda claim: (shared.volume_name(claim),))
-        self.informer = self.watch(PERSISTENTVOLUMES.untyped, self.enqueue)
+        self.informer = self.watch(PERSISTENTVOLUMES, self.enqueue)
         self.volumes = MutationCache(self.informer)
-        self.classes = ctx.informers.informer(STORAGECLASSES.untyped)
+        self.classes = ctx.informers.informer(STORAGECLASSES)
 
-    def _on_claim(self, claim: Object) -> None:
+    def _on_claim(self, claim: PersistentVolumeClaim) -> None:
         if o.annotations_of(claim).get(m.SELECTED_NODE) == self.node:
             self.queue.add(shared.volume_name(claim))
 
@@ -57,7 +57,7 @@ class ProvisionerController(Controller):
             await self._provision(claim)
         return None
 
-    async def _provision(self, claim: Object) -> None:
+    async def _provision(self, claim: PersistentVolumeClaim) -> None:
         storage_class = self.classes.store.get(m.class_of(claim)) or {}
         try:
             request = p.request_for(claim, storage_class, self.topology)
@@ -72,14 +72,14 @@ class ProvisionerController(Controller):
             return
         volume = p.new_volume(claim, storage_class, made.volume, self.settings)
         try:
-            self.volumes.wrote(await self.client.create(PERSISTENTVOLUMES.untyped, volume))
+            self.volumes.wrote(await self.client.create(PERSISTENTVOLUMES, volume))
         except errors.StatusError as error:
             if not errors.is_already_exists(error):
                 raise
         text = f"Successfully provisioned volume {o.name(volume)}"
         self.event(claim, PERSISTENTVOLUMECLAIMS, "ProvisioningSucceeded", text)
 
-    async def _reschedule(self, claim: Object) -> None:
+    async def _reschedule(self, claim: PersistentVolumeClaim) -> None:
         """Remove the node from the claim: its disk is full, so that the scheduler has to choose another."""
         notes = {name: v for name, v in o.annotations_of(claim).items() if name != m.SELECTED_NODE}
         body = {**claim, "metadata": {**o.meta(claim), "annotations": notes}}
@@ -93,11 +93,11 @@ class ProvisionerController(Controller):
         if await ignore_not_found(self.client.get(PERSISTENTVOLUMES, key)) is None:
             await invoke(self.driver, "DeleteVolume", pb.DeleteVolumeRequest(volume_id=key), TIMEOUT)
 
-    async def _clean(self, cached: Object) -> None:
+    async def _clean(self, cached: PersistentVolume) -> None:
         """Delete a released volume with its data, or give up one whose data is to be kept."""
         if not shared.must_go(cached) and not shared.may_go(cached):
             return
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, o.name(cached)))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(cached)))
         if live is None or o.uid(live) != o.uid(cached):
             return
         if shared.must_go(live):
@@ -110,7 +110,7 @@ class ProvisionerController(Controller):
             if not o.is_terminating(live):
                 options = {"preconditions": {"uid": o.uid(live)}}
                 await ignore_not_found(self.client.delete(PERSISTENTVOLUMES, o.name(live), options=options))
-                live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, o.name(live)))
+                live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(live)))
         elif not shared.may_go(live):
             return
         if live is not None and FINALIZER in o.finalizers(live):

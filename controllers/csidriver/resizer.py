@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from apimachinery import objects as o
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from apimachinery.objects import Object
 from componentbase.csi.client import DriverFailure, invoke
 from componentbase.csi.pb import csi_pb2 as pb
@@ -31,8 +32,8 @@ class ResizerController(Controller):
     def __init__(self, ctx: Context, settings: Settings, driver: Any, topology: pb.Topology) -> None:
         super().__init__(ctx, component=f"external-resizer {settings.provisioner}")
         self.settings, self.driver, self.topology = settings, driver, topology
-        self.claims = MutationCache(self.watch(PERSISTENTVOLUMECLAIMS.untyped, self.enqueue))
-        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES.untyped)
+        self.claims = MutationCache(self.watch(PERSISTENTVOLUMECLAIMS, self.enqueue))
+        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES)
 
     async def sync(self, key: str) -> float | None:
         claim = self.claims.get(key)
@@ -45,7 +46,7 @@ class ResizerController(Controller):
             await self._expand(claim, volume)
         return None
 
-    async def _expand(self, claim: Object, volume: Object) -> None:
+    async def _expand(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
         now = o.format_time(self.clock.now())
         text = f"External resizer is resizing volume {o.name(volume)}"
         self.event(claim, PERSISTENTVOLUMECLAIMS, "Resizing", text)
@@ -77,8 +78,6 @@ class ResizerController(Controller):
             await self._write(claim, p.expanded(claim, size))
             self.event(claim, PERSISTENTVOLUMECLAIMS, "VolumeResizeSuccessful", "Resize volume succeeded")
 
-    async def _write(self, claim: Object, status: Object) -> Object:
+    async def _write(self, claim: PersistentVolumeClaim, status: Object) -> PersistentVolumeClaim:
         new = o.with_status(claim, status)
-        return self.claims.wrote(
-            await self.client.update(PERSISTENTVOLUMECLAIMS.untyped, new, subresource="status")
-        )
+        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status"))

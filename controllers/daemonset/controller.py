@@ -7,8 +7,8 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.api import ControllerRevision
-from apimachinery.objects import AnyObject, Object
+from apimachinery.api import ControllerRevision, DaemonSet, Node, Pod
+from apimachinery.objects import AnyObject
 from componentbase.backoff import Backoff
 from componentbase.log import V2, kobj
 from controllers import history, pods
@@ -37,16 +37,16 @@ class DaemonSetController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_daemonset_syncs)
-        self.sets = self.watch(DAEMONSETS.untyped, self.enqueue)
+        self.sets = self.watch(DAEMONSETS, self.enqueue)
         wake = enqueue_owner(self, DAEMONSETS.kind, self._enqueue_adopters)
-        self.pods = self.watch(PODS.untyped, wake)
-        self.nodes = self.ctx.informers.informer(NODES.untyped)
+        self.pods = self.watch(PODS, wake)
+        self.nodes = self.ctx.informers.informer(NODES)
         self.nodes.add_handler(self._all, self._on_node_update, self._all)
         self.revisions = self.watch(CONTROLLERREVISIONS, wake)
         self.written = self.written_to(PODS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
         self.control = PodControl(self, DAEMONSETS, self.written)
-        self.claimer = Claimer(self.client, DAEMONSETS, PODS.untyped)
+        self.claimer = Claimer(self.client, DAEMONSETS, PODS)
         self._failed: dict[tuple[str, str], tuple[Backoff, float]] = {}
 
     async def sync(self, key: str) -> float | None:
@@ -74,7 +74,7 @@ class DaemonSetController(Controller):
         return wait
 
     async def _revision(
-        self, ds: Object, mine: Sequence[Object]
+        self, ds: DaemonSet, mine: Sequence[Pod]
     ) -> tuple[ControllerRevision, history.History]:
         owned = await history.claim(self.client, self.revisions, ds, DAEMONSETS)
         hashes = {o.labels(pod).get(history.HASH_LABEL) for pod in mine}
@@ -87,7 +87,7 @@ class DaemonSetController(Controller):
             await self._write_status(ds, {**o.status(ds), "collisionCount": count})
             raise TryAgain(str(collision)) from collision
 
-    async def _place(self, ds: Object, mine: Sequence[Object], current: str) -> float | None:
+    async def _place(self, ds: DaemonSet, mine: Sequence[Pod], current: str) -> float | None:
         """Create and delete pods until every suitable node has one; only then continue the rolling update."""
         now = self.clock.now()
         nodes, placed = sorted(self.nodes.store.list(), key=o.name), dp.by_node(mine)
@@ -107,7 +107,7 @@ class DaemonSetController(Controller):
         soon = pods.available_in(mine, int(o.spec(ds).get("minReadySeconds") or 0), now)
         return min((w for w in (wait, soon) if w is not None), default=None)
 
-    async def _execute(self, ds: Object, plan: dp.Plan, current: str) -> None:
+    async def _execute(self, ds: DaemonSet, plan: dp.Plan, current: str) -> None:
         """Pods are deleted even if a creation fails: that may free the quota which it needs."""
         if plan.create:
             fields = {"daemonset": kobj(ds), "createCount": len(plan.create)}
@@ -116,7 +116,7 @@ class DaemonSetController(Controller):
         writes = self.control.create_pods(ds, templates), self.control.delete_pods(ds, plan.delete)
         await run_for_all(writes, lambda write: write)
 
-    def _back_off_failed(self, ds: Object, plan: dp.Plan) -> tuple[dp.Plan, float | None]:
+    def _back_off_failed(self, ds: DaemonSet, plan: dp.Plan) -> tuple[dp.Plan, float | None]:
         """Keep failed pods while the back-off of their node lasts. A new spec or node starts over.
 
         Returns the reduced plan and the seconds until the next failed pod may be replaced.
@@ -142,7 +142,7 @@ class DaemonSetController(Controller):
         kept = tuple(pod for pod in plan.delete if o.uid(pod) not in held)
         return dp.Plan(plan.create, kept), min(waiting, default=None)
 
-    async def _write_status(self, ds: Object, new: Object) -> None:
+    async def _write_status(self, ds: DaemonSet, new: AnyObject) -> None:
         if new != o.status(ds):
             await ignore_not_found(
                 self.client.update(DAEMONSETS, o.with_status(ds, new), subresource="status")
@@ -150,11 +150,11 @@ class DaemonSetController(Controller):
 
     # -- waking up -------------------------------------------------------------------------------------------
 
-    def _all(self, _node: Object) -> None:
+    def _all(self, _node: Node) -> None:
         for ds in self.sets.store.list():
             self.enqueue(ds)
 
-    def _on_node_update(self, old: Object, new: Object) -> None:
+    def _on_node_update(self, old: Node, new: Node) -> None:
         """Ignore heartbeats: only changed labels and taints matter."""
         if o.labels(old) != o.labels(new) or o.spec(old).get("taints") != o.spec(new).get("taints"):
             self._all(new)

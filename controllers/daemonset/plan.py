@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from apimachinery import nodeaffinity
 from apimachinery import objects as o
+from apimachinery.api import DaemonSet, Node, NodeSelectorTerm, Pod, PodSpec, PodTemplateSpec, Toleration
 from apimachinery.objects import Object
 from apimachinery.tolerations import untolerated
 from controllers import pods, taints
@@ -25,7 +26,7 @@ _TOLERATED: Sequence[tuple[str, str]] = (
     (taints.UNSCHEDULABLE, taints.NO_SCHEDULE),
 )
 
-NodePods = Mapping[str, Sequence[Object]]  # node name -> this set's pods there, as `by_node` sorts them
+NodePods = Mapping[str, Sequence[Pod]]  # node name -> this set's pods there, as `by_node` sorts them
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,11 +34,11 @@ class Plan:
     """Nodes that get a pod, pods to delete, and those of them that have failed or succeeded."""
 
     create: tuple[str, ...] = ()
-    delete: tuple[Object, ...] = ()
-    finished: tuple[Object, ...] = ()
+    delete: tuple[Pod, ...] = ()
+    finished: tuple[Pod, ...] = ()
 
 
-def daemon_tolerations(pod_spec: Object) -> list[Object]:
+def daemon_tolerations(pod_spec: PodSpec) -> list[Toleration]:
     """The template's tolerations and those of every daemon pod, which let it stay on unhealthy nodes.
 
     These replace equal ones of the template, and so remove their `tolerationSeconds`.
@@ -47,24 +48,26 @@ def daemon_tolerations(pod_spec: Object) -> list[Object]:
     if pod_spec.get("hostNetwork"):
         extra.append((taints.NETWORK_UNAVAILABLE, taints.NO_SCHEDULE))
     for key, effect in extra:
-        toleration = {"key": key, "operator": "Exists", "effect": effect}
+        toleration: Toleration = {"key": key, "operator": "Exists", "effect": effect}
         out = [toleration if toleration.items() <= each.items() else each for each in out]
         if toleration not in out:
             out.append(toleration)
     return out
 
 
-def template_for(ds: Object, node_name: str, revision_hash: str) -> Object:
+def template_for(ds: DaemonSet, node_name: str, revision_hash: str) -> PodTemplateSpec:
     """The pod template, pinned to one node.
 
     The pin is a node affinity on the field metadata.name. It replaces the template's own required terms: the
     controller has already checked those. The scheduler still checks resources and ports.
     """
     template = o.spec(ds)["template"]
-    spec = dict(template["spec"])
+    spec = template["spec"].copy()
     spec["tolerations"] = daemon_tolerations(spec)
-    affinity = dict(spec.get("affinity") or {})
-    pin = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node_name]}]}]
+    affinity = (spec.get("affinity") or {}).copy()
+    pin: list[NodeSelectorTerm] = [
+        {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node_name]}]}
+    ]
     affinity["nodeAffinity"] = {
         **(affinity.get("nodeAffinity") or {}),
         "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": pin},
@@ -76,7 +79,7 @@ def template_for(ds: Object, node_name: str, revision_hash: str) -> Object:
     return {"metadata": {**o.meta(template), "labels": labels}, "spec": spec}
 
 
-def target_node(pod: Object) -> str:
+def target_node(pod: Pod) -> str:
     """The node that a daemon pod runs on or is pinned to, or ""."""
     if pods.node_name(pod):
         return pods.node_name(pod)
@@ -91,19 +94,19 @@ def target_node(pod: Object) -> str:
     return ""
 
 
-def by_node(mine: Iterable[Object]) -> dict[str, list[Object]]:
+def by_node(mine: Iterable[Pod]) -> dict[str, list[Pod]]:
     """Node name -> pods there: bound ones first, then by age.
 
     Deleted pods that have exited, and pods that name no node, are left out.
     """
-    out: dict[str, list[Object]] = {}
+    out: dict[str, list[Pod]] = {}
     for pod in sorted(mine, key=_seniority):
         if (node := target_node(pod)) and not (o.is_terminating(pod) and pods.is_finished(pod)):
             out.setdefault(node, []).append(pod)
     return out
 
 
-def _seniority(pod: Object) -> tuple[bool, float, str, str]:
+def _seniority(pod: Pod) -> tuple[bool, float, str, str]:
     """Creation times are whole seconds, so the generation decides between pods of one second."""
     generation = o.labels(pod).get(GENERATION_LABEL, "").zfill(20)
     return not pods.node_name(pod), o.created_at(pod), generation, o.name(pod)
@@ -120,7 +123,7 @@ class Fit:
     stay: bool
 
 
-def fit(ds: Object, node: Object) -> Fit:
+def fit(ds: DaemonSet, node: Node) -> Fit:
     """Decides from node name, node selector, affinity and taints."""
     spec = o.spec(ds)["template"]["spec"]
     pinned = spec.get("nodeName")
@@ -135,12 +138,12 @@ def fit(ds: Object, node: Object) -> Fit:
 
 
 def compute_placement(
-    ds: Object, nodes: Sequence[Object], placed: NodePods, current_hash: str, now: float
+    ds: DaemonSet, nodes: Sequence[Node], placed: NodePods, current_hash: str, now: float
 ) -> Plan:
     """Pods to create and to delete so that every suitable node has one. Rolling updates come later."""
     create: list[str] = []
-    delete: list[Object] = []
-    finished: list[Object] = []
+    delete: list[Pod] = []
+    finished: list[Pod] = []
     surges = limits(ds, 1).surge > 0
     for node in nodes:
         decision, here = fit(ds, node), placed.get(o.name(node), ())
@@ -161,7 +164,7 @@ def compute_placement(
     return Plan(tuple(create[:BURST]), tuple(delete[:BURST]), tuple(finished))
 
 
-def _surplus(ds: Object, running: Sequence[Object], current_hash: str, now: float) -> list[Object]:
+def _surplus(ds: DaemonSet, running: Sequence[Pod], current_hash: str, now: float) -> list[Pod]:
     """The pods to delete when several run on one node: all but the oldest.
 
     During a surge one old and one new pod may run together, until the new one is available or the old
@@ -186,7 +189,7 @@ class Limits:
     unavailable: int
 
 
-def limits(ds: Object, desired: int) -> Limits:
+def limits(ds: DaemonSet, desired: int) -> Limits:
     """maxSurge and maxUnavailable for `desired` nodes, both rounded up. Both are zero only without nodes.
 
     Example: maxUnavailable of 10% on 25 nodes is 2.5, so 3 pods may be unavailable.
@@ -198,7 +201,7 @@ def limits(ds: Object, desired: int) -> Limits:
 
 
 def compute_rolling(
-    ds: Object, nodes: Sequence[Object], placed: NodePods, current_hash: str, now: float
+    ds: DaemonSet, nodes: Sequence[Node], placed: NodePods, current_hash: str, now: float
 ) -> Plan:
     """The next step of a rolling update. With maxSurge it creates new pods, otherwise it deletes old ones."""
     wanted = {o.name(node) for node in nodes if fit(ds, node).run}
@@ -223,10 +226,10 @@ class _NodeState:
     name: str
     count: int
     available: bool
-    old: Object | None
+    old: Pod | None
 
 
-def _node_state(name: str, here: Sequence[Object], current: str, min_ready: int, now: float) -> _NodeState:
+def _node_state(name: str, here: Sequence[Pod], current: str, min_ready: int, now: float) -> _NodeState:
     alive = [pod for pod in here if not o.is_terminating(pod)]
     if len(alive) != 1:
         return _NodeState(name, len(alive), False, None)
@@ -261,12 +264,12 @@ def _surge(states: Sequence[_NodeState], wanted: Collection[str], max_surge: int
     return Plan((*broken, *working[:budget])[:BURST], tuple(delete[:BURST]))
 
 
-def _is_current(pod: Object, current_hash: str) -> bool:
+def _is_current(pod: Pod, current_hash: str) -> bool:
     return o.labels(pod).get(HASH_LABEL) == current_hash
 
 
 def compute_status(
-    ds: Object, nodes: Sequence[Object], placed: NodePods, current_hash: str, now: float
+    ds: DaemonSet, nodes: Sequence[Node], placed: NodePods, current_hash: str, now: float
 ) -> Object:
     """Only the oldest pod of a node counts. So a surge has updated a node once its old pod is gone."""
     count = dict.fromkeys(("desired", "current", "misscheduled", "ready", "updated", "available"), 0)

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from componentbase import tasks
 from componentbase.clock import TimerClock
 from controllers.ingress import classes, conditions, gateways, informers, loadbalancers
@@ -89,12 +89,12 @@ class Activator:
         if await self._sync_gateway_classes(cache):
             self._notices.record(classes.unserved(cache))
 
-    async def _start(self, template: Object, found: Object | None) -> None:
+    async def _start(self, template: Object, found: AnyObject | None) -> None:
         wanted = deployment_of(template)
         if found is None or o.annotations_of(found).get(MADE_FROM) != o.annotations_of(wanted)[MADE_FROM]:
             params = {"fieldManager": AGENT, "force": "true"}
             found = await self._client.patch(
-                r.DEPLOYMENTS.untyped, NAME, wanted, NAMESPACE, content_type=APPLY, params=params
+                r.DEPLOYMENTS, NAME, wanted, NAMESPACE, content_type=APPLY, params=params
             )
         if self._certified != o.uid(found):
             secret = await asyncio.to_thread(_fallback_secret, found)
@@ -102,7 +102,7 @@ class Activator:
                 await self._client.create(r.SECRETS, secret, NAMESPACE)
             self._certified = o.uid(found)
 
-    async def _stop_later(self, deployment: Object) -> None:
+    async def _stop_later(self, deployment: AnyObject) -> None:
         now = self._clock.monotonic()
         if self._unused_since is None:
             self._unused_since = now
@@ -138,7 +138,7 @@ class Activator:
         return False
 
 
-def _fallback_secret(deployment: Object) -> Object:
+def _fallback_secret(deployment: AnyObject) -> Object:
     """A certificate that nobody trusts, for names that have none."""
     from pki.selfsigned import serving_pair  # cryptography is large, and most clusters never need this
 

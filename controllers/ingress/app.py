@@ -37,7 +37,7 @@ async def run(values: Values) -> None:
     """Several instances do no harm: each has its own proxy, and all write the same to the API."""
     settings = Settings(values.folder, values.bind_address, values.health_port)
     async with RestClient.connect(values.kubeconfig, user_agent=AGENT) as client:
-        deployment = await client.get(DEPLOYMENTS.untyped, loadbalancers.NAME, loadbalancers.NAMESPACE)
+        deployment = await client.get(DEPLOYMENTS, loadbalancers.NAME, loadbalancers.NAMESPACE)
         owner = o.owner_reference(deployment, DEPLOYMENTS.api_version, DEPLOYMENTS.kind)
         recorder = EventRecorder(client, AGENT)
         controller = IngressController(

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import OwnerReference
 from apimachinery.objects import Object
 from componentbase import tasks
 from componentbase.clock import Clock
@@ -52,7 +53,7 @@ class IngressController:
         clock: Clock,
         *,
         settings: config.Settings,
-        owner: Object,
+        owner: OwnerReference,
         first_port: int = loadbalancers.FIRST_PORT,
     ) -> None:
         self._client, self._clock = client, clock

@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import CustomResourceDefinition
+from apimachinery.objects import Object, ObjectT
 from componentbase import tasks
 from componentbase.backoff import Backoff
 from controllers.ingress.grants import GROUP
@@ -71,7 +72,7 @@ class Informers:
         finally:
             del self._informers[gvr.kind]
 
-    async def _settle(self, informer: Informer, kind: str) -> None:
+    async def _settle(self, informer: Informer[ObjectT], kind: str) -> None:
         await _listed(informer)
         self._waiting.discard(kind)
         self._changed(None, None)
@@ -79,7 +80,7 @@ class Informers:
     async def _follow_custom(self, gvr: GVR) -> None:
         """Follow a kind while its CRD is established."""
         crds = Informer(
-            self._client, CUSTOMRESOURCEDEFINITIONS.untyped, field_selector=f"metadata.name={gvr.qualified}"
+            self._client, CUSTOMRESOURCEDEFINITIONS, field_selector=f"metadata.name={gvr.qualified}"
         )
         redefined = asyncio.Event()
         crds.add_handler(*[lambda *_: redefined.set()] * 3)
@@ -103,7 +104,7 @@ class Informers:
         await tasks.all_of([crds.run(), follow()])
 
 
-async def _listed(informer: Informer) -> None:
+async def _listed(informer: Informer[ObjectT]) -> None:
     """Wait for the first list. The informer logs each failure, and tries again."""
     while not informer.synced:
         try:
@@ -112,7 +113,7 @@ async def _listed(informer: Informer) -> None:
             continue
 
 
-def served_version(crd: Object | None) -> str:
+def served_version(crd: CustomResourceDefinition | None) -> str:
     """The version in which to read the objects of a CRD, or "". Pure."""
     if crd is None or o.is_terminating(crd):
         return ""

@@ -11,6 +11,7 @@ import itertools
 from collections.abc import Iterable
 
 from apimachinery import objects as o
+from apimachinery.api import OwnerReference
 from apimachinery.objects import Object
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import LoadBalancer, Upstream
@@ -76,7 +77,7 @@ class Ports:
         return self._held.get((service, port)) or next(self._free)
 
 
-def service(balancer: LoadBalancer, owner: Object) -> Object:
+def service(balancer: LoadBalancer, owner: OwnerReference) -> Object:
     """The manifest of a load balancer's Service. `owner` is the reference to the proxy's Deployment."""
     hosts = (rule.host.name for frontend in balancer.frontends for rule in frontend.rules)
     local = any(f".{host}".endswith(".localhost") for host in hosts)

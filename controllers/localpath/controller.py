@@ -6,6 +6,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
 from apimachinery.objects import Object
 from controllers.localpath import plan as p
 from controllers.localpath.plan import Settings, Step
@@ -22,17 +23,15 @@ class LocalPathController(Controller):
     def __init__(self, ctx: Context, settings: Settings) -> None:
         super().__init__(ctx, workers=4, component=settings.provisioner)
         self.settings = settings
-        self.claims = self.watch(
-            PERSISTENTVOLUMECLAIMS.untyped, lambda claim: self.queue.add(p.volume_name(claim))
-        )
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, lambda claim: self.queue.add(p.volume_name(claim)))
         self.claims.add_index("volume", lambda claim: (p.volume_name(claim),))
-        self.volume_informer = self.watch(PERSISTENTVOLUMES.untyped, self.enqueue)
+        self.volume_informer = self.watch(PERSISTENTVOLUMES, self.enqueue)
         self.volumes = MutationCache(self.volume_informer)
-        self.classes = ctx.informers.informer(STORAGECLASSES.untyped)
-        self.nodes = ctx.informers.informer(NODES.untyped)
+        self.classes = ctx.informers.informer(STORAGECLASSES)
+        self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_index("hostname", lambda node: (o.labels(node).get(p.HOSTNAME, ""),))
         self.helpers = ctx.informers.informer(
-            PODS.untyped, namespace=settings.namespace, label_selector=p.VOLUME_LABEL
+            PODS, namespace=settings.namespace, label_selector=p.VOLUME_LABEL
         )
         self.helpers.add_index("volume", lambda pod: (o.labels(pod).get(p.VOLUME_LABEL, ""),))
         self.helpers.add_handler(self._on_helper, lambda _, new: self._on_helper(new), self._on_helper)
@@ -61,7 +60,7 @@ class LocalPathController(Controller):
         storage_class = self.classes.store.get(m.class_of(claim)) if claim is not None else None
         return p.View(claim, storage_class, volume, helpers, self._node(volume, helpers) is not None)
 
-    def _node(self, volume: Object | None, helpers: dict[str, Object]) -> Object | None:
+    def _node(self, volume: PersistentVolume | None, helpers: dict[str, Pod]) -> Node | None:
         """The node of the volume, or the node on which it is being created."""
         if volume is not None:
             return next(iter(self.nodes.store.by_index("hostname", p.hostname_of(volume))), None)
@@ -90,7 +89,7 @@ class LocalPathController(Controller):
             case Step.CLEAN:
                 await self._clean(key, view)
 
-    async def _start_make(self, key: str, claim: Object, node: str) -> None:
+    async def _start_make(self, key: str, claim: PersistentVolumeClaim, node: str) -> None:
         """Start the helper pod that creates the directory.
 
         If the node has been deleted, it is removed from the claim, so that the scheduler chooses another.
@@ -114,7 +113,7 @@ class LocalPathController(Controller):
             raise TryAgain(f"{key}: its helper pod exists and is not shown yet") from error
         self.written[PODS].wrote(key, made)
 
-    def _build_volume(self, claim: Object, storage_class: Object | None) -> Object:
+    def _build_volume(self, claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> Object:
         node = p.check(claim, storage_class)
         hostname = o.labels(self.nodes.store.get(node) or {}).get(p.HOSTNAME, node)
         return p.new_volume(claim, storage_class or {}, hostname, self.settings)
@@ -132,22 +131,22 @@ class LocalPathController(Controller):
         text = f"Successfully provisioned volume {key}"
         self.event(view.claim, PERSISTENTVOLUMECLAIMS, "ProvisioningSucceeded", text)
 
-    async def _still_must_go(self, cached: Object) -> bool:
+    async def _still_must_go(self, cached: PersistentVolume) -> bool:
         """Reads from the API once more, because deleted data cannot be restored."""
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, o.name(cached)))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(cached)))
         return live is not None and o.uid(live) == o.uid(cached) and p.must_go(live)
 
-    async def _drop_volume(self, key: str, volume: Object) -> None:
+    async def _drop_volume(self, key: str, volume: PersistentVolume) -> None:
         if not o.is_terminating(volume):
             options = {"preconditions": {"uid": o.uid(volume)}}
             await ignore_not_found(self.client.delete(PERSISTENTVOLUMES, key, options=options))
             self.written[PERSISTENTVOLUMES].deleted(key, volume)
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES.untyped, key))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, key))
         if live is None or p.FINALIZER not in o.finalizers(live):
             return
         left = [name for name in o.finalizers(live) if name != p.FINALIZER]
         body = {**live, "metadata": {**o.meta(live), "finalizers": left}}
-        updated = await ignore_not_found(self.client.update(PERSISTENTVOLUMES.untyped, body))
+        updated = await ignore_not_found(self.client.update(PERSISTENTVOLUMES, body))
         if updated is not None:
             self.volumes.wrote(updated)
 
@@ -158,14 +157,16 @@ class LocalPathController(Controller):
             await ignore_not_found(call)
             self.written[PODS].deleted(key, pod)
 
-    async def _grow(self, claim: Object, volume: Object, storage_class: Object | None) -> None:
+    async def _grow(
+        self, claim: PersistentVolumeClaim, volume: PersistentVolume, storage_class: StorageClass | None
+    ) -> None:
         """Write the new size to the volume first, because a repeated sync compares the volume's size."""
         size = p.grown(claim, volume, storage_class)
         if not size:
             return
         if m.capacity(volume) < m.size(size):
             body = {**volume, "spec": {**o.spec(volume), "capacity": {"storage": size}}}
-            self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES.untyped, body))
+            self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, body))
         status = {**o.status(claim), "capacity": {"storage": size}}
         await self.client.update(PERSISTENTVOLUMECLAIMS, o.with_status(claim, status), subresource="status")
         text = "Resize volume succeeded"
@@ -180,7 +181,7 @@ class LocalPathController(Controller):
             self.warn(view.claim, PERSISTENTVOLUMECLAIMS, "ProvisioningFailed", text)
         return text
 
-    def _on_helper(self, pod: Object) -> None:
+    def _on_helper(self, pod: Pod) -> None:
         self.queue.add(o.labels(pod).get(p.VOLUME_LABEL, ""))
 
 
@@ -189,7 +190,7 @@ def _failures(view: p.View) -> str:
     return "; ".join(f"{o.name(pod)} on {o.spec(pod).get('nodeName')}: {_why(pod)}" for pod in failed)
 
 
-def _why(pod: Object) -> str:
+def _why(pod: Pod) -> str:
     for found in o.status(pod).get("containerStatuses") or ():
         state = (found.get("state") or {}).get("terminated") or {}
         return (

@@ -12,7 +12,8 @@ from enum import Enum
 from typing import NamedTuple
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
+from apimachinery.objects import AnyObject, Object
 from controllers.volumes import model as m
 from kubeclient.resources import PERSISTENTVOLUMES
 
@@ -57,28 +58,28 @@ class Step(Enum):
 class View:
     """The state of one volume. `helpers` are its helper pods by task."""
 
-    claim: Object | None
-    storage_class: Object | None
-    volume: Object | None
-    helpers: Mapping[str, Object]
+    claim: PersistentVolumeClaim | None
+    storage_class: StorageClass | None
+    volume: PersistentVolume | None
+    helpers: Mapping[str, Pod]
     node_exists: bool = True
 
 
-def volume_name(claim: Object) -> str:
+def volume_name(claim: PersistentVolumeClaim) -> str:
     return f"pvc-{o.uid(claim)}"
 
 
-def wants_volume(claim: Object, settings: Settings) -> bool:
+def wants_volume(claim: PersistentVolumeClaim, settings: Settings) -> bool:
     """True if the binder has requested a volume from this provisioner and the claim still needs one."""
     called = o.annotations_of(claim).get(m.STORAGE_PROVISIONER) == settings.provisioner
     return called and not o.spec(claim).get("volumeName") and not o.is_terminating(claim)
 
 
-def is_ours(volume: Object, settings: Settings) -> bool:
+def is_ours(volume: AnyObject, settings: Settings) -> bool:
     return o.annotations_of(volume).get(m.PROVISIONED_BY) == settings.provisioner
 
 
-def must_go(volume: Object) -> bool:
+def must_go(volume: PersistentVolume) -> bool:
     """True if the volume and its data are to be deleted.
 
     That is the case when its claim has released it or when it was deleted itself, and its reclaim policy is
@@ -91,7 +92,7 @@ def must_go(volume: Object) -> bool:
     return unbound and (not o.is_terminating(volume) or FINALIZER in o.finalizers(volume))
 
 
-def may_go(volume: Object) -> bool:
+def may_go(volume: PersistentVolume) -> bool:
     """True if the volume was deleted but its data is kept: only the finalizer has to be removed."""
     kept = o.spec(volume).get("persistentVolumeReclaimPolicy") != "Delete"
     return kept and o.is_terminating(volume) and FINALIZER in o.finalizers(volume)
@@ -128,7 +129,7 @@ def _removing(view: View) -> Step:
     return _by_phase(view.helpers.get(REMOVE), Step.START_REMOVE, done)
 
 
-def _by_phase(pod: Object | None, absent: Step, succeeded: Step) -> Step:
+def _by_phase(pod: Pod | None, absent: Step, succeeded: Step) -> Step:
     if pod is None:
         return absent
     phase = o.status(pod).get("phase")
@@ -138,7 +139,7 @@ def _by_phase(pod: Object | None, absent: Step, succeeded: Step) -> Step:
 # -- new objects ---------------------------------------------------------------------------------------------
 
 
-def check(claim: Object, storage_class: Object | None) -> str:
+def check(claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> str:
     """The node for the volume. Raises Unprovisionable."""
     if storage_class is None:
         raise Unprovisionable(f'storageclass.storage.k8s.io "{m.class_of(claim)}" not found')
@@ -165,7 +166,9 @@ def path_of(volume: str, settings: Settings) -> str:
     return f"{settings.directory}/{volume}"
 
 
-def new_volume(claim: Object, storage_class: Object, hostname: str, settings: Settings) -> Object:
+def new_volume(
+    claim: PersistentVolumeClaim, storage_class: StorageClass, hostname: str, settings: Settings
+) -> Object:
     """The PersistentVolume, reserved for its claim; `hostname` is the label of its node."""
     return {
         "apiVersion": PERSISTENTVOLUMES.api_version,
@@ -194,7 +197,7 @@ def affinity(hostname: str) -> Object:
     return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
 
 
-def hostname_of(volume: Object) -> str:
+def hostname_of(volume: AnyObject) -> str:
     """The hostname label of the node that the volume is on."""
     terms = ((o.spec(volume).get("nodeAffinity") or {}).get("required") or {}).get("nodeSelectorTerms") or ()
     rules = [rule for term in terms for rule in term.get("matchExpressions") or () if rule["key"] == HOSTNAME]
@@ -236,7 +239,7 @@ def helper(task: str, volume: str, node: str, settings: Settings) -> Object:
 # -- expansion -----------------------------------------------------------------------------------------------
 
 
-def grown(claim: Object, volume: Object, storage_class: Object | None) -> str:
+def grown(claim: PersistentVolumeClaim, volume: PersistentVolume, storage_class: StorageClass | None) -> str:
     """The new size of a bound volume, or "" when it is large enough.
 
     Directories have no size of their own, so the requested size is always granted.

@@ -8,12 +8,13 @@ object is deleted or changes its usage, and every few minutes.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from apimachinery import errors, quantity
 from apimachinery import objects as o
 from apimachinery import quota as qu
-from apimachinery.objects import Object
+from apimachinery.api import ResourceQuota
+from apimachinery.objects import AnyObject, Object
 from apimachinery.quantity import ZERO
 from componentbase import tasks
 from controllers import discovery
@@ -45,7 +46,7 @@ PAGE = 500
 STORED = 0.5  # seconds after an admission's charge until its object is surely in the caches here
 
 
-def compute_status(quota: Object, used: Mapping[str, quantity.Quantity]) -> Object:
+def compute_status(quota: ResourceQuota, used: Mapping[str, quantity.Quantity]) -> Object:
     """`hard` from the spec, and the usage of exactly the resources that `hard` limits."""
     hard = {name: quantity.canonical(value) for name, value in (o.spec(quota).get("hard") or {}).items()}
     return {"hard": hard, "used": {name: str(used.get(name, ZERO)) for name in hard}}
@@ -61,7 +62,7 @@ def counted(name: str) -> tuple[str, str] | None:
     return None if (group, resource) == (RESOURCECLAIMS.group, RESOURCECLAIMS.resource) else (group, resource)
 
 
-def _other_resources(quota: Object) -> set[tuple[str, str]]:
+def _other_resources(quota: ResourceQuota) -> set[tuple[str, str]]:
     return {other for name in o.spec(quota).get("hard") or {} if (other := counted(name)) is not None}
 
 
@@ -78,13 +79,13 @@ class ResourceQuotaController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_resource_quota_syncs)
         self._charged: dict[str, float] = {}  # quota -> time of its last status change
-        self.quotas = self.watch(RESOURCEQUOTAS.untyped)
+        self.quotas = self.watch(RESOURCEQUOTAS)
         self.quotas.add_handler(self.enqueue, self._on_quota_update, self._on_quota_gone)
         self.pods = self._watch_usage(PODS, lambda pod: qu.pod_usage(pod, self.clock.now()))
         self.services = self._watch_usage(SERVICES, qu.service_usage)
         self.claims = self._watch_usage(PERSISTENTVOLUMECLAIMS, qu.claim_usage)
         self.devices = self._watch_usage(RESOURCECLAIMS, qu.device_usage)
-        self.counted: dict[str, Informer] = {
+        self.counted: dict[str, Informer[Any]] = {
             resource: self._watch_usage(gvr, lambda _: {})
             for resource, gvr in _OBJECTS.items()
             if gvr != RESOURCEQUOTAS
@@ -116,7 +117,7 @@ class ResourceQuotaController(Controller):
                 self.written.wrote(key, written)
         return self.ctx.options.resource_quota_sync_period
 
-    async def _used(self, quota: Object) -> qu.Usage:
+    async def _used(self, quota: ResourceQuota) -> qu.Usage:
         namespace, now = o.namespace(quota), self.clock.now()
 
         def sum_of(gvr: GVR, informer: Informer, usage: Callable[[Object], qu.Usage]) -> qu.Usage:
@@ -220,7 +221,7 @@ class ResourceQuotaController(Controller):
         informer.add_handler(on_update=on_update, on_delete=self._count_again)
         return informer
 
-    def _on_quota_update(self, old: Object, new: Object) -> None:
+    def _on_quota_update(self, old: ResourceQuota, new: ResourceQuota) -> None:
         if o.spec(old) != o.spec(new):
             self.enqueue(new)
             return
@@ -230,11 +231,11 @@ class ResourceQuotaController(Controller):
         if unwatched or not o.status(new).get("hard"):  # a CRD that is newer than the quota, or a lost status
             self.enqueue(new)
 
-    def _on_quota_gone(self, quota: Object) -> None:
+    def _on_quota_gone(self, quota: ResourceQuota) -> None:
         self._charged.pop(o.key(quota), None)
         self.enqueue(quota)
         self._count_again(quota)
 
-    def _count_again(self, obj: Object) -> None:
+    def _count_again(self, obj: AnyObject) -> None:
         for quota in in_namespace(self.quotas, o.namespace(obj)):
             self.enqueue(quota)

@@ -6,6 +6,7 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery.api import Pod, PodResourceClaim, ResourceClaim, ResourceClaimTemplate
 from apimachinery.objects import Object
 from controllers import pods
 from controllers.resourceclaims import plan as rc
@@ -24,10 +25,10 @@ class ResourceClaimController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="resource_claim")
-        self.pods = self.watch(PODS.untyped, self._on_pod)
+        self.pods = self.watch(PODS, self._on_pod)
         self.pods.add_index("resourceclaim", _keys_of_claims)
-        self.claims = self.watch(RESOURCECLAIMS.untyped, self._on_claim)
-        self.templates = self.watch(RESOURCECLAIMTEMPLATES.untyped, self._on_template)
+        self.claims = self.watch(RESOURCECLAIMS, self._on_claim)
+        self.templates = self.watch(RESOURCECLAIMTEMPLATES, self._on_template)
         self.written = self.written_to(RESOURCECLAIMS)
 
     async def sync(self, key: str) -> float | None:
@@ -49,7 +50,7 @@ class ResourceClaimController(Controller):
 
     # -- pods ------------------------------------------------------------------------------------------------
 
-    async def _sync_pod(self, key: str, pod: Object) -> None:
+    async def _sync_pod(self, key: str, pod: Pod) -> None:
         mine = controlled(self.claims, o.namespace(pod), o.uid(pod))
         plan = rc.compute_pod(pod, mine)
         made = dict(plan.found or {})
@@ -68,7 +69,7 @@ class ResourceClaimController(Controller):
         if pods.node_name(pod):
             await self._reserve(pod)
 
-    async def _make(self, key: str, pod: Object, entry: Object) -> str:
+    async def _make(self, key: str, pod: Pod, entry: PodResourceClaim) -> str:
         """Create the claim of one entry and return its name."""
         name, namespace = entry["resourceClaimTemplateName"], o.namespace(pod)
         template = self.templates.store.get(f"{namespace}/{name}")
@@ -87,7 +88,7 @@ class ResourceClaimController(Controller):
         self.written.wrote(key, created)
         return o.name(created)
 
-    async def _reserve(self, pod: Object) -> None:
+    async def _reserve(self, pod: Pod) -> None:
         for name in rc.claims_of(pod):
             claim = self.claims.store.get(f"{o.namespace(pod)}/{name}")
             status = rc.compute_reservation(claim, pod) if claim is not None else None
@@ -96,7 +97,7 @@ class ResourceClaimController(Controller):
 
     # -- claims ----------------------------------------------------------------------------------------------
 
-    async def _sync_claim(self, key: str, claim: Object) -> None:
+    async def _sync_claim(self, key: str, claim: ResourceClaim) -> None:
         plan = rc.compute_claim(claim, await self._living(claim))
         if plan.status is not None:
             claim = await self._write_status(claim, plan.status)
@@ -111,7 +112,7 @@ class ResourceClaimController(Controller):
                 self.client.delete(RESOURCECLAIMS, o.name(claim), o.namespace(claim), options=options)
             )
 
-    async def _living(self, claim: Object) -> dict[str, Object]:
+    async def _living(self, claim: ResourceClaim) -> dict[str, Pod]:
         """The claim's pods by UID.
 
         A pod that the cache lacks is read from the API: it may be brand-new, and its devices must not be
@@ -123,7 +124,7 @@ class ResourceClaimController(Controller):
         for uid, name in wanted.items():
             pod = self.pods.store.get(f"{namespace}/{name}")
             if pod is None or o.uid(pod) != uid:
-                pod = await ignore_not_found(self.client.get(PODS.untyped, name, namespace))
+                pod = await ignore_not_found(self.client.get(PODS, name, namespace))
             if pod is not None and o.uid(pod) == uid:
                 found[uid] = pod
         if owner is not None and owner["uid"] not in wanted:
@@ -132,25 +133,23 @@ class ResourceClaimController(Controller):
                 found[owner["uid"]] = pod
         return found
 
-    async def _write_status(self, claim: Object, status: Object) -> Object:
-        return await self.client.update(
-            RESOURCECLAIMS.untyped, o.with_status(claim, status), subresource="status"
-        )
+    async def _write_status(self, claim: ResourceClaim, status: Object) -> ResourceClaim:
+        return await self.client.update(RESOURCECLAIMS, o.with_status(claim, status), subresource="status")
 
     # -- waking up -------------------------------------------------------------------------------------------
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         if not rc.entries(pod):
             return
         self.queue.add(POD + o.key(pod))
         for name in rc.claims_of(pod):
             self.queue.add(f"{CLAIM}{o.namespace(pod)}/{name}")
 
-    def _on_template(self, template: Object) -> None:
+    def _on_template(self, template: ResourceClaimTemplate) -> None:
         for pod in in_namespace(self.pods, o.namespace(template)):
             self._on_pod(pod)
 
-    def _on_claim(self, claim: Object) -> None:
+    def _on_claim(self, claim: ResourceClaim) -> None:
         """Enqueue the claim and its pods: a deleted claim is created again, an allocated one is reserved."""
         self.queue.add(CLAIM + o.key(claim))
         for pod in self.pods.store.by_index("resourceclaim", o.key(claim)):
@@ -160,7 +159,7 @@ class ResourceClaimController(Controller):
             self.queue.add(f"{POD}{o.namespace(claim)}/{owner['name']}")
 
 
-def _keys_of_claims(pod: Object) -> list[str]:
+def _keys_of_claims(pod: Pod) -> list[str]:
     if not rc.entries(pod):
         return []
     return [f"{o.namespace(pod)}/{name}" for name in rc.claims_of(pod)]

@@ -7,6 +7,13 @@ from dataclasses import dataclass
 
 from apimachinery import objects as o
 from apimachinery import resourceclaims
+from apimachinery.api import (
+    Pod,
+    PodResourceClaim,
+    ResourceClaim,
+    ResourceClaimConsumerReference,
+    ResourceClaimTemplate,
+)
 from apimachinery.objects import Object
 from controllers import pods
 
@@ -17,22 +24,22 @@ MAX_USERS = 256
 MAX_PREFIX = 57  # with its random end, a name then fits into a label
 
 
-def entries(pod: Object) -> Sequence[Object]:
+def entries(pod: Pod) -> Sequence[PodResourceClaim]:
     return o.spec(pod).get("resourceClaims") or ()
 
 
-def recorded(pod: Object) -> Mapping[str, str | None]:
+def recorded(pod: Pod) -> Mapping[str, str | None]:
     """The claim of each entry, from the pod's status; None for an entry that needs no claim."""
     statuses = o.status(pod).get("resourceClaimStatuses") or ()
     return {each["name"]: each.get("resourceClaimName") for each in statuses}
 
 
-def claims_of(pod: Object) -> list[str]:
+def claims_of(pod: Pod) -> list[str]:
     """The names of all known claims that the pod uses."""
     return [reference.claim_name for reference in resourceclaims.references(pod) if reference.claim_name]
 
 
-def is_done(pod: Object) -> bool:
+def is_done(pod: Pod) -> bool:
     """True if the pod will never run again, so that its reservations can be released."""
     return pods.is_finished(pod) or (o.is_terminating(pod) and not pods.node_name(pod))
 
@@ -44,11 +51,11 @@ class PodPlan:
     `make` are entries that need a new claim; `found` are existing claims missing in the status.
     """
 
-    make: tuple[Object, ...] = ()
+    make: tuple[PodResourceClaim, ...] = ()
     found: Mapping[str, str] | None = None
 
 
-def compute_pod(pod: Object, claims: Collection[Object]) -> PodPlan:
+def compute_pod(pod: Pod, claims: Collection[ResourceClaim]) -> PodPlan:
     """Find the claims that a pod still needs. `claims` are those that it controls.
 
     A deleted claim is created again. One that was created before a crash is found by its annotation.
@@ -71,7 +78,7 @@ def compute_pod(pod: Object, claims: Collection[Object]) -> PodPlan:
     return PodPlan(tuple(make), found or None)
 
 
-def build_claim(pod: Object, entry: Object, template: Object) -> Object:
+def build_claim(pod: Pod, entry: PodResourceClaim, template: ResourceClaimTemplate) -> Object:
     """The claim of one entry, from its template."""
     inside = o.spec(template)
     source = inside.get("metadata") or {}
@@ -96,7 +103,7 @@ def _name_prefix(pod_name: str, entry_name: str) -> str:
     return "-".join(name[: lengths[name]].rstrip(".") for name in (pod_name, entry_name))
 
 
-def build_statuses(pod: Object, made: Mapping[str, str]) -> list[Object]:
+def build_statuses(pod: Pod, made: Mapping[str, str]) -> list[Object]:
     """`status.resourceClaimStatuses` with the new claims."""
     names = {**recorded(pod), **made}
     return [{"name": n, **({"resourceClaimName": c} if c else {})} for n, c in names.items()]
@@ -118,15 +125,15 @@ class ClaimPlan:
     delete: bool = False
 
 
-def users(claim: Object) -> Sequence[Object]:
+def users(claim: ResourceClaim) -> Sequence[ResourceClaimConsumerReference]:
     return o.status(claim).get("reservedFor") or ()
 
 
-def is_pod(user: Object) -> bool:
+def is_pod(user: ResourceClaimConsumerReference) -> bool:
     return user.get("resource") == "pods" and not user.get("apiGroup")
 
 
-def compute_claim(claim: Object, living: Mapping[str, Object]) -> ClaimPlan:
+def compute_claim(claim: ResourceClaim, living: Mapping[str, Pod]) -> ClaimPlan:
     """Remove the reservations of pods that have finished. `living` are the claim's pods by UID.
 
     Users that are not pods are never removed here. A claim without users loses its allocation; the
@@ -149,7 +156,7 @@ def compute_claim(claim: Object, living: Mapping[str, Object]) -> ClaimPlan:
     return ClaimPlan(status if changed else None, remove_finalizer, not stay and _is_orphan(claim, living))
 
 
-def compute_reservation(claim: Object, pod: Object) -> Object | None:
+def compute_reservation(claim: ResourceClaim, pod: Pod) -> Object | None:
     """The status with the pod added as a user; None when nothing has to change, or the claim cannot take it.
 
     This is for pods that were not placed by the scheduler, which reserves claims itself.
@@ -163,17 +170,17 @@ def compute_reservation(claim: Object, pod: Object) -> Object | None:
     return {**o.status(claim), "reservedFor": [*users(claim), user]}
 
 
-def _is_foreign(claim: Object, pod: Object) -> bool:
+def _is_foreign(claim: ResourceClaim, pod: Pod) -> bool:
     """True if the claim has only taken the name of one that was made for the pod."""
     owner = o.controller_of(claim) or {}
     return o.name(claim) in recorded(pod).values() and owner.get("uid") != o.uid(pod)
 
 
-def _lives(pod: Object | None) -> bool:
+def _lives(pod: Pod | None) -> bool:
     return pod is not None and not is_done(pod)
 
 
-def _is_orphan(claim: Object, living: Mapping[str, Object]) -> bool:
+def _is_orphan(claim: ResourceClaim, living: Mapping[str, Pod]) -> bool:
     """True if the claim was created for a pod that has finished but still exists.
 
     If the pod has been deleted, the garbage collector deletes the claim.

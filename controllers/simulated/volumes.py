@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
+from apimachinery.api import PersistentVolumeClaim, StorageClass
 from apimachinery.objects import Object
 from controllers.localpath import plan
 from controllers.localpath.controller import LocalPathController
@@ -22,7 +23,7 @@ class SimulatedProvisioner(LocalPathController):
     async def _take(self, step: Step, key: str, view: View) -> None:
         await super()._take(_WITHOUT_HELPER.get(step, step), key, view)
 
-    def _build_volume(self, claim: Object, storage_class: Object | None) -> Object:
+    def _build_volume(self, claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> Object:
         if storage_class is None:
             raise TryAgain(f"the storage class of {o.key(claim)} is not shown yet")
         volume = plan.new_volume(claim, storage_class, "", self.settings)

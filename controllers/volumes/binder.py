@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from apimachinery import objects as o
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec
 from apimachinery.objects import Object
 from componentbase.log import V2, kobj
 from controllers import pods
@@ -30,18 +31,16 @@ class VolumeBinderController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="persistentvolume-controller")
-        self._assumed: dict[str, Object] = {}  # the volumes that are being bound, as they will be
-        self.claim_informer = ctx.informers.informer(PERSISTENTVOLUMECLAIMS.untyped)
-        self.volume_informer = ctx.informers.informer(PERSISTENTVOLUMES.untyped)
+        self._assumed: dict[str, PersistentVolume] = {}  # the volumes that are being bound, as they will be
+        self.claim_informer = ctx.informers.informer(PERSISTENTVOLUMECLAIMS)
+        self.volume_informer = ctx.informers.informer(PERSISTENTVOLUMES)
         self.claim_informer.add_index("volumeName", lambda claim: (o.spec(claim).get("volumeName") or "",))
         self.volume_informer.add_index("claim", _promised_to)
         self.claims, self.volumes = MutationCache(self.claim_informer), MutationCache(self.volume_informer)
-        self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
-        self.watch(PERSISTENTVOLUMES.untyped, self._on_volume)
-        self.classes = self.watch(
-            STORAGECLASSES.untyped, lambda each: self._enqueue_unbound(o.name(each), "")
-        )
-        self.pods = ctx.informers.informer(PODS.untyped)
+        self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
+        self.watch(PERSISTENTVOLUMES, self._on_volume)
+        self.classes = self.watch(STORAGECLASSES, lambda each: self._enqueue_unbound(o.name(each), ""))
+        self.pods = ctx.informers.informer(PODS)
 
     async def sync(self, key: str) -> float | None:
         if "/" in key:
@@ -72,7 +71,7 @@ class VolumeBinderController(Controller):
                 del self._assumed[name]
             return None
         if decided.assign_class:
-            spec = {**o.spec(claim), "storageClassName": decided.assign_class}
+            spec: PersistentVolumeClaimSpec = {**o.spec(claim), "storageClassName": decided.assign_class}
             await self._update_claim({**claim, "spec": spec})
             return None
         if decided.provisioner:
@@ -86,40 +85,42 @@ class VolumeBinderController(Controller):
             await self._set_claim_status(claim, changed)
         return self.ctx.options.pvclaimbinder_sync_period if decided.phase == "Pending" else None
 
-    async def _bind(self, volume: Object, claim: Object) -> None:
+    async def _bind(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> None:
         """Write the volume first, because after that no other claim can get it.
 
         Each write adds only what is missing, so the next sync continues after an interruption.
         """
         if (new := p.promised(volume, claim)) is not None:
-            volume = self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES.untyped, new))
+            volume = self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, new))
         volume = await self._set_phase(volume, "Bound", "")
-        if (new := p.named(claim, volume)) is not None:
-            claim = await self._update_claim(new)
+        if (named := p.named(claim, volume)) is not None:
+            claim = await self._update_claim(named)
             self.log.log(
                 V2, "Volume bound to claim", extra={"volumeName": o.name(volume), "PVC": kobj(claim)}
             )
         if (status := p.claim_status(claim, "Bound", volume)) is not None:
             await self._set_claim_status(claim, status)
 
-    async def _call_provisioner(self, claim: Object, provisioner: str) -> Object:
+    async def _call_provisioner(
+        self, claim: PersistentVolumeClaim, provisioner: str
+    ) -> PersistentVolumeClaim:
         notes = {m.STORAGE_PROVISIONER: provisioner, m.BETA_STORAGE_PROVISIONER: provisioner}
         if notes.items() <= o.annotations_of(claim).items():
             return claim
         return await self._update_claim(m.annotated(claim, **notes))
 
-    async def _update_claim(self, claim: Object) -> Object:
-        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS.untyped, claim))
+    async def _update_claim(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
+        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, claim))
 
-    async def _set_claim_status(self, claim: Object, status: Object) -> None:
+    async def _set_claim_status(self, claim: PersistentVolumeClaim, status: Object) -> None:
         new = o.with_status(claim, status)
-        self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS.untyped, new, subresource="status"))
+        self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status"))
 
-    def _all_volumes(self) -> dict[str, Object]:
+    def _all_volumes(self) -> dict[str, PersistentVolume]:
         cached = {o.name(each): each for each in self.volume_informer.store.list()}
         return cached | dict(self.volumes.pending()) | self._assumed
 
-    def _waiting_pods(self, claim: Object) -> tuple[str, ...]:
+    def _waiting_pods(self, claim: PersistentVolumeClaim) -> tuple[str, ...]:
         users = (
             pod for pod in in_namespace(self.pods, o.namespace(claim)) if o.name(claim) in claims_of(pod)
         )
@@ -135,9 +136,7 @@ class VolumeBinderController(Controller):
             return
         decided = p.plan_volume(volume, await self._claim_of(volume))
         if decided.unbind:
-            volume = self.volumes.wrote(
-                await self.client.update(PERSISTENTVOLUMES.untyped, p.unbound(volume))
-            )
+            volume = self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, p.unbound(volume)))
             decided = p.VolumePlan(phase="Available")
         if decided.sync_claim:
             self._enqueue_claim(volume)
@@ -148,7 +147,7 @@ class VolumeBinderController(Controller):
         if decided.phase:
             await self._set_phase(volume, decided.phase, decided.message)
 
-    async def _claim_of(self, volume: Object) -> Object | None:
+    async def _claim_of(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
         """The claim that the volume is reserved for.
 
         If the cache lacks it, it is read from the API: a released volume may be deleted, and that is final.
@@ -160,29 +159,27 @@ class VolumeBinderController(Controller):
         cached = self.claims.get(f"{namespace}/{name}")
         if cached is not None and o.uid(cached) == ref["uid"]:
             return cached
-        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMECLAIMS.untyped, name, namespace))
+        live = await ignore_not_found(self.client.get(PERSISTENTVOLUMECLAIMS, name, namespace))
         return live if live is not None and o.uid(live) == ref["uid"] else None
 
-    async def _set_phase(self, volume: Object, phase: str, message: str) -> Object:
+    async def _set_phase(self, volume: PersistentVolume, phase: str, message: str) -> PersistentVolume:
         now = o.format_time(self.clock.now())
         status = p.volume_status(volume, phase, message, now)
         if status is None:
             return volume
         new = o.with_status(volume, status)
-        return self.volumes.wrote(
-            await self.client.update(PERSISTENTVOLUMES.untyped, new, subresource="status")
-        )
+        return self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, new, subresource="status"))
 
     # -- event handlers --------------------------------------------------------------------------------------
 
-    def _on_claim(self, claim: Object) -> None:
+    def _on_claim(self, claim: PersistentVolumeClaim) -> None:
         self.enqueue(claim)
         if name := o.spec(claim).get("volumeName"):
             self.queue.add(str(name))
         for volume in self.volume_informer.store.by_index("claim", o.key(claim)):
             self.enqueue(volume)
 
-    def _on_volume(self, volume: Object) -> None:
+    def _on_volume(self, volume: PersistentVolume) -> None:
         self.enqueue(volume)
         for claim in self.claim_informer.store.by_index("volumeName", o.name(volume)):
             self.enqueue(claim)
@@ -191,7 +188,7 @@ class VolumeBinderController(Controller):
         elif o.status(volume).get("phase") == "Available":
             self._enqueue_unbound(m.class_of(volume))
 
-    def _enqueue_claim(self, volume: Object) -> None:
+    def _enqueue_claim(self, volume: PersistentVolume) -> None:
         for key in _promised_to(volume):
             self.queue.add(key)
 
@@ -201,7 +198,7 @@ class VolumeBinderController(Controller):
                 self.enqueue(claim)
 
 
-def _promised_to(volume: Object) -> tuple[str, ...]:
+def _promised_to(volume: PersistentVolume) -> tuple[str, ...]:
     """The key of the claim that a volume refers to."""
     ref = m.claim_ref(volume)
     return () if ref is None else (f"{ref.get('namespace', '')}/{ref.get('name', '')}",)

@@ -7,13 +7,13 @@ from typing import ClassVar
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import ObjectMeta, PersistentVolumeClaim, Pod
 from controllers import pods
 from controllers.runtime import Context, Controller, TryAgain
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PODS
 
 
-def wanted_claims(pod: Object) -> Iterator[tuple[str, Object]]:
+def wanted_claims(pod: Pod) -> Iterator[tuple[str, PersistentVolumeClaim]]:
     """Volume name and claim of each ephemeral volume, with the pod as the claim's controller."""
     owner = o.owner_reference(pod, PODS.api_version, PODS.kind)
     for volume in o.spec(pod).get("volumes") or ():
@@ -21,10 +21,17 @@ def wanted_claims(pod: Object) -> Iterator[tuple[str, Object]]:
         if template is None:
             continue
         given = template.get("metadata") or {}
-        metadata: Object = {part: given[part] for part in ("labels", "annotations") if given.get(part)}
-        metadata |= {"name": f"{o.name(pod)}-{volume['name']}", "ownerReferences": [owner]}
-        kind = {"apiVersion": PERSISTENTVOLUMECLAIMS.api_version, "kind": PERSISTENTVOLUMECLAIMS.kind}
-        yield volume["name"], {**kind, "metadata": metadata, "spec": template.get("spec") or {}}
+        metadata: ObjectMeta = {"name": f"{o.name(pod)}-{volume['name']}", "ownerReferences": [owner]}
+        for part in ("labels", "annotations"):
+            if given.get(part):
+                metadata[part] = given[part]
+        claim: PersistentVolumeClaim = {
+            "apiVersion": PERSISTENTVOLUMECLAIMS.api_version,
+            "kind": PERSISTENTVOLUMECLAIMS.kind,
+            "metadata": metadata,
+            "spec": template.get("spec") or {},
+        }
+        yield volume["name"], claim
 
 
 class EphemeralVolumeController(Controller):
@@ -38,8 +45,8 @@ class EphemeralVolumeController(Controller):
         super().__init__(
             ctx, workers=ctx.options.concurrent_ephemeralvolume_syncs, component="ephemeral_volume"
         )
-        self.pods = self.watch(PODS.untyped, self._on_pod)
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self._on_claim)
+        self.pods = self.watch(PODS, self._on_pod)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self._on_claim)
 
     async def sync(self, key: str) -> float | None:
         pod = self.pods.store.get(key)
@@ -54,7 +61,7 @@ class EphemeralVolumeController(Controller):
                 raise
         return None
 
-    async def _ensure(self, pod: Object, claim: Object) -> None:
+    async def _ensure(self, pod: Pod, claim: PersistentVolumeClaim) -> None:
         """Create the claim.
 
         Its name is fixed, so a repeated create finds the existing one. Raises StatusError, or TryAgain if
@@ -69,18 +76,18 @@ class EphemeralVolumeController(Controller):
             except errors.StatusError as error:
                 if not errors.is_already_exists(error):
                     raise
-            found = await self.client.get(PERSISTENTVOLUMECLAIMS.untyped, name, namespace)
+            found = await self.client.get(PERSISTENTVOLUMECLAIMS, name, namespace)
         if not o.is_controlled_by(found, pod):
             text = (
                 f"PVC {namespace}/{name} was not created for pod {namespace}/{o.name(pod)} (pod is not owner)"
             )
             raise TryAgain(text)
 
-    def _on_pod(self, pod: Object) -> None:
+    def _on_pod(self, pod: Pod) -> None:
         if any(volume.get("ephemeral") is not None for volume in o.spec(pod).get("volumes") or ()):
             self.enqueue(pod)
 
-    def _on_claim(self, claim: Object) -> None:
+    def _on_claim(self, claim: PersistentVolumeClaim) -> None:
         """A claim that is deleted while its pod exists is created again."""
         owner = o.controller_of(claim)
         if owner is not None and owner.get("kind") == PODS.kind:

@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery import quantity
-from apimachinery.objects import Object
+from apimachinery.api import PersistentVolumeClaim
 from controllers.runtime import Context, Controller
 from controllers.volumes import model as m
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
@@ -14,7 +14,7 @@ from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 RESIZER = "volume.kubernetes.io/storage-resizer"
 
 
-def wants_more(claim: Object) -> bool:
+def wants_more(claim: PersistentVolumeClaim) -> bool:
     """True if the claim is bound and requests more storage than its status shows."""
     have = (o.status(claim).get("capacity") or {}).get("storage")
     if o.status(claim).get("phase") != "Bound" or have is None or o.is_terminating(claim):
@@ -34,8 +34,8 @@ class VolumeExpanderController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, component="volume_expand")
-        self.claims = self.watch(PERSISTENTVOLUMECLAIMS.untyped, self.enqueue)
-        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES.untyped)
+        self.claims = self.watch(PERSISTENTVOLUMECLAIMS, self.enqueue)
+        self.volumes = ctx.informers.informer(PERSISTENTVOLUMES)
 
     async def sync(self, key: str) -> float | None:
         claim = self.claims.store.get(key)

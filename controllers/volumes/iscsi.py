@@ -7,35 +7,41 @@ nodes from mounting one disk.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from typing import cast
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import ISCSIPersistentVolumeSource, Node, PersistentVolume, Pod
 
 PREFIX = "kubernetes.io/iscsi/"
 SHARED = frozenset({"ReadWriteMany", "ReadOnlyMany"})
 
 
-def unique_name(volume: Object) -> str:
+def unique_name(volume: PersistentVolume) -> str:
     """The name of a PersistentVolume in a node's status."""
     source = o.spec(volume)["iscsi"]
     return f"{PREFIX}{source.get('targetPortal')}:{source.get('iqn')}:{source.get('lun', 0)}"
 
 
-def inline(pod: Object) -> list[Object]:
+def inline(pod: Pod) -> list[PersistentVolume]:
     """The pod's own iSCSI volumes in the form of PersistentVolumes. Any number of nodes may have them."""
-    sources = (volume.get("iscsi") for volume in o.spec(pod).get("volumes") or ())
+    volumes = o.spec(pod).get("volumes") or ()
+    # The two sources differ only in the namespace of their Secret.
+    sources = (cast("ISCSIPersistentVolumeSource | None", volume.get("iscsi")) for volume in volumes)
     return [{"spec": {"iscsi": source, "accessModes": ["ReadWriteMany"]}} for source in sources if source]
 
 
-def listed(node: Object) -> set[str]:
+def listed(node: Node) -> set[str]:
     """The iSCSI volumes in a node's `volumesAttached`."""
     names = (str(each.get("name")) for each in o.status(node).get("volumesAttached") or ())
     return {name for name in names if name.startswith(PREFIX)}
 
 
 def compute_attached(
-    has: Collection[str], in_use: Collection[str], wanted: Iterable[Object], elsewhere: Collection[str]
-) -> tuple[set[str], list[Object]]:
+    has: Collection[str],
+    in_use: Collection[str],
+    wanted: Iterable[PersistentVolume],
+    elsewhere: Collection[str],
+) -> tuple[set[str], list[PersistentVolume]]:
     """The names for the node's status, and the wanted volumes that another node has to give up first."""
     attached, blocked = {name for name in has if name in in_use}, []
     for volume in wanted:

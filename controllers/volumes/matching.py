@@ -6,12 +6,14 @@ from collections.abc import Iterable
 
 from apimachinery import objects as o
 from apimachinery import selectors
-from apimachinery.objects import Object
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from apimachinery.quantity import Quantity
 from controllers.volumes import model as m
 
 
-def find(claim: Object, volumes: Iterable[Object], *, only_promised: bool = False) -> Object | None:
+def find(
+    claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, only_promised: bool = False
+) -> PersistentVolume | None:
     """The volume reserved for the claim, or else the best suitable one; None when there is none.
 
     The best has the fewest access modes, which leaves shared volumes to others, and then the smallest size.
@@ -35,22 +37,22 @@ def find(claim: Object, volumes: Iterable[Object], *, only_promised: bool = Fals
     return best
 
 
-def _cost(volume: Object) -> tuple[int, Quantity]:
+def _cost(volume: PersistentVolume) -> tuple[int, Quantity]:
     return len(m.access_modes(volume)), m.capacity(volume)
 
 
-def _is_free(volume: Object) -> bool:
+def _is_free(volume: PersistentVolume) -> bool:
     return m.claim_ref(volume) is None and o.status(volume).get("phase") == "Available"
 
 
-def _suits(volume: Object, claim: Object) -> bool:
+def _suits(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     selector = o.spec(claim).get("selector")
     if selector and not selectors.label_selector_from(selector).matches(o.labels(volume)):
         return False
     return m.class_of(volume) == m.class_of(claim)
 
 
-def mismatch(volume: Object, claim: Object) -> str:
+def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     """The reason why the volume that a claim names is unsuitable; "" when it is suitable."""
     if o.is_terminating(volume):
         return f'the volume is marked for deletion "{o.name(volume)}"'

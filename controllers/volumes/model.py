@@ -6,7 +6,8 @@ from collections.abc import Iterable
 
 from apimachinery import objects as o
 from apimachinery import quantity
-from apimachinery.objects import Object
+from apimachinery.api import ObjectReference, PersistentVolume, PersistentVolumeClaim, StorageClass
+from apimachinery.objects import AnyObject, ObjectT
 from apimachinery.quantity import Quantity
 
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
@@ -19,30 +20,30 @@ CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
 
 
-def class_of(claim_or_volume: Object) -> str:
+def class_of(claim_or_volume: AnyObject) -> str:
     """The storage class by name; "" for none."""
     annotated = o.annotations_of(claim_or_volume).get(CLASS_ANNOTATION)
     return str(annotated if annotated is not None else o.spec(claim_or_volume).get("storageClassName") or "")
 
 
-def attributes_of(claim_or_volume: Object) -> str:
+def attributes_of(claim_or_volume: AnyObject) -> str:
     """The VolumeAttributesClass by name; "" for none."""
     return str(o.spec(claim_or_volume).get("volumeAttributesClassName") or "")
 
 
-def wants_default_class(claim: Object) -> bool:
+def wants_default_class(claim: PersistentVolumeClaim) -> bool:
     """True if the claim names no class at all. An empty name "" means that it wants none (KEP-3333)."""
     return CLASS_ANNOTATION not in o.annotations_of(claim) and o.spec(claim).get("storageClassName") is None
 
 
-def default_class(classes: Iterable[Object]) -> str:
+def default_class(classes: Iterable[StorageClass]) -> str:
     """The newest class marked as default; among equals the first by name; "" when there is none."""
     marks = {(DEFAULT_CLASS, "true"), ("storageclass.beta.kubernetes.io/is-default-class", "true")}
     marked = [c for c in classes if marks & o.annotations_of(c).items()]
     return o.name(min(marked, key=lambda c: (-o.created_at(c), o.name(c)))) if marked else ""
 
 
-def mode_of(claim_or_volume: Object) -> str:
+def mode_of(claim_or_volume: AnyObject) -> str:
     return str(o.spec(claim_or_volume).get("volumeMode") or "Filesystem")
 
 
@@ -50,24 +51,24 @@ def size(text: object) -> Quantity:
     return quantity.parse(str(text))
 
 
-def requested(claim: Object) -> Quantity:
+def requested(claim: PersistentVolumeClaim) -> Quantity:
     return size(((o.spec(claim).get("resources") or {}).get("requests") or {}).get("storage", "0"))
 
 
-def capacity(volume: Object) -> Quantity:
+def capacity(volume: PersistentVolume) -> Quantity:
     return size((o.spec(volume).get("capacity") or {}).get("storage", "0"))
 
 
-def access_modes(claim_or_volume: Object) -> set[str]:
+def access_modes(claim_or_volume: AnyObject) -> set[str]:
     return set(o.spec(claim_or_volume).get("accessModes") or ())
 
 
-def claim_ref(volume: Object) -> Object | None:
-    found: Object | None = o.spec(volume).get("claimRef")
+def claim_ref(volume: PersistentVolume) -> ObjectReference | None:
+    found: ObjectReference | None = o.spec(volume).get("claimRef")
     return found
 
 
-def refers_to(volume: Object, claim: Object) -> bool:
+def refers_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """True if the volume is reserved for this claim: by name, and by UID if the reference has one."""
     ref = claim_ref(volume)
     if ref is None or (ref.get("namespace"), ref.get("name")) != (o.namespace(claim), o.name(claim)):
@@ -75,7 +76,7 @@ def refers_to(volume: Object, claim: Object) -> bool:
     return not ref.get("uid") or ref["uid"] == o.uid(claim)
 
 
-def reference_to(claim: Object) -> Object:
+def reference_to(claim: PersistentVolumeClaim) -> ObjectReference:
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -86,6 +87,6 @@ def reference_to(claim: Object) -> Object:
     }
 
 
-def annotated(obj: Object, **notes: str) -> Object:
+def annotated(obj: ObjectT, **notes: str) -> ObjectT:
     """A copy of the object with the annotations `notes` added."""
-    return {**obj, "metadata": {**o.meta(obj), "annotations": {**o.annotations_of(obj), **notes}}}
+    return o.edited(obj, metadata={**o.meta(obj), "annotations": {**o.annotations_of(obj), **notes}})

@@ -12,11 +12,13 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from apimachinery import objects as o
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim, StorageClass
 from apimachinery.objects import Object
 from controllers.volumes import matching
 from controllers.volumes import model as m
 
-Objects = Mapping[str, Object]  # by name
+Volumes = Mapping[str, PersistentVolume]  # by name
+Classes = Mapping[str, StorageClass]
 _CURRENT = "currentVolumeAttributesClassName"
 _DELETED = "Data on the volume is lost!"
 
@@ -37,7 +39,7 @@ class ClaimPlan:
     default class to write into it, or a provisioner to request by annotation.
     """
 
-    bind: Object | None = None
+    bind: PersistentVolume | None = None
     phase: str = ""
     assign_class: str = ""
     provisioner: str = ""
@@ -61,7 +63,9 @@ class VolumePlan:
 # -- claims --------------------------------------------------------------------------------------------------
 
 
-def plan_claim(claim: Object, volumes: Objects, classes: Objects, waiting: tuple[str, ...] = ()) -> ClaimPlan:
+def plan_claim(
+    claim: PersistentVolumeClaim, volumes: Volumes, classes: Classes, waiting: tuple[str, ...] = ()
+) -> ClaimPlan:
     """Decide the next change of a claim. `waiting` are names of pods that use it and have no node yet."""
     name = str(o.spec(claim).get("volumeName") or "")
     if m.BIND_COMPLETED in o.annotations_of(claim):
@@ -82,7 +86,7 @@ def plan_claim(claim: Object, volumes: Objects, classes: Objects, waiting: tuple
     return ClaimPlan(bind=volume)
 
 
-def _completed(claim: Object, volume: Object | None, name: str) -> ClaimPlan:
+def _completed(claim: PersistentVolumeClaim, volume: PersistentVolume | None, name: str) -> ClaimPlan:
     """A claim that was bound never gets another volume: its data would be missing there."""
     if not name:
         text = f"Bound claim has lost reference to PersistentVolume. {_DELETED}"
@@ -96,7 +100,9 @@ def _completed(claim: Object, volume: Object | None, name: str) -> ClaimPlan:
     return ClaimPlan(phase="Lost", note=Note("Warning", "ClaimLost", text))
 
 
-def _unnamed(claim: Object, volumes: Objects, classes: Objects, waiting: tuple[str, ...]) -> ClaimPlan:
+def _unnamed(
+    claim: PersistentVolumeClaim, volumes: Volumes, classes: Classes, waiting: tuple[str, ...]
+) -> ClaimPlan:
     class_name = m.class_of(claim)
     storage_class = classes.get(class_name, {})
     delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
@@ -123,7 +129,7 @@ def _delayed(waiting: tuple[str, ...]) -> Note:
     )
 
 
-def _provision(name: str, storage_class: Object) -> ClaimPlan:
+def _provision(name: str, storage_class: StorageClass) -> ClaimPlan:
     provisioner = str(storage_class.get("provisioner", ""))
     if not provisioner:
         text = f'storageclass.storage.k8s.io "{name}" not found'
@@ -143,7 +149,7 @@ def _provision(name: str, storage_class: Object) -> ClaimPlan:
 # -- the four writes of a binding; each is None when there is nothing to write -------------------------------
 
 
-def promised(volume: Object, claim: Object) -> Object | None:
+def promised(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume | None:
     """The volume with a complete reference to the claim."""
     mine, ref = m.refers_to(volume, claim), m.claim_ref(volume) or {}
     if mine and ref.get("uid"):
@@ -152,7 +158,7 @@ def promised(volume: Object, claim: Object) -> Object | None:
     return {**new, "spec": {**o.spec(volume), "claimRef": m.reference_to(claim)}}
 
 
-def named(claim: Object, volume: Object) -> Object | None:
+def named(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim | None:
     """The claim with the name of its volume and the annotation `bind-completed`."""
     notes = dict(o.annotations_of(claim))
     if not o.spec(claim).get("volumeName"):
@@ -163,7 +169,9 @@ def named(claim: Object, volume: Object) -> Object | None:
     return {**m.annotated(claim, **notes), "spec": {**o.spec(claim), "volumeName": o.name(volume)}}
 
 
-def claim_status(claim: Object, phase: str, volume: Object | None = None) -> Object | None:
+def claim_status(
+    claim: PersistentVolumeClaim, phase: str, volume: PersistentVolume | None = None
+) -> Object | None:
     """The claim's new status.
 
     The capacity and the VolumeAttributesClass are copied from the volume when the claim is bound. After that
@@ -184,7 +192,7 @@ def claim_status(claim: Object, phase: str, volume: Object | None = None) -> Obj
     return None if new == old else new
 
 
-def volume_status(volume: Object, phase: str, message: str, now: str) -> Object | None:
+def volume_status(volume: PersistentVolume, phase: str, message: str, now: str) -> Object | None:
     """The volume's new status; `now` is the time of the phase change (KEP-3762)."""
     old = o.status(volume)
     if old.get("phase") == phase and old.get("message", "") == message:
@@ -202,7 +210,7 @@ def volume_status(volume: Object, phase: str, message: str, now: str) -> Object 
 # -- volumes -------------------------------------------------------------------------------------------------
 
 
-def plan_volume(volume: Object, claim: Object | None) -> VolumePlan:
+def plan_volume(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> VolumePlan:
     """Decide the next change of a volume.
 
     `claim` is the one that the volume refers to by name and UID; None if it certainly does not exist.
@@ -228,11 +236,11 @@ def plan_volume(volume: Object, claim: Object | None) -> VolumePlan:
     return VolumePlan(unbind=True)
 
 
-def _policy(volume: Object) -> str:
+def _policy(volume: PersistentVolume) -> str:
     return str(o.spec(volume).get("persistentVolumeReclaimPolicy") or "Retain")
 
 
-def _released(volume: Object) -> VolumePlan:
+def _released(volume: PersistentVolume) -> VolumePlan:
     """The claim was deleted. The provisioner of the volume deletes it when it sees this phase."""
     if o.status(volume).get("phase") == "Failed":
         return VolumePlan()
@@ -251,17 +259,17 @@ def _released(volume: Object) -> VolumePlan:
     return VolumePlan(phase="Released")
 
 
-def unbound(volume: Object) -> Object:
+def unbound(volume: PersistentVolume) -> PersistentVolume:
     """The volume without its reservation.
 
     If this controller made the whole reservation, it is removed, otherwise only the UID
     that the controller added.
     """
     notes = dict(o.annotations_of(volume))
-    spec = {name: value for name, value in o.spec(volume).items() if name != "claimRef"}
+    spec = o.spec(volume).copy()
+    spec.pop("claimRef", None)
     if notes.pop(m.BOUND_BY_CONTROLLER, None) is None:
-        ref = m.claim_ref(volume) or {}
-        spec["claimRef"] = {
-            name: value for name, value in ref.items() if name not in ("uid", "resourceVersion")
-        }
+        spec["claimRef"] = (m.claim_ref(volume) or {}).copy()
+        spec["claimRef"].pop("uid", None)
+        spec["claimRef"].pop("resourceVersion", None)
     return {**volume, "metadata": {**o.meta(volume), "annotations": notes}, "spec": spec}

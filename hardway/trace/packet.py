@@ -19,7 +19,7 @@ from typing import NamedTuple
 import yaml
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import Pod, Service
 from clusterdns.records import Records, Result, Status
 from deploy.access.api import Api
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
@@ -105,7 +105,7 @@ class _Follower:
 
     # -- ends
 
-    def source(self, end: _End) -> Object:
+    def source(self, end: _End) -> Pod:
         """The sending pod. For a service, it is the pod of its first endpoint."""
         if end.kind == "host":
             raise TraceError(f"host {end.name}: only pods and services can be the sender")
@@ -117,7 +117,7 @@ class _Follower:
                     return self._placed(pod)
         raise TraceError(f"no pod {end.namespace}/{end.name}, and no service with a pod behind it")
 
-    def _placed(self, pod: Object) -> Object:
+    def _placed(self, pod: Pod) -> Pod:
         if not (pod.get("status") or {}).get("podIP") or not pod["spec"].get("nodeName"):
             raise TraceError(f"pod {o.key(pod)} has no address yet: nothing can be sent from it or to it")
         return pod
@@ -152,7 +152,7 @@ class _Follower:
         self.trace.add("source pod", "DNS", f"{name} at {asked}: {address}")
         return address
 
-    def _service(self, service: Object, end: _End) -> tuple[str, int, str]:
+    def _service(self, service: Service, end: _End) -> tuple[str, int, str]:
         ports = service["spec"].get("ports") or []
         chosen = next(
             (each for each in ports if end.port in ("", str(each["port"]), each.get("name") or "")), None
@@ -239,7 +239,7 @@ class _Follower:
     def address(self, node: str) -> str:
         return self.hosts.get(node, "")
 
-    def run(self, source: Object, target: tuple[str, int, str]) -> Trace:
+    def run(self, source: Pod, target: tuple[str, int, str]) -> Trace:
         node, ip = source["spec"]["nodeName"], source["status"]["podIP"]
         in_host = bool(source["spec"].get("hostNetwork"))
         packet = Packet(ip, target[0], target[1], target[2], from_host=in_host)
@@ -493,6 +493,6 @@ def _number(text: str, default: int) -> int:
     return int(text) if text else default
 
 
-def _first_port(pod: Object) -> int:
+def _first_port(pod: Pod) -> int:
     ports = (port for each in pod["spec"].get("containers") or [] for port in each.get("ports") or [])
     return int(next((port["containerPort"] for port in ports), 80))

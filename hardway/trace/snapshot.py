@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
-from apimachinery.objects import Object
+from apimachinery.api import EndpointSlice, Namespace, NetworkPolicy, Node, Pod, Service
+from apimachinery.objects import Object, ObjectT
 from deploy.access.api import Api, APIError
 
 SERVICE_LABEL = "kubernetes.io/service-name"
@@ -23,23 +25,23 @@ PATHS = {
 class Snapshot:
     """The API objects that decide the path of packets and the responses of DNS (a `records.View`)."""
 
-    nodes: list[Object] = field(default_factory=list)
-    pods: list[Object] = field(default_factory=list)
-    namespaces: list[Object] = field(default_factory=list)
-    services: list[Object] = field(default_factory=list)
-    endpoint_slices: list[Object] = field(default_factory=list)
-    policies: list[Object] = field(default_factory=list)
+    nodes: list[Node] = field(default_factory=list)
+    pods: list[Pod] = field(default_factory=list)
+    namespaces: list[Namespace] = field(default_factory=list)
+    services: list[Service] = field(default_factory=list)
+    endpoint_slices: list[EndpointSlice] = field(default_factory=list)
+    policies: list[NetworkPolicy] = field(default_factory=list)
 
-    def service(self, namespace: str, name: str) -> Object | None:
+    def service(self, namespace: str, name: str) -> Service | None:
         return _named(self.services, namespace, name)
 
-    def pod(self, namespace: str, name: str) -> Object | None:
+    def pod(self, namespace: str, name: str) -> Pod | None:
         return _named(self.pods, namespace, name)
 
-    def node(self, name: str) -> Object | None:
+    def node(self, name: str) -> Node | None:
         return next((each for each in self.nodes if each["metadata"]["name"] == name), None)
 
-    def slices(self, namespace: str, name: str) -> list[Object]:
+    def slices(self, namespace: str, name: str) -> list[EndpointSlice]:
         return [
             each
             for each in self.endpoint_slices
@@ -54,17 +56,17 @@ class Snapshot:
         pod = self.pod_at(ip)
         return pod is not None and pod["metadata"]["namespace"] == namespace
 
-    def services_at(self, ip: str) -> list[Object]:
+    def services_at(self, ip: str) -> list[Service]:
         return [each for each in self.services if each["spec"].get("clusterIP") == ip]
 
-    def slices_at(self, ip: str) -> list[Object]:
+    def slices_at(self, ip: str) -> list[EndpointSlice]:
         return [
             each
             for each in self.endpoint_slices
             if any(ip in (end.get("addresses") or ()) for end in each.get("endpoints") or ())
         ]
 
-    def pod_at(self, ip: str) -> Object | None:
+    def pod_at(self, ip: str) -> Pod | None:
         found = (each for each in self.pods if (each.get("status") or {}).get("podIP") == ip)
         alive = [each for each in found if each["status"].get("phase") not in ("Succeeded", "Failed")]
         return alive[0] if alive else None
@@ -72,7 +74,7 @@ class Snapshot:
 
 def snapshot(api: Api) -> Snapshot:
     """Read all objects that a trace needs. Raises Unreachable, APIError."""
-    found: Mapping[str, list[Object]] = {name: _items(api, path) for name, path in PATHS.items()}
+    found: Mapping[str, list[Any]] = {name: _items(api, path) for name, path in PATHS.items()}
     return Snapshot(
         nodes=found["nodes"],
         pods=found["pods"],
@@ -94,6 +96,6 @@ def _items(api: Api, path: str) -> list[Object]:
     return items
 
 
-def _named(objects: Iterable[Object], namespace: str, name: str) -> Object | None:
+def _named(objects: Iterable[ObjectT], namespace: str, name: str) -> ObjectT | None:
     wanted = (namespace, name)
     return next((e for e in objects if (e["metadata"]["namespace"], e["metadata"]["name"]) == wanted), None)

@@ -27,6 +27,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from apimachinery import atomicfile
+from apimachinery.api import CertificateSigningRequest
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
@@ -119,7 +120,7 @@ def signing_request(key: ec.EllipticCurvePrivateKey, node: str, purpose: Purpose
     }
 
 
-def decision(request: dict[str, Any]) -> bytes | None:
+def decision(request: CertificateSigningRequest) -> bytes | None:
     """The issued certificate chain, None if the request is undecided. Raises `CertificateRefused`."""
     status = request.get("status") or {}
     for condition in status.get("conditions") or []:
@@ -246,13 +247,13 @@ async def obtain(client: RestClient, store: CertificateStore, node: str, clock: 
         await clock.sleep(backoff.next())
 
 
-async def _find_or_create(client: RestClient, wanted: dict[str, Any]) -> dict[str, Any]:
+async def _find_or_create(client: RestClient, wanted: dict[str, Any]) -> CertificateSigningRequest:
     try:
-        return await client.get(CERTIFICATESIGNINGREQUESTS.untyped, wanted["metadata"]["name"])
+        return await client.get(CERTIFICATESIGNINGREQUESTS, wanted["metadata"]["name"])
     except StatusError as error:
         if error.code != 404:
             raise
-    return await client.create(CERTIFICATESIGNINGREQUESTS.untyped, wanted)
+    return await client.create(CERTIFICATESIGNINGREQUESTS, wanted)
 
 
 def write_kubeconfig(bootstrap: Path, kubeconfig: Path, store: CertificateStore) -> None:

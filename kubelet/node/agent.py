@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.api import Lease, Node
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from componentbase.backoff import Backoff
@@ -72,8 +73,8 @@ class NodeAgent:
         self._lease_seconds = lease_seconds
         # A request on a silent connection must end in time for another try before the node counts as lost.
         self._heartbeat_timeout = min(update_every, lease_seconds)
-        self._node: Object = {}
-        self._lease: Object | None = None
+        self._node: Node = {}
+        self._lease: Lease | None = None
         self._reported: Object | None = None
         self._stored: Object = {}  # what the API made of the last report
         self._reported_at = 0.0
@@ -83,14 +84,14 @@ class NodeAgent:
         self.features: Features | None = None  # None until the runtime has responded
 
     @property
-    def object(self) -> Object:
+    def object(self) -> Node:
         """The Node as last seen; empty before registration."""
         return self._node
 
     async def refresh(self) -> None:
         """Read the Node. Otherwise it is as old as the last report. Without a response it stays as it is."""
         try:
-            self._node = await self._client.get(NODES.untyped, self._spec.name)
+            self._node = await self._client.get(NODES, self._spec.name)
         except Exception as error:
             log.warning("node not read: %s", reason(error))
 
@@ -108,11 +109,11 @@ class NodeAgent:
                 log.error("Unable to register node with API server", extra=fields)
                 await self._clock.sleep(backoff.next())
 
-    async def _create_or_adopt(self, wanted: Object) -> Object:
+    async def _create_or_adopt(self, wanted: Object) -> Node:
         if not self._registers:  # someone else creates the Node and sets its labels
-            return await self._client.get(NODES.untyped, self._spec.name)
+            return await self._client.get(NODES, self._spec.name)
         try:
-            created = await self._client.create(NODES.untyped, wanted)
+            created = await self._client.create(NODES, wanted)
             log.info("Successfully registered node", extra={"node": self._spec.name})
             return created
         except StatusError as error:
@@ -126,7 +127,7 @@ class NodeAgent:
                 "annotations": {NOT_ISOLATED: None, **metadata["annotations"]},
             }
         }
-        return await self._client.patch(NODES.untyped, self._spec.name, patch, content_type=STRATEGIC)
+        return await self._client.patch(NODES, self._spec.name, patch, content_type=STRATEGIC)
 
     async def run(self) -> None:
         """Register the node, then report its status until cancelled."""
@@ -209,9 +210,7 @@ class NodeAgent:
         try:
             # From the server's cache. If the response is old, this costs only one unnecessary patch.
             async with asyncio.timeout(self._heartbeat_timeout):
-                self._node = await self._client.get(
-                    NODES.untyped, self._spec.name, params={"resourceVersion": "0"}
-                )
+                self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
             status = await self._status()
             held = self._node.get("status") or {}
             before = held.get("conditions") or []
@@ -221,7 +220,7 @@ class NodeAgent:
                 return
             async with asyncio.timeout(self._heartbeat_timeout):
                 self._node = await self._client.patch(
-                    NODES.untyped,
+                    NODES,
                     self._spec.name,
                     {"status": status},
                     content_type=STRATEGIC,
@@ -281,15 +280,15 @@ class NodeAgent:
         spec = {"holderIdentity": name, "leaseDurationSeconds": self._lease_seconds, "renewTime": moment}
         try:
             async with asyncio.timeout(self._heartbeat_timeout):
-                self._lease = await self._client.update(LEASES.untyped, {**self._lease, "spec": spec})
+                self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
         except (StatusError, TimeoutError):
             self._lease = None
             raise
 
-    async def _find_lease(self, moment: str) -> Object:
+    async def _find_lease(self, moment: str) -> Lease:
         name = self._spec.name
         try:
-            return await self._client.get(LEASES.untyped, name, LEASE_NAMESPACE)
+            return await self._client.get(LEASES, name, LEASE_NAMESPACE)
         except StatusError as error:
             if error.code != 404:
                 raise
@@ -304,4 +303,4 @@ class NodeAgent:
                 "renewTime": moment,
             },
         }
-        return await self._client.create(LEASES.untyped, lease, LEASE_NAMESPACE)
+        return await self._client.create(LEASES, lease, LEASE_NAMESPACE)

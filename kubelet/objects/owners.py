@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
-from apimachinery.objects import AnyObject, Object
+from apimachinery.objects import AnyObject, ObjectT
 
 
-def with_present_owner(dependent: AnyObject, node: AnyObject) -> Object | None:
+def with_present_owner(dependent: ObjectT, node: AnyObject) -> ObjectT | None:
     """A copy that belongs to `node`, if the object belongs to an earlier Node of that name. Otherwise None.
 
     The garbage collector would delete the object, because its owner is gone.
@@ -18,4 +18,4 @@ def with_present_owner(dependent: AnyObject, node: AnyObject) -> Object | None:
         owners.append({**owner, "uid": o.uid(node)} if is_node else owner)
     if owners == before:
         return None
-    return {**dependent, "metadata": {**dependent["metadata"], "ownerReferences": owners}}
+    return o.edited(dependent, metadata={**dependent["metadata"], "ownerReferences": owners})

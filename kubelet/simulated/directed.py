@@ -13,9 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from apimachinery import atomicfile
-from apimachinery.api import Pod
+from apimachinery.api import Namespace, Pod
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
 from apimachinery.podresources import is_sidecar
 from componentbase.tasks import Background
 from kubeclient.informer import Informer
@@ -44,8 +43,8 @@ class Directions:
 
     def __init__(self, client: RestClient, shared: Shared) -> None:
         self._client, self._shared = client, shared
-        self._namespaces: dict[str, Object] = {}
-        self._informer = Informer(client, NAMESPACES.untyped)
+        self._namespaces: dict[str, Namespace] = {}
+        self._informer = Informer(client, NAMESPACES)
         self._informer.add_handler(self._changed, lambda _, new: self._changed(new), self._gone)
         self._next = asyncio.Event()
 
@@ -76,7 +75,7 @@ class Directions:
         """
         namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
         with contextlib.suppress(StatusError):
-            self._keep(await self._client.get(NAMESPACES.untyped, namespace))
+            self._keep(await self._client.get(NAMESPACES, namespace))
         while not self.of(namespace, name).run:
             await self._next.wait()
 
@@ -85,19 +84,19 @@ class Directions:
         self._next.set()
         self._next = asyncio.Event()
 
-    def _keep(self, namespace: Object) -> None:
+    def _keep(self, namespace: Namespace) -> None:
         metadata = namespace["metadata"]
         known = self._namespaces.get(metadata["name"])
         if known is None or int(known["metadata"]["resourceVersion"]) < int(metadata["resourceVersion"]):
             self._namespaces[metadata["name"]] = namespace
 
-    def _changed(self, namespace: Object) -> None:
+    def _changed(self, namespace: Namespace) -> None:
         self._keep(namespace)
         for pod in self._shared.pods.store.list():
             if pod["metadata"]["namespace"] == namespace["metadata"]["name"]:
                 self._shared.seen(pod)
 
-    def _gone(self, namespace: Object) -> None:
+    def _gone(self, namespace: Namespace) -> None:
         self._namespaces.pop(namespace["metadata"]["name"], None)
 
     async def run(self) -> None:

@@ -15,8 +15,9 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery import quantity
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.objects import Object, ObjectT
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
@@ -37,7 +38,7 @@ INTERVAL = 10.0  # seconds between two checks of the claims of mounted volumes
 RETRY = (5.0, 300.0)  # seconds until a failed expansion is repeated
 
 
-def waits_for_node(claim: Object) -> bool:
+def waits_for_node(claim: PersistentVolumeClaim) -> bool:
     """True if a resizer has left the rest of an expansion to the node."""
     status = o.status(claim)
     stage = (status.get("allocatedResourceStatuses") or {}).get("storage")
@@ -46,15 +47,18 @@ def waits_for_node(claim: Object) -> bool:
     return stage in (PENDING, BUSY) or o.condition_status(claim, CONDITION) == "True"
 
 
-def has_grown(volume: Object, claim: Object) -> bool:
+def has_grown(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """True if a volume is larger than its claim's status says."""
     sizes = [(part.get("capacity") or {}).get("storage") for part in (o.spec(volume), o.status(claim))]
     return None not in sizes and quantity.parse(str(sizes[1])) < quantity.parse(str(sizes[0]))
 
 
-def finished(claim: Object, capacity: str) -> Object:
+def finished(claim: PersistentVolumeClaim, capacity: str) -> Object:
     """The claim's status after its expansion."""
-    status = {**o.status(claim), "capacity": {**(o.status(claim).get("capacity") or {}), "storage": capacity}}
+    status: Object = {
+        **o.status(claim),
+        "capacity": {**(o.status(claim).get("capacity") or {}), "storage": capacity},
+    }
     left = [each for each in status.get("conditions") or () if each["type"] not in (CONDITION, "Resizing")]
     stages = {k: v for k, v in (status.get("allocatedResourceStatuses") or {}).items() if k != "storage"}
     for name, value in (("conditions", left), ("allocatedResourceStatuses", stages)):
@@ -64,7 +68,7 @@ def finished(claim: Object, capacity: str) -> Object:
     return status
 
 
-def marked(claim: Object, stage: str) -> Object:
+def marked(claim: PersistentVolumeClaim, stage: str) -> Object:
     """The claim's status with the progress of its expansion."""
     stages = {**(o.status(claim).get("allocatedResourceStatuses") or {}), "storage": stage}
     return {**o.status(claim), "allocatedResourceStatuses": stages}
@@ -129,22 +133,22 @@ class Expansion:
         text = f'MountVolume.NodeExpandVolume succeeded for volume "{name}"'
         self._record_event(_with_kind(claim), "Normal", "FileSystemResizeSuccessful", text)
 
-    async def _read(self, gvr: GVR, name: str, namespace: str | None = None) -> Object | None:
+    async def _read(self, gvr: GVR[ObjectT], name: str, namespace: str | None = None) -> ObjectT | None:
         """An object; None if it is gone, or if this node has no pod left that uses it."""
         try:
-            return await self._client.get(gvr.untyped, name, namespace)
+            return await self._client.get(gvr, name, namespace)
         except StatusError as error:
             if error.code in (403, 404):
                 return None
             raise
 
-    async def _write(self, claim: Object, status: Object) -> Object:
+    async def _write(self, claim: PersistentVolumeClaim, status: Object) -> PersistentVolumeClaim:
         """Write the claim's status. A change by someone else in between is an error."""
         if status == o.status(claim):
             return claim
         new = o.with_status(claim, status)
-        return await self._client.update(PERSISTENTVOLUMECLAIMS.untyped, new, subresource="status")
+        return await self._client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status")
 
 
-def _with_kind(claim: Object) -> Object:
+def _with_kind(claim: PersistentVolumeClaim) -> Object:
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", **claim}

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apimachinery import atomicfile
-from apimachinery.objects import Object
+from apimachinery.api import Node
 from componentbase import flags, tasks, version
 from componentbase import log as logs
 from componentbase.backoff import Backoff
@@ -107,7 +107,7 @@ class Controller:
         self._device, self._ends, self._cni = device, ends, cni
         self._open = ""  # the reason why pods can send into the tunnels
         self._factory = InformerFactory(client)
-        self._nodes = self._factory.informer(NODES.untyped)
+        self._nodes = self._factory.informer(NODES)
         self._nodes.add_handler(self._touch, self._compare, self._touch)
         self._changed = asyncio.Event()
 
@@ -161,9 +161,9 @@ class Controller:
         if self._open and self._open != before:
             log.warning("pods can send into the tunnels, and so evade NetworkPolicies: %s", self._open)
 
-    def _touch(self, _: Object) -> None:
+    def _touch(self, _: Node) -> None:
         self._changed.set()
 
-    def _compare(self, old: Object, new: Object) -> None:
+    def _compare(self, old: Node, new: Node) -> None:
         if place(old) != place(new):
             self._changed.set()

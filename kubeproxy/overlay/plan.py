@@ -16,7 +16,7 @@ import ipaddress
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from apimachinery.objects import Object
+from apimachinery.api import Node
 
 DEVICE = "vxlan0"
 NETWORK_ID = 1
@@ -43,7 +43,7 @@ def hardware_address(address: str) -> str:
     return ":".join(f"{byte:02x}" for byte in b"\x02\x00" + ipaddress.IPv4Address(address).packed)
 
 
-def place(node: Object) -> tuple[str, tuple[str, ...]]:
+def place(node: Node) -> tuple[str, tuple[str, ...]]:
     """The IPv4 address of a node ("" if it has none yet), and the ranges of its pods."""
     addresses = (node.get("status") or {}).get("addresses") or ()
     internal = (each["address"] for each in addresses if each["type"] == "InternalIP")
@@ -52,7 +52,7 @@ def place(node: Object) -> tuple[str, tuple[str, ...]]:
     return next((ip for ip in internal if ":" not in ip), ""), tuple(r for r in ranges if ":" not in r)
 
 
-def compute_tables(nodes: Iterable[Object], own: str, present: Tables) -> Tables:
+def compute_tables(nodes: Iterable[Node], own: str, present: Tables) -> Tables:
     """The tables for the host with the address `own`.
 
     A node that reports no address at the moment keeps its present route.

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 import numpy as np
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import CSINode, PersistentVolume
 from scheduler.columns import Columns, Rows
 from scheduler.framework import ClusterEvent, FilterResult
 from scheduler.podinfo import PodInfo
@@ -32,7 +32,7 @@ def _handles(pods: Iterable[PodInfo], volumes: Volumes) -> set[tuple[str, str]]:
     return out
 
 
-def _handle(volume: Object) -> set[tuple[str, str]]:
+def _handle(volume: PersistentVolume) -> set[tuple[str, str]]:
     csi = volume["spec"].get("csi")
     return {(csi["driver"], csi["volumeHandle"])} if csi else set()
 
@@ -66,7 +66,7 @@ class NodeVolumeLimits:
         return FilterResult(np.array(passes, dtype=np.bool_), lambda _: _REASON)
 
 
-def _limits(csi_node: Object) -> dict[str, int]:
+def _limits(csi_node: CSINode) -> dict[str, int]:
     counts = {
         each["name"]: o.dig(each, "allocatable", "count") for each in o.spec(csi_node).get("drivers") or ()
     }

@@ -13,7 +13,8 @@ import numpy as np
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.api import PersistentVolume, PersistentVolumeClaim, StorageClass
+from apimachinery.objects import ObjectT
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import ConnectionFailed
 from scheduler.columns import Columns, Rows
@@ -30,7 +31,7 @@ _NONE_FREE = "node(s) didn't find available persistent volumes to bind"
 _NO_SPACE = "node(s) did not have enough free storage"
 
 
-def _topology(storage_class: Object) -> tuple[NodeTerm, ...] | None:
+def _topology(storage_class: StorageClass) -> tuple[NodeTerm, ...] | None:
     """A class's allowedTopologies; None when it can provision everywhere."""
     terms = storage_class.get("allowedTopologies") or ()
     return (
@@ -112,7 +113,7 @@ class VolumeBinding:
         handle.columns.volumes.release(pod)
 
 
-def _unusable(pod: PodInfo, name: str, claim: Object | None) -> str:
+def _unusable(pod: PodInfo, name: str, claim: PersistentVolumeClaim | None) -> str:
     """The reason why the pod cannot use a claim on any node; "" if there is none."""
     if claim is None and name in pod.ephemeral:
         return f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
@@ -203,7 +204,7 @@ def _accessible(volume: str, nodes: Columns, rows: Rows) -> Mask:
     return everywhere if terms is None else matching.any_term(terms, nodes, rows)
 
 
-def _has_capacity(claim: Object, nodes: Columns, rows: Rows) -> Mask:
+def _has_capacity(claim: PersistentVolumeClaim, nodes: Columns, rows: Rows) -> Mask:
     """The rows with enough storage for a new volume, as far as the driver reports it (KEP-1472)."""
     terms = nodes.volumes.with_capacity(claim)
     if terms is None or any(not term.expressions for term in terms):  # an empty selector means all nodes
@@ -212,7 +213,7 @@ def _has_capacity(claim: Object, nodes: Columns, rows: Rows) -> Mask:
     return matching.any_term(tuple(terms), nodes, rows)
 
 
-def _served(claim: Object, nodes: Columns, rows: Rows) -> Mask:
+def _served(claim: PersistentVolumeClaim, nodes: Columns, rows: Rows) -> Mask:
     """The rows where the claim's class can provision volumes."""
     storage_class = nodes.volumes.classes.get(class_of(claim), {})
     nowhere: Mask = np.zeros_like(nodes.live[rows])
@@ -238,7 +239,7 @@ async def _write(handle: Handle, plan: Plan) -> dict[str, int]:
     return written
 
 
-async def _update(handle: Handle, gvr: GVR, obj: Object, change: Callable[[Object], Object]) -> int:
+async def _update(handle: Handle, gvr: GVR, obj: ObjectT, change: Callable[[ObjectT], ObjectT]) -> int:
     """Write a change, unless another pod of the same claim has written it."""
     changed = change(obj)
     try:
@@ -252,16 +253,16 @@ async def _update(handle: Handle, gvr: GVR, obj: Object, change: Callable[[Objec
         return o.revision_of(current)
 
 
-def _with_claim(claim: Object, volume: Object) -> Object:
+def _with_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolume:
     if refers_to(volume, claim):
         return volume
     fields = {field: claim["metadata"][field] for field in ("namespace", "name", "uid", "resourceVersion")}
     reference = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", **fields}
     marked = _annotated(volume, "pv.kubernetes.io/bound-by-controller", "yes")
-    return marked | {"spec": volume["spec"] | {"claimRef": reference}}
+    return o.edited(marked, spec={**volume["spec"], "claimRef": reference})
 
 
-def _with_node(node: str, claim: Object) -> Object:
+def _with_node(node: str, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
     return (
         claim
         if o.annotations_of(claim).get(SELECTED_NODE) == node
@@ -269,11 +270,11 @@ def _with_node(node: str, claim: Object) -> Object:
     )
 
 
-def _annotated(obj: Object, key: str, value: str) -> Object:
-    return obj | {"metadata": obj["metadata"] | {"annotations": {**o.annotations_of(obj), key: value}}}
+def _annotated(obj: ObjectT, key: str, value: str) -> ObjectT:
+    return o.edited(obj, metadata={**obj["metadata"], "annotations": {**o.annotations_of(obj), key: value}})
 
 
-def _cached(objects: dict[str, Object], key: str) -> Object:
+def _cached(objects: dict[str, ObjectT], key: str) -> ObjectT:
     if key not in objects:
         raise PluginError(f'could not find object "{key}"')
     return objects[key]

@@ -10,9 +10,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.api import VolumeAttachmentStatus
 from apimachinery.errors import StatusError
 from componentbase.clock import Clock
 from kubeclient.resources import NODES, VOLUMEATTACHMENTS
@@ -83,10 +83,10 @@ class Attachments:
         name = attachment_name(volume, self._node)
         await self.until_attached(uid, volume.name, volume.unique_name, name if limited else "")
         try:
-            found = await self._client.get(VOLUMEATTACHMENTS.untyped, name)
+            found = await self._client.get(VOLUMEATTACHMENTS, name)
         except (StatusError, ConnectionFailed, TimeoutError) as error:
             raise VolumeError(f"attachment of volume {volume.name} not read: {error}") from error
-        status: dict[str, Any] = found.get("status") or {}
+        status: VolumeAttachmentStatus = found.get("status") or {}
         if not status.get("attached") or found["metadata"].get("deletionTimestamp"):
             raise VolumeError(f"volume attachment {name} is not attached")
         return dict(status.get("attachmentMetadata") or {})

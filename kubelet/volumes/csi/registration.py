@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.api import CSINode
 from apimachinery.errors import StatusError
 from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
@@ -138,22 +139,22 @@ class Drivers:
             await self._client.patch(NODES, node["metadata"]["name"], patch)
         csi_node = await self._csi_node(node)
         if adopted := with_present_owner(csi_node, node):
-            csi_node = await self._client.update(CSINODES.untyped, adopted)
+            csi_node = await self._client.update(CSINODES, adopted)
         if changed := renamed(csi_node, present):
             kept = listed(csi_node, {}, changed)
-            csi_node = await self._client.update(CSINODES.untyped, {**csi_node, "spec": {"drivers": kept}})
+            csi_node = await self._client.update(CSINODES, {**csi_node, "spec": {"drivers": kept}})
         drivers = listed(csi_node, present, gone)
         if drivers != drivers_of(csi_node):
             await self._client.update(CSINODES, {**csi_node, "spec": {"drivers": drivers}})
         self._gone -= gone
 
-    async def _csi_node(self, node: Mapping[str, Any]) -> dict[str, Any]:
+    async def _csi_node(self, node: Mapping[str, Any]) -> CSINode:
         try:
-            return await self._client.get(CSINODES.untyped, node["metadata"]["name"])
+            return await self._client.get(CSINODES, node["metadata"]["name"])
         except StatusError as error:
             if error.code != 404:
                 raise
-        return await self._client.create(CSINODES.untyped, new_csi_node(node))
+        return await self._client.create(CSINODES, new_csi_node(node))
 
 
 def check(about: rpb.PluginInfo) -> None:
