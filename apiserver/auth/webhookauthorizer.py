@@ -51,10 +51,7 @@ class WebhookAuthorizer:
         """Raises Pending if the server must be called first."""
         spec = specification(wanted)
         try:
-            matches = all(
-                expressions.evaluate(text, "request", _with_empty_fields(spec)) is True
-                for text in self._settings.conditions
-            )
+            matches = _conditions_match(self._settings.conditions, _with_empty_fields(spec))
         except expressions.Failed as error:
             return self._failure(f"match condition: {error}")
         if not matches:
@@ -84,6 +81,24 @@ class WebhookAuthorizer:
 
     def _failure(self, why: str) -> tuple[Decision, str]:
         return (Decision.DENY if self._settings.denies else Decision.NO_OPINION), Failure(why)
+
+
+def _conditions_match(conditions: tuple[str, ...], request: Object) -> bool:
+    """False if any condition is false, even after one that has failed. Otherwise a failure raises Failed."""
+    failures = []
+    for text in conditions:
+        try:
+            result = expressions.evaluate(text, "request", request)
+        except expressions.Failed as error:
+            failures.append(error)
+            continue
+        if result is False:
+            return False
+        if result is not True:
+            failures.append(expressions.Failed(f"{text} must evaluate to bool"))
+    if failures:
+        raise failures[0]
+    return True
 
 
 def _decision(status: Object) -> Decision:

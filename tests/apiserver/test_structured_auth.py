@@ -227,6 +227,27 @@ def test_what_the_responses_of_a_webhook_mean(
     assert calls == [{"resourceAttributes": attributes, "user": "u", "groups": ["g"]}]
 
 
+@pytest.mark.parametrize(
+    ("conditions", "decision"),
+    [
+        (
+            ("request.resourceAttributes.verb == 'get'", "has(request.resourceAttributes)"),
+            Decision.NO_OPINION,
+        ),
+        (("request.resourceAttributes.verb == 'get'", "true"), Decision.DENY),
+        (("dyn(request.user)",), Decision.DENY),
+    ],
+)
+def test_only_a_false_match_condition_skips_the_webhook(
+    conditions: tuple[str, ...], decision: Decision
+) -> None:
+    async def post(review: Object) -> Object:
+        pytest.fail("the webhook was called")
+
+    webhook = WebhookAuthorizer(Settings("w", denies=True, conditions=conditions), post)
+    assert webhook.authorize(Attributes(User("u", ()), "get", path="/version"))[0] is decision
+
+
 @pytest.mark.parametrize(("ttl", "second"), [(0, Decision.NO_OPINION), (300, Decision.ALLOW)])
 def test_a_withdrawn_permission_lasts_no_longer_than_its_ttl(ttl: float, second: Decision) -> None:
     responses = iter([True, False])
