@@ -202,8 +202,21 @@ class EtcdStateMachine:
         except Exception:
             log.exception("entry cannot be carried out, skipped", extra={"index": self._index})
             outcome = Applied(self.store.revision, error=InternalError())
+        if log.isEnabledFor(logging.DEBUG):
+            self._log_outcome(request, outcome)
         self._on_applied(request.id, outcome)
         self._notify()  # after the outcome, so that the writer's response leaves before the events
+
+    def _log_outcome(self, request: internal_pb2.InternalRaftRequest, outcome: Applied) -> None:
+        """Only the kind of the request is shown. Its content may be a Secret or a password."""
+        fields = {
+            "index": self._index,
+            "request": request.WhichOneof("request"),
+            "revision": outcome.revision,
+        }
+        if outcome.error is not None:
+            fields["error"] = type(outcome.error).__name__
+        log.debug("applied entry", extra=fields)
 
     def _dispatch(self, kind: str | None, request: internal_pb2.InternalRaftRequest) -> bytes:
         if kind != "alarm" and self.has_alarm(rpc.CORRUPT):

@@ -375,3 +375,15 @@ def test_a_flush_in_flight_at_shutdown_is_not_taken_for_done(
     assert again.applied_index == 2
     assert all(again.store.view().find(key) is not None for key in (b"a", b"b"))
     again.backend.close()
+
+
+def test_the_debug_log_has_each_entry_without_its_value(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    state_machine = make(tmp_path)
+    state_machine.apply(entries(put(b"k", b"hidden"), put(b"k", lease=5)))
+    state_machine.backend.close()
+    logged = [vars(record) for record in caplog.records if record.msg == "applied entry"]
+    shown = [(line["index"], line["request"], line["revision"], line.get("error")) for line in logged]
+    assert shown == [(1, "put", 2, None), (2, "put", 2, "LeaseNotFound")]
+    assert "hidden" not in str(logged)

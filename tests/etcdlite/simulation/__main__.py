@@ -14,11 +14,17 @@ from tests.etcdlite.simulation.scenario import Outcome, Scenario
 
 
 def run(seed: int) -> list[Outcome] | str:
-    """The outcomes of a seed, or the traceback of its failure."""
-    try:
-        return [Scenario(seed).run(), LeaseScenario(seed).run()]
-    except Exception:
-        return traceback.format_exc()
+    """The outcomes of a seed, or what led to its failure and the traceback."""
+    outcomes = []
+    for kind in (Scenario, LeaseScenario):
+        scenario = None
+        try:
+            scenario = kind(seed)
+            outcomes.append(scenario.run())
+        except Exception:
+            history = scenario.world.describe() if scenario else "The members did not start."
+            return f"{history}\n\n{traceback.format_exc()}"
+    return outcomes
 
 
 def main() -> int:

@@ -18,6 +18,7 @@ from etcdlite.raft.types import Entry, HardState, Index, NodeId, Role, Term
 from etcdlite.wal.memory import MemoryDisk, MemoryFile
 from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.simulation import lostwrite
+from tests.etcdlite.simulation.__main__ import run as run_seed
 from tests.etcdlite.simulation.leases import LeaseScenario
 from tests.etcdlite.simulation.rules import Violation
 from tests.etcdlite.simulation.scenario import Scenario
@@ -232,3 +233,11 @@ def test_only_the_election_restriction_saves_a_write(seed: int, monkeypatch: pyt
     assert list(lostwrite.tell(seed))[-2:] == ["member 2 has: p1 p2", "member 3 has: p1 p2"]
     anyone_may_lead(monkeypatch)
     assert list(lostwrite.tell(seed))[-2:] == ["member 2 has: p2", "member 3 has: p2"]
+
+
+def test_a_failed_seed_shows_messages_and_members(monkeypatch: pytest.MonkeyPatch) -> None:
+    half_is_a_majority(monkeypatch)
+    report = next(result for result in map(run_seed, range(BLOCK)) if isinstance(result, str))
+    history, _, traceback = report.partition("\n\n")
+    assert "sender=" in history and ": leader in term " in history
+    assert traceback.startswith("Traceback")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import heapq
 import itertools
 import random
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -28,6 +29,7 @@ from tests.etcdlite.simulation.rules import Rules
 from tests.etcdlite.simulation.statemachine import SimMachine
 
 CLUSTER = 7
+SHOWN_MESSAGES = 20  # after a failure
 TICK = 10.0  # milliseconds of virtual time
 
 
@@ -210,6 +212,7 @@ class World:
         self.network = NetworkFaults()
         self.order_delay = 0.0  # of a leader's order to campaign
         self.rules = Rules()
+        self._delivered: deque[tuple[float, bytes]] = deque(maxlen=SHOWN_MESSAGES)
         self._proposals = itertools.count(1)
         self._contexts = itertools.count(1)
         size = size or self.rng.choice((3, 3, 5))
@@ -218,6 +221,19 @@ class World:
         for member in self.members.values():
             member.start()
             self._tick(member)
+
+    def describe(self) -> str:
+        """The last messages that have arrived, and where each member stands now."""
+        lines = [f"{time:9.1f} ms  {wire.decode_message(encoded)}"[:200] for time, encoded in self._delivered]
+        for member in self.members.values():
+            if member.engine is None:
+                lines.append(f"member {member.id}: down")
+                continue
+            raft = member.engine.node.raft
+            log = f"last entry {raft.log.last} of term {raft.log.term(raft.log.last)}"
+            role = f"{raft.role.name.lower()} in term {raft.term}"
+            lines.append(f"member {member.id}: {role}, {log}, committed {raft.log.committed}")
+        return "\n".join(lines)
 
     # -- time ------------------------------------------------------------------------------------------------
 
@@ -267,7 +283,11 @@ class World:
     def _deliver(self, sender: int, to: int, encoded: bytes) -> None:
         receiver = self.members.get(to)
         if receiver is not None and (sender, to) not in self.network.cut:
-            receiver.act(lambda engine: engine.node.step(wire.decode_message(encoded)))
+            receiver.act(lambda engine: self._receive(engine, encoded))
+
+    def _receive(self, engine: Engine, encoded: bytes) -> None:
+        self._delivered.append((self.now, encoded))
+        engine.node.step(wire.decode_message(encoded))
 
     def _send_snapshot(self, sender: SimMember, message: m.InstallSnapshot) -> None:
         assert sender.engine is not None
