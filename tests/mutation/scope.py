@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -22,7 +23,8 @@ MODULES = {
     "kubelet": "node/eviction node/evictionmanager node/imagegc pods/plan sync/housekeeping",
     "kubeproxy": "**/*compiler model policy rules",
 }
-"""Patterns for the modules of each package."""
+"""Patterns for the modules of each package. One whose header says "Pure." counts without being listed."""
+_PURE_HEADER = re.compile(r'"""((?!""").)*\bPure\.', re.DOTALL)
 OTHER_TESTS = {"controllers": ("ingress",)}
 
 
@@ -30,7 +32,13 @@ def sources(prefixes: Sequence[str] = ()) -> list[str]:
     """All files, or those whose path starts with one of the prefixes."""
     patterns = (f"{package}/{each}.py" for package, text in MODULES.items() for each in text.split())
     found = {str(path) for pattern in patterns for path in Path().glob(pattern)}
+    for package in MODULES:
+        found |= {str(path) for path in Path(package).rglob("*.py") if _is_pure(path)}
     return sorted(path for path in found if path.startswith(tuple(prefixes) or ""))
+
+
+def _is_pure(path: Path) -> bool:
+    return path.name != "__init__.py" and _PURE_HEADER.match(path.read_text()) is not None
 
 
 def folders(paths: Sequence[str]) -> list[str]:

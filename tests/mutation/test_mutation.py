@@ -34,6 +34,14 @@ def test_every_pattern_of_the_scope_finds_a_file() -> None:
     assert [each for each in patterns if not any(ROOT.glob(each))] == []
 
 
+def test_a_new_pure_module_is_in_scope(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("kubelet").mkdir()
+    Path("kubelet/rules.py").write_text('"""Decides. Pure."""')
+    Path("kubelet/shell.py").write_text('"""Acts."""\ndef helper():\n    """Pure."""')
+    assert scope.sources() == ["kubelet/rules.py"]
+
+
 def test_signatures_logs_and_assertions_have_no_mutants() -> None:
     found = [(each.line, each.change()) for each in mutants.find("a.py", SOURCE)]
     assert found == [(6, "`return used <= limit` had `<`")]
