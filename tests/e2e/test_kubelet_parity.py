@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 
 import pytest
 
@@ -22,6 +23,18 @@ TABLES = [
 ]
 
 
+def _shims_given_up(cluster: Cluster) -> list[str]:
+    """Containerd's log about each sandbox or container that it could not load when it last started.
+
+    It may explain a `SandboxChanged`: containerd 1.7 gives up a living sandbox if its shim is silent for
+    five seconds, or if `runc ps` fails once (containerd's issue 13784).
+    """
+    log = (cluster.state / "hosts/worker-0/var-log/containerd.log").read_text(errors="replace")
+    start = log.rpartition("starting containerd")[2].partition("containerd successfully booted")[0]
+    ids = set(re.findall(r"shim.* id=([0-9a-f]{64})", start))
+    return [line for line in log.splitlines() if any(each in line for each in ids)]
+
+
 @pytest.mark.parametrize("table", TABLES)
 def test_table(cluster: Cluster, table: str) -> None:
     chosen, real = [each for each in SCENARIOS if each.table == table], tables.recorded(table)
@@ -34,4 +47,5 @@ def test_table(cluster: Cluster, table: str) -> None:
         )
     )
     found = {each.name: tables.differences(each, results[each.name], real[each.name]) for each in chosen}
+    print(*_shims_given_up(cluster), sep="\n")  # shown after a failure, when the host's logs are gone
     assert not any(found.values()), "\n".join(f"{name}: {line}" for name in found for line in found[name])
