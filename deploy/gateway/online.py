@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import urllib.request
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from urllib.parse import SplitResult, urlsplit
+
+import httpx
+
+from componentbase.proxies import proxy_for
 
 TIMEOUT = 8.0
 
@@ -21,23 +24,14 @@ def _port(url: SplitResult) -> int:
     return url.port or (443 if url.scheme == "https" else 80)
 
 
-def proxy_for(url: SplitResult, environment: Mapping[str, str]) -> SplitResult | None:
-    """The proxy for a URL, from the usual variables. Pure."""
-    proxy = environment.get(f"{url.scheme.upper()}_PROXY") or environment.get(f"{url.scheme}_proxy")
-    direct = {"no": environment.get("NO_PROXY") or environment.get("no_proxy") or ""}
-    if not proxy or urllib.request.proxy_bypass_environment(url.netloc, direct):  # type: ignore[attr-defined]
-        return None
-    return urlsplit(proxy if "//" in proxy else f"http://{proxy}")
-
-
 async def reaches_any(urls: Sequence[str], environment: Mapping[str, str], lookup: Lookup) -> bool:
     """True if one of these servers accepts a connection. `lookup` gives the addresses of a name."""
     return any(await asyncio.gather(*(_reaches(urlsplit(url), environment, lookup) for url in urls)))
 
 
 async def _reaches(url: SplitResult, environment: Mapping[str, str], lookup: Lookup) -> bool:
-    proxy = proxy_for(url, environment)
-    first = proxy or url
+    proxy = proxy_for(httpx.URL(url.geturl()), environment)
+    first = urlsplit(proxy) if proxy else url
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(TIMEOUT):
             for address in await lookup(first.hostname or ""):
