@@ -90,8 +90,9 @@ def service(balancer: LoadBalancer, owner: OwnerReference) -> Object:
         }
         for each in balancer.frontends
     ]
-    # A node port would be a second way in, on which clients appear with the address of a node.
-    kind = "ClusterIP" if balancer.on_nodes else "LoadBalancer"
+    exposure = {"type": "LoadBalancer", "externalTrafficPolicy": balancer.traffic_policy}
+    if balancer.on_nodes:  # a node port would be a second way in
+        exposure = {"type": "ClusterIP"}
     return {
         "apiVersion": "v1",
         "kind": "Service",
@@ -102,7 +103,7 @@ def service(balancer: LoadBalancer, owner: OwnerReference) -> Object:
             "annotations": {SERVES: balancer.serves, LOCALHOST: str(local).lower()},
             "ownerReferences": [owner],
         },
-        "spec": {"type": kind, "selector": LABELS, "ports": ports},
+        "spec": {**exposure, "selector": LABELS, "ports": ports},
     }
 
 

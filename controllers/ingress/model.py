@@ -361,3 +361,4 @@ class LoadBalancer(NamedTuple):
     serves: str
     frontends: tuple[Frontend, ...]
     on_nodes: bool = False
+    traffic_policy: str = "Local"  # kube-proxy then keeps the client's address, which allowlists need

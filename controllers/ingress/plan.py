@@ -87,8 +87,10 @@ def _add_gateways(plan: Plan, cache: Cache, ports: Ports) -> None:
         _checked(plan, grant)
     for route in cache.all(*ROUTES):
         plan.statuses[Ref.of(route)] = gateways.attach(cache, route, _checked(plan, route), ours)
+    # A proxy has host ports where no load balancer may be. A Gateway's node port must then work on all nodes.
+    policy = "Cluster" if loadbalancers.host_ports(*loadbalancers.proxies(cache)) else "Local"
     for gateway in ours.values():
         ref, name = Ref.of(gateway.obj), loadbalancers.service_name(gateway.obj)
         if frontends := tuple(gateway.frontends(partial(ports.target, name))):
-            plan.load_balancers.append(LoadBalancer(name, str(ref), frontends))
+            plan.load_balancers.append(LoadBalancer(name, str(ref), frontends, traffic_policy=policy))
         plan.statuses[ref] = gateway.status(loadbalancers.ready_address(cache, name))

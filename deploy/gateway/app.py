@@ -20,12 +20,13 @@ from deploy.gateway.hosting import Hosting
 from deploy.gateway.localregistry import LocalRegistry
 from deploy.gateway.notices import Notices
 from deploy.gateway.portforward import PortForwarder
-from deploy.gateway.services import Front, PortForward, forwards
+from deploy.gateway.services import Front, PortForward, Settings, forwards
 from deploy.gateway.sockets import ClusterNetwork
 from deploy.plan.state import IMAGES
+from deploy.topology import HostPort
 from kubeclient.events import EventRecorder
 from kubeclient.informer import InformerFactory
-from kubeclient.resources import ENDPOINTSLICES, SERVICES
+from kubeclient.resources import ENDPOINTSLICES, NODES, SERVICES
 from kubeclient.rest import RestClient
 
 logger = logging.getLogger(__name__)
@@ -45,6 +46,10 @@ def declare_flags() -> flags.Flags:
     declared.string("proxy-clients", "", "Who may use them.")
     declared.string("kubeconfig", "", "How to reach the API, for Services that open on the machine.")
     declared.string("node-address", "127.0.0.1", "Where NodePorts open on the machine.")
+    declared.string(
+        "load-balancers", "", "The addresses of load balancers, if the router has routes to them."
+    )
+    declared.strings("host-ports", [], "Ports of hosts to open (protocol:address:port:host's address:port).")
     declared.string("report", "", "A file that says what is open, and where.")
     declared.string(
         "hosts", "", "The addresses of the cluster's hosts, which may pull images from the gateway."
@@ -159,16 +164,19 @@ async def _use_the_api(
 async def _open_services(values: flags.Values, cluster: ClusterNetwork, client: RestClient) -> None:
     """Open the cluster's Services on the machine."""
     factory = InformerFactory(client)
-    informers = [factory.informer(kind) for kind in (SERVICES, ENDPOINTSLICES)]
+    services = factory.informer(SERVICES)
+    slices = factory.informer(ENDPOINTSLICES)
+    nodes = factory.informer(NODES)
+    networks = [IPv4Network(each) for each in (values.hosts, values.load_balancers) if each]
+    settings = Settings(values.node_address, networks, [HostPort.parse(each) for each in values.host_ports])
 
     def wanted() -> dict[Front, PortForward]:
         if not factory.synced:
             return {}
-        services, slices = (informer.store.list() for informer in informers)
-        return forwards(services, slices, values.node_address)
+        return forwards(services.store.list(), slices.store.list(), nodes.store.list(), settings)
 
     opened = PortForwarder(cluster, wanted, Path(values.report))
-    for informer in informers:
+    for informer in (services, slices, nodes):
         informer.add_handler(
             lambda _: opened.changed.set(),
             lambda _, new: opened.changed.set(),

@@ -1,5 +1,5 @@
-"""Relays UDP between clients and pods. Each client has its own socket to a pod, until it is idle for IDLE
-seconds, or the pod has left the Service.
+"""Relays UDP between clients and the cluster. Each client has its own socket to a target, until it is idle
+for IDLE seconds, or the target no longer serves. kube-proxy moves the flow from pod to pod.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import cast
 
 from componentbase import udp
 from componentbase.tasks import Background
+from deploy.gateway.services import Target
 
 IDLE = 60.0  # seconds
 MAX_CLIENTS = 1000
@@ -18,7 +19,7 @@ Client = tuple[str, int]
 
 
 class _Back(asyncio.DatagramProtocol):
-    """Sends a pod's responses back to the client."""
+    """Sends the responses back to the client."""
 
     def __init__(self, front: asyncio.DatagramTransport, client: Client) -> None:
         self._front = front
@@ -29,15 +30,15 @@ class _Back(asyncio.DatagramProtocol):
 
 
 class Relays(asyncio.DatagramProtocol):
-    """The machine's side. `dial` returns a socket to a pod for a client's address, or None to refuse it.
+    """The machine's side. `dial` returns a socket and its target for a client's address. None refuses it.
 
-    `is_serving` says whether the pod at an address still serves.
+    `is_serving` says whether a target still serves.
     """
 
     def __init__(
         self,
-        dial: Callable[[str], Awaitable[socket.socket | None]],
-        is_serving: Callable[[str, int], bool],
+        dial: Callable[[str], Awaitable[tuple[socket.socket, Target] | None]],
+        is_serving: Callable[[Target], bool],
         background: Background,
     ) -> None:
         self._dial = dial
@@ -61,19 +62,19 @@ class Relays(asyncio.DatagramProtocol):
 
     async def _carry(self, client: Client, queue: asyncio.Queue[bytes]) -> None:
         far: asyncio.DatagramTransport | None = None
-        pod = ("", 0)
+        target = Target("", 0)
         try:
             while True:
                 async with asyncio.timeout(IDLE):
                     data = await queue.get()
-                if far is not None and not self._is_serving(*pod):
+                if far is not None and not self._is_serving(target):
                     far.close()
                     far = None
                 if far is None:
-                    sock = await self._dial(client[0])
-                    if sock is None or self._front is None:
+                    connected = await self._dial(client[0])
+                    if connected is None or self._front is None:
                         return
-                    pod = sock.getpeername()
+                    sock, target = connected
                     far = await udp.open_transport(_Back(self._front, client), sock=sock)
                 far.sendto(data)
         except TimeoutError:

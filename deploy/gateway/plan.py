@@ -132,7 +132,11 @@ def gateway(topology: Topology, environment: Mapping[str, str], resolv_conf: str
         "hosts": str(network.router.network),
         "stand-ins-listen": f"{network.router.ip}:{SUBSTITUTES_PORT}",
     }
-    # Bare hosts have a registry of their own, and the router has no routes to their pods.
+    if network.load_balancers and not network.load_balancers.is_loopback:
+        for_its_cluster["load-balancers"] = str(network.load_balancers)
+    if topology.host_ports:
+        for_its_cluster["host-ports"] = ",".join(map(str, topology.host_ports))
+    # Bare hosts have a registry of their own, and the gateway has no credentials for their API.
     flags = {"netns": ROUTER_NETNS, **({} if topology.is_bare else for_its_cluster)}
     if topology.local_registry:
         flags["registry-port"] = str(topology.local_registry)

@@ -1,25 +1,24 @@
-"""Opens ports on the machine's loopback that lead to pods, and closes them as Services change.
-
-Connections go directly to pods, over the router's routes, and not through a node. So a node can be removed
-without breaking connections, once its pods have moved.
-"""
+"""Opens the ports on the machine that `services` plans, relays their traffic, and closes them again."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import errno
-import itertools
 import json
 import logging
+import os
 import socket
 import struct
-from collections.abc import Callable, Iterator, Mapping
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 
 from apimachinery import atomicfile
 from componentbase import udp
+from componentbase.backoff import Backoff
 from componentbase.tasks import Background
 from deploy.gateway import datagrams, relay
 from deploy.gateway.services import PRIVILEGED, SHIFT, Front, PortForward, Target, url
@@ -27,21 +26,9 @@ from deploy.gateway.sockets import ClusterNetwork
 
 log = logging.getLogger(__name__)
 
-CONNECT_TIMEOUT = 2.0  # seconds per pod; then the next one is tried
+CONNECT_TIMEOUT = 2.0  # seconds per target; then the next one is tried
+PROGRAMMING_DELAY = 3.0  # seconds that kube-proxy may need for a change which the gateway has seen already
 RETRY = 5.0  # seconds until a port in use is tried again
-
-
-class Turn:
-    """Chooses the pod for a connection: round robin, or always the first if the port forward is sticky."""
-
-    def __init__(self) -> None:
-        self._count = itertools.count()
-
-    def order(self, forward: PortForward) -> Iterator[Target]:
-        """The pods in the order in which this connection tries them."""
-        if forward.targets:
-            first = 0 if forward.sticky else next(self._count) % len(forward.targets)
-            yield from forward.targets[first:] + forward.targets[:first]
 
 
 def _bound(front: Front, port: int) -> socket.socket:
@@ -89,7 +76,7 @@ class PortForwarder:
         self._wanted: Mapping[Front, PortForward] = {}
         self._open: dict[Front, tuple[int, Callable[[], None]]] = {}
         self._problems: dict[Front, str] = {}
-        self._turn = Turn()
+        self._turns: Counter[Front] = Counter()
         self.changed = asyncio.Event()
         self.followed = asyncio.Event()  # set after each run of the plan
 
@@ -112,6 +99,7 @@ class PortForwarder:
         self._wanted = self._plan()
         for front in [front for front in self._open if front not in self._wanted]:
             self._open.pop(front)[1]()
+            del self._turns[front]
             log.info("closed", extra={"listener": f"{front.address}:{front.port}"})
         self._problems = {}
         for front in self._wanted:
@@ -144,34 +132,52 @@ class PortForwarder:
         forward = self._wanted.get(front)
         far = None
         if forward is not None and forward.admits(near[1].get_extra_info("peername")[0]):
-            far = await self._dial(forward)
+            far = await self._dial(front, forward)
         if far is None:
             _reset(near[1])
             return
         await relay.join(near, await asyncio.open_connection(sock=far))
 
-    async def _dial(self, forward: PortForward) -> socket.socket | None:
-        for target in self._turn.order(forward):
-            try:
-                return await self._cluster.dial(target.address, target.port, CONNECT_TIMEOUT)
-            except OSError as error:  # includes TimeoutError
-                log.info("no response: %s", error, extra={"service": forward.service, "pod": target.address})
+    def _next_order(self, front: Front) -> tuple[Target, ...]:
+        forward = self._wanted.get(front)
+        if forward is None:
+            return ()
+        self._turns[front] += 1
+        return forward.order(self._turns[front])
+
+    async def _dial(self, front: Front, forward: PortForward) -> socket.socket | None:
+        """A connection to the first target that accepts it. A Service with pods gets several rounds."""
+        deadline, backoff = time.monotonic() + PROGRAMMING_DELAY, Backoff(0.1, 0.5)
+        failures = {}
+        while True:
+            for address, port, via in self._next_order(front):
+                try:
+                    return await self._cluster.dial(address, port, CONNECT_TIMEOUT, via)
+                except OSError as error:  # includes TimeoutError
+                    failures[f"{address}:{port}"] = os.strerror(error.errno or errno.ETIMEDOUT)
+            if not forward.pods or time.monotonic() >= deadline:
+                break
+            await asyncio.sleep(backoff.next())
+        causes = "; ".join(f"{target}: {cause}" for target, cause in failures.items())
+        log.info("no connection: %s", causes or "no node can serve it", extra={"service": forward.service})
         return None
 
-    async def _far_end(self, front: Front, client: str) -> socket.socket | None:
-        """A socket that is connected to a pod, for a new client of a UDP port. None refuses the client."""
+    async def _far_end(self, front: Front, client: str) -> tuple[socket.socket, Target] | None:
+        """A connected socket and its target, for a new client of a UDP port. None refuses the client."""
         forward = self._wanted.get(front)
         if forward is None or not forward.admits(client):
             return None
-        for target in self._turn.order(forward):
-            made = await self._cluster.make(socket.SOCK_DGRAM)
-            made.connect(target)
-            return made
+        for target in self._next_order(front):
+            with contextlib.suppress(OSError):  # the router has no route to it
+                made = await self._cluster.dial(
+                    target.address, target.port, via=target.via, kind=socket.SOCK_DGRAM
+                )
+                return made, target
         return None
 
-    def _is_serving(self, front: Front, address: str, port: int) -> bool:
-        forward, pod = self._wanted.get(front), Target(address, port)
-        return forward is not None and (pod in forward.targets or pod in forward.serving)
+    def _is_serving(self, front: Front, target: Target) -> bool:
+        forward = self._wanted.get(front)
+        return forward is not None and target in (*forward.targets, *forward.fallbacks)
 
     def _write(self) -> None:
         """Write the file that `hardway status` and `hardway open` read."""
@@ -185,7 +191,7 @@ class PortForwarder:
                     "port": front.port,
                     "url": url(front, port, forward.port_name),
                     "socket": [front.protocol, front.address, port],
-                    "pods": len(forward.targets),
+                    "pods": forward.pods,
                     "problem": self._problems.get(front, ""),
                 }
             )

@@ -1,9 +1,12 @@
-"""Computes the ports on the machine that lead to Services, and the pods behind each. Pure.
+"""Computes the ports on the machine that lead into the cluster, and where each leads. Pure.
 
-Such a port is called a port forward. Its address depends on the type of the Service:
+Such a port is called a port forward. It never leads to a pod: that is the job of a node's kube-proxy.
 
-LoadBalancer   the address in its status; one inside the cluster, 10.240.1.3, opens as 127.240.1.3
-NodePort       the address at which the machine reaches the API
+                             opens at                                      leads to
+NodePort                     the address of the API on the machine         that port of a node
+LoadBalancer, 127.240.1.3    127.240.1.3                                   its node port
+LoadBalancer, 10.240.1.3     127.240.1.3                                   10.240.1.3
+`hostPorts` of the topology  the address that it names                     that port of a host
 
 A LoadBalancer with the annotation LOCALHOST also opens on 127.0.0.1, for `NAME.localhost` in browsers.
 """
@@ -11,17 +14,19 @@ A LoadBalancer with the annotation LOCALHOST also opens on 127.0.0.1, for `NAME.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Network
-from typing import Any, NamedTuple
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Address, IPv4Network, ip_address, ip_network
+from typing import NamedTuple
 
+from apimachinery import objects as o
+from apimachinery.api import Endpoint, EndpointSlice, Node, Service, ServicePort
 from controllers.ingress.loadbalancers import LOCALHOST
+from deploy.topology import HostPort
 
-Object = Mapping[str, Any]
 SERVICE_LABEL = "kubernetes.io/service-name"
 # Ports below 1024 that are not available on the machine open SHIFT higher: 80 at 8080, 443 at 8443.
 PRIVILEGED, SHIFT = 1024, 8000
-ON_LOCALHOST = "localhost"  # the kind of such a port forward
+ON_LOCALHOST, HOST_PORT = "localhost", "hostPort"  # kinds of port forwards, beside the types of Services
 
 
 class Front(NamedTuple):
@@ -33,31 +38,49 @@ class Front(NamedTuple):
 
 
 class Target(NamedTuple):
-    """A pod's address in the cluster."""
+    """An address in the cluster. With `via`, its packets go to that node, whatever the routes say."""
 
     address: str
     port: int
+    via: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class PortForward:
-    """One port of a Service. If `sticky`, all clients use the same pod, because they all come from one
-    address here.
-    """
+    """One port of a Service, or a host port."""
 
     service: str  # namespace/name
     port_name: str
-    kind: str  # LoadBalancer, NodePort or localhost
-    targets: tuple[Target, ...] = ()
-    sticky: bool = False
+    kind: str  # LoadBalancer, NodePort, localhost or hostPort
+    targets: tuple[Target, ...] = ()  # they take turns
+    fallbacks: tuple[Target, ...] = ()  # they are tried afterwards, in their order
     sources: tuple[str, ...] = ()  # spec.loadBalancerSourceRanges
-    serving: tuple[Target, ...] = ()  # a UDP flow stays with these too, though some get no new ones
+    pods: int = 0  # the Service's endpoints that serve
 
     def admits(self, client: str) -> bool:
         """True if this client may connect."""
-        return not self.sources or any(
-            IPv4Address(client) in IPv4Network(each, False) for each in self.sources
-        )
+        ranges = (ip_network(each.strip(), strict=False) for each in self.sources)
+        return not self.sources or any(IPv4Address(client) in each for each in ranges)
+
+    def order(self, turn: int) -> tuple[Target, ...]:
+        """The targets in the order in which the connection with this number tries them."""
+        first = turn % len(self.targets) if self.targets else 0
+        return self.targets[first:] + self.targets[:first] + self.fallbacks
+
+
+class Settings(NamedTuple):
+    """The topology's part in the port forwards."""
+
+    node_address: str  # where node ports open on the machine
+    networks: Sequence[IPv4Network]  # those of the hosts and of routed load balancers
+    host_ports: Sequence[HostPort] = ()
+
+    def is_inside(self, address: str) -> bool:
+        """False for an address that would lead to the machine's network. A status can name any."""
+        try:
+            return any(ip_address(address) in each for each in self.networks)
+        except ValueError:
+            return False
 
 
 def machine_address(address: str) -> str:
@@ -65,70 +88,104 @@ def machine_address(address: str) -> str:
     return f"127.{address.partition('.')[2]}"
 
 
-def _ready(endpoints: Sequence[Object], with_terminating: bool) -> list[Object]:
-    """The endpoints that get connections: ready ones, else those that still serve while they terminate
-    (KEP-1669).
-    """
-    conditions = [(each, each.get("conditions") or {}) for each in endpoints]
-    ready = [each for each, said in conditions if said.get("ready", True) is not False]
-    terminating = [each for each, said in conditions if said.get("serving") and said.get("terminating")]
-    return ready + terminating if with_terminating else ready or terminating
+def _node_addresses(nodes: Iterable[Node], settings: Settings) -> dict[str, str]:
+    """The addresses of the Ready nodes by their names. If none is Ready, any may still have its rules."""
+    everyone, ready = {}, {}
+    for node in sorted(nodes, key=o.name):
+        for each in node.get("status", {}).get("addresses") or ():
+            if each["type"] == "InternalIP" and settings.is_inside(each["address"]):
+                everyone[o.name(node)] = each["address"]
+                if o.condition_status(node, "Ready") == "True":
+                    ready[o.name(node)] = each["address"]
+    return ready or everyone
 
 
-def targets(slices: Iterable[Object], port: Object, *, with_terminating: bool = False) -> tuple[Target, ...]:
-    """The pods behind one port of a Service."""
-    found: list[tuple[Object, int]] = []
+def _is_ready(endpoint: Endpoint) -> bool:
+    return endpoint.get("conditions", {}).get("ready") is not False
+
+
+def _serving(slices: Iterable[EndpointSlice], port: ServicePort) -> Iterator[Endpoint]:
+    """The endpoints of a port that are ready, or that still serve while they terminate (KEP-1669)."""
     for each in slices:
-        if each.get("addressType") != "IPv4":
-            continue
-        for offered in each.get("ports") or ():
-            same = (offered.get("name") or "") == (port.get("name") or "")
-            if same and offered.get("port") and offered.get("protocol", "TCP") == port.get("protocol", "TCP"):
-                found += [(endpoint, int(offered["port"])) for endpoint in each.get("endpoints") or ()]
-    numbers = {id(endpoint): number for endpoint, number in found}
-    chosen = _ready([endpoint for endpoint, _ in found], with_terminating)
-    return tuple(sorted({Target(each["addresses"][0], numbers[id(each)]) for each in chosen}))
+        names = [offered.get("name") or "" for offered in each.get("ports") or ()]
+        if each.get("addressType") == "IPv4" and port.get("name", "") in names:
+            for endpoint in each.get("endpoints") or ():
+                if _is_ready(endpoint) or endpoint.get("conditions", {}).get("serving"):
+                    yield endpoint
 
 
-def _fronts(service: Object, port: Object, node_address: str) -> Iterator[tuple[Front, str]]:
-    spec, protocol = service["spec"], str(port.get("protocol", "TCP"))
-    balancer = (service.get("status") or {}).get("loadBalancer") or {}
+def _through_nodes(
+    service: Service, port: ServicePort, endpoints: Sequence[Endpoint], nodes: Mapping[str, str]
+) -> PortForward:
+    """The port forward to the node ports of a Service."""
+    spec = service["spec"]
+
+    def target(node: str) -> Target:
+        if port.get("nodePort"):
+            return Target(nodes[node], port["nodePort"])
+        return Target(spec.get("clusterIP", ""), port["port"], via=nodes[node])  # it has no node ports
+
+    usable = list(nodes)
+    if spec.get("externalTrafficPolicy") == "Local":  # a node without a pod drops the packets
+        with_pods = {each.get("nodeName") for each in endpoints}
+        usable = [node for node in usable if node in with_pods]
+    # Nodes with a ready pod come first. So a drained node gets no new connections, and can be removed.
+    preferred = {each.get("nodeName") for each in endpoints if _is_ready(each)}
+    if spec.get("sessionAffinity") == "ClientIP":
+        preferred = set()  # each kube-proxy remembers only its own clients, so the nodes must not take turns
+    return PortForward(
+        service=o.key(service),
+        port_name=port.get("name", ""),
+        kind="NodePort",
+        targets=tuple(target(node) for node in usable if node in preferred),
+        fallbacks=tuple(target(node) for node in usable if node not in preferred),
+        pods=len(endpoints),
+    )
+
+
+def _of_port(
+    service: Service, port: ServicePort, to_nodes: PortForward, settings: Settings
+) -> Iterator[tuple[Front, PortForward]]:
+    spec, protocol = service["spec"], port.get("protocol", "TCP")
     if spec.get("type") == "LoadBalancer":
-        for ingress in balancer.get("ingress") or ():
-            if ingress.get("ip"):
-                address = machine_address(str(ingress["ip"]))
-                yield Front(protocol, address, int(port["port"])), "LoadBalancer"
-        if (service["metadata"].get("annotations") or {}).get(LOCALHOST) == "true":
-            yield Front(protocol, "127.0.0.1", int(port["port"])), ON_LOCALHOST
-    if spec.get("type") in ("NodePort", "LoadBalancer") and port.get("nodePort"):
-        yield Front(protocol, node_address, int(port["nodePort"])), "NodePort"
+        # For an address that the router does not reach, the gateway itself is the load balancer.
+        own = replace(to_nodes, kind="LoadBalancer", sources=tuple(spec.get("loadBalancerSourceRanges", ())))
+        forward = own
+        for ingress in service.get("status", {}).get("loadBalancer", {}).get("ingress") or ():
+            address = ingress.get("ip", "")
+            if address and ":" not in address:
+                direct = replace(own, targets=(Target(address, port["port"]),), fallbacks=(), sources=())
+                forward = direct if settings.is_inside(address) else own
+                yield Front(protocol, machine_address(address), port["port"]), forward
+        if o.annotations_of(service).get(LOCALHOST) == "true":
+            yield Front(protocol, "127.0.0.1", port["port"]), replace(forward, kind=ON_LOCALHOST)
+    if port.get("nodePort"):
+        yield Front(protocol, settings.node_address, port["nodePort"]), to_nodes
 
 
 def forwards(
-    services: Iterable[Object], slices: Iterable[Object], node_address: str
+    services: Iterable[Service], slices: Iterable[EndpointSlice], nodes: Iterable[Node], settings: Settings
 ) -> dict[Front, PortForward]:
-    """The wanted port forwards. SCTP ports have none. If two Services want one, the older gets it."""
-    behind: dict[str, list[Object]] = {}
-    for each in slices:
-        owner = (each["metadata"].get("labels") or {}).get(SERVICE_LABEL, "")
-        behind.setdefault(f"{each['metadata'].get('namespace')}/{owner}", []).append(each)
+    """The wanted port forwards. SCTP has none. A port goes to the topology, or else to the oldest Service."""
+    addresses = _node_addresses(nodes, settings)
     found: dict[Front, PortForward] = {}
-    for service in sorted(services, key=lambda each: each["metadata"].get("creationTimestamp", "")):
-        name = f"{service['metadata'].get('namespace')}/{service['metadata']['name']}"
-        spec = service["spec"]
-        for port in spec.get("ports") or ():
-            pods = targets(behind.get(name, ()), port)
-            serving = targets(behind.get(name, ()), port, with_terminating=True)
-            for front, kind in _fronts(service, port, node_address):
-                if front.protocol in ("TCP", "UDP"):
-                    sources = spec.get("loadBalancerSourceRanges") or () if kind != "NodePort" else ()
-                    sticky = spec.get("sessionAffinity") == "ClientIP"
-                    found.setdefault(
-                        front,
-                        PortForward(
-                            name, port.get("name") or "", kind, pods, sticky, tuple(sources), serving
-                        ),
-                    )
+    for mapping in settings.host_ports:
+        hosts = [mapping.host_address] if mapping.host_address else addresses.values()
+        targets = tuple(Target(host, mapping.port) for host in hosts)
+        front = Front(mapping.protocol, mapping.listen_address, mapping.listen_port)
+        scheme = "https" if mapping.port == 443 else ""
+        found[front] = PortForward(f"port {mapping.port}", scheme, HOST_PORT, fallbacks=targets)
+    behind: dict[str, list[EndpointSlice]] = {}
+    for each in slices:
+        behind.setdefault(f"{o.namespace(each)}/{o.labels(each).get(SERVICE_LABEL)}", []).append(each)
+    exposed = (each for each in services if each["spec"].get("type") in ("NodePort", "LoadBalancer"))
+    for service in sorted(exposed, key=lambda each: each["metadata"].get("creationTimestamp") or ""):
+        for port in service["spec"].get("ports") or ():
+            if port.get("protocol") != "SCTP":
+                endpoints = list(_serving(behind.get(o.key(service), ()), port))
+                to_nodes = _through_nodes(service, port, endpoints, addresses)
+                for front, forward in _of_port(service, port, to_nodes, settings):
+                    found.setdefault(front, forward)
     return found
 
 

@@ -8,17 +8,23 @@ from __future__ import annotations
 import asyncio
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from ipaddress import IPv4Address
 from types import TracebackType
 
+from deploy.hosts import network
 from deploy.system import namespaces
 
 TIMEOUT = 5.0
+FIRST_MARK = 1 << 24  # a mark is also the number of a routing table, and the kernel's own are below 256
+MARK_PRIORITY = 900  # before the rules of egress
 
 
 class ClusterNetwork:
     """The cluster's side of the router. Use it as a context manager."""
 
     def __init__(self, netns: str) -> None:
+        self._netns = netns
+        self._marks: set[int] = set()  # at most one for each host
         self._thread = ThreadPoolExecutor(
             1, thread_name_prefix="cluster", initializer=namespaces.enter_network, initargs=(netns,)
         )
@@ -48,16 +54,37 @@ class ClusterNetwork:
         made = await self.make(socket.SOCK_DGRAM)
         return _bound(made, address, port)
 
-    async def dial(self, address: str, port: int, timeout: float = TIMEOUT) -> socket.socket:
-        """A TCP connection to an address of the cluster. Raises OSError, TimeoutError."""
-        made = await self.make()
+    async def dial(
+        self,
+        address: str,
+        port: int,
+        timeout: float = TIMEOUT,
+        via: str = "",
+        kind: socket.SocketKind = socket.SOCK_STREAM,
+    ) -> socket.socket:
+        """A connection to an address of the cluster. `via` is its next hop. Raises OSError, TimeoutError."""
+        made = await self.make(kind)
         try:
+            if via:
+                made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, await self._mark_for(via))
             async with asyncio.timeout(timeout):
                 await asyncio.get_running_loop().sock_connect(made, (address, port))
         except BaseException:
             made.close()
             raise
         return made
+
+    async def _mark_for(self, host: str) -> int:
+        """The mark that sends a socket's packets to this host. Other packets of the router keep their way."""
+        mark = FIRST_MARK + int(IPv4Address(host)) % FIRST_MARK
+        if mark not in self._marks:
+            lines = [
+                f"route replace default via {host} table {mark}",
+                f"rule add pref {MARK_PRIORITY} fwmark {mark} lookup {mark}",  # an earlier run may have it
+            ]
+            await asyncio.to_thread(network.run, self._netns, lines, force=True)
+            self._marks.add(mark)
+        return mark
 
 
 def _bound(made: socket.socket, address: str, port: int) -> socket.socket:

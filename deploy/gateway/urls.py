@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from deploy.gateway.plan import REGISTRY_REPORT, REPORT
+from deploy.gateway.services import HOST_PORT
 from deploy.plan.state import State
 from deploy.topology import ROUTER
 
@@ -50,7 +51,7 @@ def table_rows(state: State) -> list[tuple[str, ...]]:
             row["service"],
             row["kind"],
             row["url"],
-            row["problem"] or ("" if row["pods"] else "no pod is ready"),
+            row["problem"] or ("" if row["pods"] or row["kind"] == HOST_PORT else "no pod is ready"),
         )
         for row in reachable(state)
     ]

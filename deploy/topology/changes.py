@@ -94,6 +94,7 @@ RULES: Mapping[str, Rule] = {
     "tracingEndpoint": Rule(Needs.RESTART, lambda topology, host: topology.tracing_endpoint or None),
     "localRegistry": Rule(Needs.UP),
     "registries": Rule(Needs.UP),
+    "hostPorts": Rule(Needs.UP),
     "shares": Rule(Needs.RESTART, _shares),
     "units": Rule(Needs.RESTART, lambda topology, host: _units(topology.units)),
     "kubelet": Rule(Needs.RESTART, lambda topology, host: topology.kubelet),

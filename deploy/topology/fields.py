@@ -79,6 +79,13 @@ def _address_and_port(text: str) -> tuple[str, int]:
     return str(ipaddress.IPv4Address("127.0.0.1" if address == "localhost" else address)), int(port)
 
 
+def _loopback(text: str) -> str:
+    address = ipaddress.IPv4Address("127.0.0.1" if text == "localhost" else text)
+    if not address.is_loopback:
+        raise ValueError(text)
+    return str(address)
+
+
 def _range_or(*words: str) -> Parsed:
     return Parsed(
         f"an IPv4 network, {' or '.join(words)}",
@@ -201,6 +208,19 @@ SHARE = Record(
     Field("hosts", ListOf(Text("the name of a host", HOST_NAME)), (), usually="all",
           meaning="The hosts that get it."),
 )
+HOST_PORT = Record(
+    Field("port", Whole(1, 65535),
+          meaning="The port of the host, such as the `hostPort` of a pod."),
+    Field("protocol", Choice(("TCP", "UDP")), "TCP",
+          meaning="Its protocol."),
+    Field("host", Text("the name of a host", HOST_NAME), "", optional=True,
+          usually="the first node that accepts the connection",
+          meaning="The host. UDP needs one."),
+    Field("listenAddress", Parsed("an address in 127.0.0.0/8", _loopback), "127.0.0.1",
+          meaning="The address on this machine."),
+    Field("listenPort", Whole(1, 65535), None, optional=True, usually="that in `port`",
+          meaning="The port on this machine."),
+)
 HANDLER = Record(
     Field("program", Text("a program", re.compile(r"[^\0-][^\0]*")), "", optional=True,
           meaning="A runtime with the command line of runc, such as `runsc`, `crun` or `youki`."),
@@ -236,6 +256,8 @@ TOPOLOGY = Record(
           meaning="The port of the cluster's own registry. `auto` is 5000 for `lab`, and none on machines."),
     Field("registries", MapOf(REGISTRY_WAY, Text("a host, with its port if it has one", REGISTRY), "HOST"),
           {}, meaning="The endpoints of image registries, by their names in the names of images."),
+    Field("hostPorts", ListOf(HOST_PORT), (),
+          meaning="[Ports of hosts](nodes.md#from-your-machine-to-a-pod) that open on this machine."),
     Field("shares", ListOf(SHARE), (),
           meaning="[Folders of this machine](applications.md#folders-and-hostpath) that hosts get."),
     Field("units", UNIT_CHANGES, {},

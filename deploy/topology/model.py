@@ -151,6 +151,26 @@ class Share:
     hosts: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True)
+class HostPort:
+    """A port of the machine that leads to a port of a host. Without `host_address`, of any node."""
+
+    protocol: str
+    listen_address: str
+    listen_port: int
+    host_address: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"{self.protocol}:{self.listen_address}:{self.listen_port}:{self.host_address}:{self.port}"
+
+    @classmethod
+    def parse(cls, text: str) -> HostPort:
+        """The reverse of `str`, for the gateway's flag. Raises ValueError."""
+        protocol, listen_address, listen_port, host_address, port = text.split(":")
+        return cls(protocol, listen_address, int(listen_port), host_address, int(port))
+
+
 @dataclass(frozen=True, kw_only=True)
 class Topology:
     """A whole cluster."""
@@ -165,6 +185,7 @@ class Topology:
     handlers: Mapping[str, Handler] = field(default_factory=dict)  # by the names of their RuntimeClasses
     registries: Mapping[str, Registry] = field(default_factory=dict)
     shares: tuple[Share, ...] = ()
+    host_ports: tuple[HostPort, ...] = ()
     local_registry: int | None = None  # its port at localhost
     control_plane: str = CONTROL_PLANES[0]  # pid 1 runs the controllers' daemons, or kubelets do
     tracing: bool = False

@@ -30,6 +30,7 @@ from deploy.topology.model import (
     DEFAULT_NAME,
     Handler,
     Host,
+    HostPort,
     Network,
     Registry,
     Share,
@@ -67,6 +68,7 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "runtimeClasses": lambda found: found.handlers,
     "controlPlane: pods": lambda found: found.has_static_pods,
     "registries": lambda found: found.registries,
+    "hostPorts": lambda found: found.host_ports,
     "shares": lambda found: found.shares,
     "localRegistry": lambda found: found.local_registry,
 }
@@ -259,6 +261,22 @@ def _shares(given: Sequence[Fields], hosts: Sequence[Host], base: Path) -> tuple
     return tuple(shares)
 
 
+def _host_ports(given: Sequence[Fields], hosts: Sequence[Host]) -> tuple[HostPort, ...]:
+    addresses = {host.name: host.address for host in hosts}
+    found: dict[tuple[str, str, int], HostPort] = {}
+    for number, fields in enumerate(given):
+        where, host = f"hostPorts[{number}]", fields["host"]
+        if host and host not in addresses:
+            raise Invalid(f"{where}.host", f"there is no host {host}")
+        if not host and fields["protocol"] == "UDP":
+            raise Invalid(f"{where}.host", "required for UDP")
+        listener = (fields["protocol"], fields["listenAddress"], fields["listenPort"] or fields["port"])
+        if listener in found:
+            raise Invalid(where, "an earlier entry has this port of the machine; choose another `listenPort`")
+        found[listener] = HostPort(*listener, addresses.get(host, ""), fields["port"])
+    return tuple(found.values())
+
+
 def _topology(given: Fields, base: Path) -> Topology:
     name, hosts = given["name"], _hosts(given["hosts"])
     network = _network(given["network"], name, hosts)
@@ -278,6 +296,7 @@ def _topology(given: Fields, base: Path) -> Topology:
             host: Registry(name=host, mirrors=way["mirrors"], ca=way["ca"], plain_http=way["plainHTTP"])
             for host, way in given["registries"].items()
         },
+        host_ports=_host_ports(given["hostPorts"], hosts),
         shares=_shares(given["shares"], hosts, base),
         local_registry=_local_registry(given["localRegistry"], name, on_machines=bool(balancer.machine)),
         control_plane=given["controlPlane"],

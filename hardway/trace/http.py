@@ -31,7 +31,7 @@ from controllers.ingress.model import (
 )
 from controllers.ingress.plan import Plan, compute_plan
 from deploy.access.api import Api
-from deploy.gateway.services import ON_LOCALHOST
+from deploy.gateway.services import HOST_PORT, ON_LOCALHOST
 from deploy.gateway.urls import Row
 from deploy.topology import Topology
 from hardway.trace import ingress
@@ -147,10 +147,10 @@ class _Follower:
             known = forward["kind"] == ON_LOCALHOST
             how = "is" if known else "must resolve (/etc/hosts, or curl --resolve) to"
             self.trace.add("machine", "name", f"{asked.server} {how} {address}")
-        if forward["kind"] == ingress.HOST_PORT:
+        if forward["kind"] == HOST_PORT:
             self.trace.add("node", "hostPort", f"{address}:{port} leads to the proxy's pod on that node")
         else:
-            relay = f"{address}:{port} is Service {key}; the gateway connects to {pods[0]}"
+            relay = f"{address}:{port} is Service {key}; a node's kube-proxy sends it to {pods[0]}"
             self.trace.add("router", "relay", relay)
         return o.key(pod)
 

@@ -21,14 +21,13 @@ from controllers.ingress.plan import Plan, compute_plan
 from controllers.ingress.snippets import OF_SERVER
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.gateway import urls
-from deploy.gateway.services import ON_LOCALHOST
+from deploy.gateway.services import HOST_PORT, ON_LOCALHOST
 from deploy.gateway.urls import NotReachable, Row
 from deploy.plan.state import State
 from kubeclient.resources import GVR, SERVICES
 
 WAIT_TIMEOUT = 60.0  # seconds to wait for the proxy, which starts with the first Ingress
 POLL = 0.5
-HOST_PORT = "hostPort"
 KINDS = {"ing": "Ingress", "ingress": "Ingress", "ingresses": "Ingress"}
 KINDS |= {"httproute": "HTTPRoute", "httproutes": "HTTPRoute", "route": "HTTPRoute"}
 

@@ -8,20 +8,47 @@ import json
 import socket
 from collections.abc import AsyncIterator, Mapping
 from contextlib import ExitStack, asynccontextmanager
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from componentbase import virtualtime
 from componentbase.tasks import Background
 from deploy.gateway import portforward as moving
 from deploy.gateway import urls
-from deploy.gateway.portforward import PortForwarder, Turn
-from deploy.gateway.services import Front, PortForward, Target, forwards, url
+from deploy.gateway.portforward import PortForwarder
+from deploy.gateway.services import Front, PortForward, Settings, Target, forwards, url
 from deploy.gateway.sockets import ClusterNetwork
+from deploy.topology import HostPort
 from tests.ports import free_port
 
 NODE = "127.0.0.1"
+SETTINGS = Settings(NODE, [IPv4Network("10.240.0.0/24"), IPv4Network("10.240.1.0/27")])
+ADDRESSES = {
+    "a": "10.240.0.20",
+    "b": "10.240.0.21",
+    "c": "10.240.0.22",
+    "down": "10.240.0.23",
+    "fake": "192.0.2.1",
+}
+NODES: list[Any] = [
+    {
+        "metadata": {"name": name},
+        "status": {
+            "addresses": [{"type": "InternalIP", "address": address}],
+            "conditions": [{"type": "Ready", "status": str(name != "down")}],
+        },
+    }
+    for name, address in ADDRESSES.items()
+]
+ENDING = {"ready": False, "serving": True, "terminating": True}
+BROKEN = {"ready": False, "serving": False, "terminating": False}
+
+
+def planned(made: Any, *slices: Any, settings: Settings = SETTINGS) -> dict[Front, PortForward]:
+    return forwards([made], slices, NODES, settings)
 
 
 def service(kind: str, *ports: dict[str, Any], ip: str = "", **spec: Any) -> dict[str, Any]:
@@ -36,7 +63,7 @@ def slice_of(*ends: tuple[str, dict[str, bool]], port: int = 8080, name: str = "
         "metadata": {"namespace": "default", "labels": {"kubernetes.io/service-name": "web"}},
         "addressType": "IPv4",
         "ports": [{"name": name, "port": port, "protocol": "TCP"}],
-        "endpoints": [{"addresses": [ip], "conditions": conditions} for ip, conditions in ends],
+        "endpoints": [{"nodeName": node, "conditions": conditions} for node, conditions in ends],
     }
 
 
@@ -48,43 +75,66 @@ def slice_of(*ends: tuple[str, dict[str, bool]], port: int = 8080, name: str = "
         (service("LoadBalancer"), [("127.0.0.1", 30080)]),
         (service("LoadBalancer", ip="127.240.1.2"), [("127.0.0.1", 30080), ("127.240.1.2", 80)]),
         (service("LoadBalancer", ip="10.240.1.2"), [("127.0.0.1", 30080), ("127.240.1.2", 80)]),
+        (service("LoadBalancer", ip="fd00::1"), [("127.0.0.1", 30080)]),
         (service("LoadBalancer", {"port": 9, "protocol": "SCTP"}, ip="127.240.1.2"), []),
     ],
 )
 def test_where_a_service_opens(made: dict[str, Any], fronts: list[tuple[str, int]]) -> None:
-    assert sorted((front.address, front.port) for front in forwards([made], [], NODE)) == fronts
+    assert sorted((front.address, front.port) for front in planned(made)) == fronts
 
 
-def test_pods_that_are_ready_stand_behind_it_else_those_that_still_serve() -> None:
-    ending = {"ready": False, "serving": True, "terminating": True}
-    broken = {"ready": False, "serving": False, "terminating": False}
-    (forward,) = forwards(
-        [service("NodePort")], [slice_of(("10.200.0.2", {}), ("10.200.0.3", ending))], NODE
-    ).values()
-    assert forward.targets == (Target("10.200.0.2", 8080),)
-    only = [slice_of(("10.200.0.3", ending), ("10.200.0.4", broken))]
-    (forward,) = forwards([service("NodePort")], only, NODE).values()
-    assert forward.targets == (Target("10.200.0.3", 8080),)
+@pytest.mark.parametrize(
+    ("spec", "pods", "orders"),
+    [
+        ({}, {"b": {}, "c": {}}, ["bca", "cba"]),
+        ({}, {"a": ENDING, "c": {}}, ["cab", "cab"]),
+        ({}, {}, ["abc", "abc"]),
+        ({}, {"down": {}, "fake": {}}, ["abc", "abc"]),
+        ({"sessionAffinity": "ClientIP"}, {"b": {}, "c": {}}, ["abc", "abc"]),
+        ({"externalTrafficPolicy": "Local"}, {"a": ENDING, "b": BROKEN, "c": {}}, ["ca", "ca"]),
+        ({"externalTrafficPolicy": "Local"}, {}, ["", ""]),
+    ],
+)
+def test_the_nodes_that_two_connections_try(spec: Any, pods: Any, orders: list[str]) -> None:
+    (forward,) = planned(service("NodePort", **spec), slice_of(*pods.items())).values()
+    for turn, nodes in enumerate(orders):
+        assert list(forward.order(turn)) == [Target(ADDRESSES[node], 30080) for node in nodes]
 
 
 def test_ports_are_matched_by_name() -> None:
-    ports = ({"name": "a", "port": 80, "nodePort": 30080}, {"name": "b", "port": 81, "nodePort": 30081})
-    slices = [slice_of(("10.200.0.2", {}), name="a"), slice_of(("10.200.0.2", {}), name="b", port=9090)]
-    found = forwards([service("NodePort", *ports)], slices, NODE)
-    assert [forward.targets[0].port for forward in found.values()] == [8080, 9090]
+    ports = ({"name": "x", "port": 80, "nodePort": 30080}, {"name": "y", "port": 81, "nodePort": 30081})
+    found = planned(service("NodePort", *ports), slice_of(("a", {}), name="y"))
+    assert [forward.pods for forward in found.values()] == [0, 1]
 
 
-def test_source_ranges_and_affinity() -> None:
-    spec = {"sessionAffinity": "ClientIP", "loadBalancerSourceRanges": ["192.0.2.0/24"]}
-    found = forwards([service("LoadBalancer", ip="127.240.1.2", **spec)], [], NODE)
-    balancer, port = found[Front("TCP", "127.240.1.2", 80)], found[Front("TCP", NODE, 30080)]
-    assert balancer.sticky and not balancer.admits("127.0.0.1") and port.admits("127.0.0.1")
-    pods = (Target("a", 1), Target("b", 1))
-    turn = Turn()
-    assert [next(turn.order(PortForward("x", "", "", pods))).address for _ in range(3)] == ["a", "b", "a"]
-    assert [next(turn.order(PortForward("x", "", "", pods, sticky=True))).address for _ in range(3)] == [
-        "a"
-    ] * 3
+@pytest.mark.parametrize(
+    ("address", "port", "target", "checks_sources"),
+    [
+        ("127.240.1.2", {"nodePort": 30080}, Target("10.240.0.20", 30080), True),
+        ("127.240.1.2", {}, Target("10.32.0.9", 80, via="10.240.0.20"), True),
+        ("10.240.1.2", {"nodePort": 30080}, Target("10.240.1.2", 80), False),
+        ("10.240.0.200", {}, Target("10.240.0.200", 80), False),
+        ("192.0.2.7", {"nodePort": 30080}, Target("10.240.0.20", 30080), True),
+    ],
+)
+def test_where_a_load_balancer_leads(address: str, port: Any, target: Target, checks_sources: bool) -> None:
+    spec = {"clusterIP": "10.32.0.9", "loadBalancerSourceRanges": [" 192.0.2.0/24", "fd00::/8"]}
+    balancer, *node_ports = planned(
+        service("LoadBalancer", {"port": 80, **port}, ip=address, **spec)
+    ).values()
+    assert balancer.order(0)[0] == target
+    assert balancer.admits("192.0.2.5") and balancer.admits(NODE) is not checks_sources
+    assert all(each.admits(NODE) for each in node_ports)
+
+
+def test_host_ports_lead_to_their_host_or_any_node_and_come_before_services() -> None:
+    ports = [HostPort("TCP", NODE, 30080, "", 80), HostPort("UDP", NODE, 5353, "10.240.0.10", 53)]
+    assert [HostPort.parse(str(each)) for each in ports] == ports
+    found = planned(service("NodePort"), settings=SETTINGS._replace(host_ports=ports))
+    assert {front: list(forward.order(1)) for front, forward in found.items()} == {
+        Front("TCP", NODE, 30080): [Target(ADDRESSES[node], 80) for node in "abc"],
+        Front("UDP", NODE, 5353): [Target("10.240.0.10", 53)],
+    }
 
 
 @pytest.mark.parametrize(
@@ -163,11 +213,11 @@ async def _ask(port: int, text: bytes) -> bytes:
         writer.close()
 
 
-def test_connections_go_to_a_pod_that_responds(tmp_path: Path) -> None:
-    asyncio.run(connections_go_to_a_pod_that_responds(tmp_path))
+def test_connections_go_to_a_node_that_responds(tmp_path: Path) -> None:
+    asyncio.run(connections_go_to_a_node_that_responds(tmp_path))
 
 
-async def connections_go_to_a_pod_that_responds(tmp_path: Path) -> None:
+async def connections_go_to_a_node_that_responds(tmp_path: Path) -> None:
     server = await asyncio.start_server(_echo, "127.0.0.1", 0)
     pod, dead = server.sockets[0].getsockname()[1], free_port()
     front = Front("TCP", NODE, free_port())
@@ -184,6 +234,23 @@ async def connections_go_to_a_pod_that_responds(tmp_path: Path) -> None:
         await follow(made)
         with pytest.raises(ConnectionRefusedError):
             await _ask(front.port, b"")
+
+
+@pytest.mark.parametrize(("pods", "delay", "response"), [(1, 1.0, b"<>"), (1, 10.0, None), (0, 1.0, None)])
+def test_a_connection_waits_briefly_for_the_rules_of_ready_pods(
+    tmp_path: Path, pods: int, delay: float, response: bytes | None
+) -> None:
+    async def scenario() -> None:
+        front, target = Front("TCP", NODE, free_port()), Target(NODE, free_port())
+        plan = {front: PortForward("default/web", "", "NodePort", (target,), pods=pods)}
+        async with opened(plan, tmp_path / "forwards.json"):
+            asking = asyncio.gather(_ask(front.port, b""), return_exceptions=True)
+            await asyncio.sleep(delay)
+            async with await asyncio.start_server(_echo, NODE, target.port):
+                (result,) = await asking
+        assert result == response if response else isinstance(result, OSError)
+
+    virtualtime.run(scenario())
 
 
 class _Echo(asyncio.DatagramProtocol):
@@ -217,7 +284,7 @@ async def datagrams_come_back_to_who_asked(tmp_path: Path) -> None:
     pod.close()
 
 
-def test_a_udp_flow_stays_while_its_pod_serves_and_then_moves(tmp_path: Path) -> None:
+def test_a_udp_flow_stays_while_its_node_serves_and_then_moves(tmp_path: Path) -> None:
     async def scenario(client: socket.socket, old: socket.socket, new: socket.socket) -> None:
         for sock in (client, old, new):
             sock.setblocking(False)
@@ -227,7 +294,7 @@ def test_a_udp_flow_stays_while_its_pod_serves_and_then_moves(tmp_path: Path) ->
         plan: dict[Front, PortForward] = {}
         async with opened(plan, tmp_path / "forwards.json") as made, asyncio.timeout(20):
             for ready, serving, receiver in [(first, (), old), (second, (first,), old), (second, (), new)]:
-                plan[front] = PortForward("default/dns", "", "NodePort", (ready,), serving=serving)
+                plan[front] = PortForward("default/dns", "", "NodePort", (ready,), fallbacks=serving)
                 await follow(made)
                 client.sendto(b"question", (NODE, front.port))
                 assert await asyncio.get_running_loop().sock_recv(receiver, 100) == b"question"

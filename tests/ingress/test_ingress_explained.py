@@ -12,7 +12,7 @@ from controllers.ingress import classes, conditions
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import compute_plan
-from deploy.gateway.services import forwards
+from deploy.gateway.services import Settings, forwards
 from hardway.trace import http
 from hardway.trace import ingress as listeners
 from hardway.trace.packet import Trace, TraceError
@@ -55,10 +55,10 @@ def running(*objects: Object, shift: int = 0) -> tuple[Cache, list[Object]]:
             "kind": forward.kind,
             "port": front.port,
             "problem": "",
-            "pods": len(forward.targets),
+            "pods": forward.pods,
         }
         | {"socket": [front.protocol, front.address, front.port + shift]}
-        for front, forward in forwards(services, slices, "127.0.0.1").items()
+        for front, forward in forwards(services, slices, [], Settings("127.0.0.1", [])).items()
     ]
     standard = [make.ingress_class(), make.gateway_class(), *map(make.service, make.APPS)]
     return Cache([*standard, make.slice_of("a", 8080, "10.200.0.5"), *objects, *own]), rows
@@ -80,7 +80,7 @@ def test_a_request_from_the_machine_to_a_pod() -> None:
     assert trace.arrived
     assert [hop.detail for hop in trace.hops] == [
         "shop.localhost is 127.0.0.1",
-        "127.0.0.1:80 is Service kube-system/ingress; the gateway connects to 10.200.0.9:10000",
+        "127.0.0.1:80 is Service kube-system/ingress; a node's kube-proxy sends it to 10.200.0.9:10000",
         "Ingress default/shop, spec.rules[0].http.paths[0]: host shop.localhost, prefix /cart",
         "Service default/a:80 has 10.200.0.5:8080",
         "10.200.0.5:8080",
