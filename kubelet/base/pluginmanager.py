@@ -59,6 +59,7 @@ class PluginManager:
         self, root: Path, handlers: Mapping[str, PluginHandler], has_node: Callable[[], bool], clock: Clock
     ) -> None:
         self._directory = root / "plugins_registry"
+        self._drivers = root / "plugins"
         self._handlers = handlers
         self._has_node = has_node
         self._clock = clock
@@ -66,6 +67,8 @@ class PluginManager:
 
     async def run(self) -> None:
         """Scan for plugins until cancelled."""
+        # The manifests of CSI drivers mount this folder with `type: Directory`.
+        await asyncio.to_thread(self._drivers.mkdir, mode=0o750, parents=True, exist_ok=True)
         try:
             await forever("plugin registration", self._scan, SCAN, on_beat=True, clock=self._clock)
         finally:
