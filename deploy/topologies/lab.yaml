@@ -20,6 +20,9 @@ network:
 # Add-ons to leave out, for example to install CoreDNS or metrics-server:
 # addons: {dns: false, storage: false, metrics: false, ingress: false, webui: false}
 
+# Ports of nodes that open on this machine, such as the hostPort of an Ingress controller:
+# hostPorts: [{port: 80, listenPort: 8080}]
+
 runtime: auto                   # containerd, or embedded: plain processes, without containerd or without root
 
 # What runs etcd and the daemons of the controllers: units, processes started by the host, or pods, static pods of a

@@ -210,6 +210,7 @@ def worker(context: Context) -> int:
     if context.arguments.action == "add":
         return up(_resized(context, sizes.with_host(document, "worker", name)))
     rest = sizes.without_worker(document, name)
+    topology.parse(rest)  # if a host port or a share names the worker, refuse before the drain
     with context.lock():
         api = Api.from_kubeconfig(context.admin_kubeconfig)
         drain.Drain(api, name, context.arguments.timeout, report.step).run()

@@ -116,3 +116,30 @@ def test_the_file_is_named(tmp_path: Path) -> None:
     path.write_text("name: lab")
     with pytest.raises(TopologyError, match=r"broken\.yaml:1: hosts: required"):
         load(path)
+
+
+def test_host_ports_open_on_the_loopback() -> None:
+    dns = {
+        "port": 53,
+        "protocol": "udp",
+        "host": "worker-1",
+        "listenAddress": "127.0.0.5",
+        "listenPort": 1053,
+    }
+    found = parse({**TOPOLOGY, "hostPorts": [{"port": 80}, dns]}).host_ports
+    assert list(map(str, found)) == ["TCP:127.0.0.1:80::80", "UDP:127.0.0.5:1053:10.240.0.21:53"]
+
+
+@pytest.mark.parametrize(
+    ("second", "message"),
+    [
+        ({"port": 81, "host": "worker-9"}, "there is no host worker-9"),
+        ({"port": 80, "protocol": "UDP"}, "required for UDP"),
+        ({"port": 81, "listenPort": 80}, "choose another `listenPort`"),
+        ({"port": 81, "listenAddress": "0.0.0.0"}, "127.0.0.0/8"),
+        ({"port": 65536}, "65535"),
+    ],
+)
+def test_a_wrong_host_port_is_refused(second: dict[str, Any], message: str) -> None:
+    with pytest.raises(TopologyError, match=rf"hostPorts\[1\].*{message}"):
+        parse({**TOPOLOGY, "hostPorts": [{"port": 80}, second]})

@@ -35,6 +35,7 @@ BASE: dict[str, Any] = {
     ],
     "runtimeClasses": {"safe": {"program": "runsc"}, "kata": {"shim": "io.containerd.kata.v2"}},
     "registries": {"example.org": {}},
+    "hostPorts": [{"port": 80, "host": "balancer"}],
     "shares": [{"folder": "/srv", "at": "/mnt/a"}],
 }
 UP, RESTART, NEW = Needs.UP, Needs.RESTART, Needs.NEW_CLUSTER
@@ -75,6 +76,11 @@ CHANGES: dict[str, tuple[str, object, Needs]] = {
     "registries.HOST.mirrors": ("registries/example.org/mirrors", ["https://mirror.test"], UP),
     "registries.HOST.ca": ("registries/example.org/ca", "/etc/ca.pem", UP),
     "registries.HOST.plainHTTP": ("registries/example.org/plainHTTP", True, UP),
+    "hostPorts[].port": ("hostPorts/0/port", 81, UP),
+    "hostPorts[].protocol": ("hostPorts/0/protocol", "UDP", UP),
+    "hostPorts[].host": ("hostPorts/0/host", "worker", UP),
+    "hostPorts[].listenAddress": ("hostPorts/0/listenAddress", "127.0.0.2", UP),
+    "hostPorts[].listenPort": ("hostPorts/0/listenPort", 8080, UP),
     "shares[].folder": ("shares/0/folder", "/home", RESTART),
     "shares[].at": ("shares/0/at", "/mnt/b", RESTART),
     "shares[].writable": ("shares/0/writable", True, RESTART),
