@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterator
+
+import orjson
 
 from apimachinery import selectors
 from apimachinery.objects import Object
@@ -20,6 +23,13 @@ class Unconfigured(Exception):
     """The error for a policy or binding that cannot be applied. The text is the reason."""
 
 
+@functools.lru_cache(maxsize=256)
+def _resources_of(policy: bytes) -> frozenset[str]:
+    """The resources that the rules of a policy name, without their subresources."""
+    rules = (orjson.loads(policy)["spec"].get("matchConstraints") or {}).get("resourceRules") or ()
+    return frozenset(each.partition("/")[0] for rule in rules for each in rule.get("resources") or ())
+
+
 class BoundPolicies(Plugin):
     """The base of both policy plugins. `policies` and `bindings` name their resources.
     A policy without a binding has no effect.
@@ -35,7 +45,11 @@ class BoundPolicies(Plugin):
 
     def handles(self, call: Call) -> bool:
         """Policies never apply to policies: otherwise one that refuses everything could not be deleted."""
-        return call.kind.group != GROUP or call.kind.resource not in POLICY_RESOURCES
+        if call.kind.group == GROUP and call.kind.resource in POLICY_RESOURCES:
+            return False
+        # Every cluster has the policies of its add-ons. They should not slow down the writes of pods.
+        policies = self.context.objects(GROUP, self.policies).scan()
+        return any(_resources_of(each.data) & {"*", call.kind.resource} for each in policies)
 
     def _kind(self, resource: str) -> Kind | None:
         return self.context.scheme.resource(GROUP, "v1", resource)

@@ -31,6 +31,7 @@ class APIError(Exception):
         self.code = code
 
 
+ADMISSION = "/apis/admissionregistration.k8s.io/v1"
 # The API paths of the kinds that add-ons use: kind -> (path prefix, plural, namespaced).
 KINDS: Mapping[str, tuple[str, str, bool]] = {
     "Namespace": ("/api/v1", "namespaces", False),
@@ -49,6 +50,8 @@ KINDS: Mapping[str, tuple[str, str, bool]] = {
     "RoleBinding": ("/apis/rbac.authorization.k8s.io/v1", "rolebindings", True),
     "RuntimeClass": ("/apis/node.k8s.io/v1", "runtimeclasses", False),
     "StorageClass": ("/apis/storage.k8s.io/v1", "storageclasses", False),
+    "ValidatingAdmissionPolicy": (ADMISSION, "validatingadmissionpolicies", False),
+    "ValidatingAdmissionPolicyBinding": (ADMISSION, "validatingadmissionpolicybindings", False),
 }
 
 

@@ -1,10 +1,41 @@
 # The StorageClasses and their provisioner. The volumes are directories of the nodes (controllers/localpath).
+#
+# Rancher's local-path-provisioner has a class `local-path` too. The API refuses that one before any policy sees it, so this policy
+# names the remedy at its ConfigMap. Helm stops before it writes, and prints the annotation `release-name`.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: hardway-local-path
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - {operations: [CREATE], apiGroups: [""], apiVersions: [v1], resources: [configmaps], resourceNames: [local-path-config]}
+  validations:
+    - expression: "false"
+      message: >-
+        Hardway has its own StorageClass local-path. To replace it, run `hardway addons remove 30-local-path`,
+        and then install yours again. Existing volumes keep their data.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: hardway-local-path
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+spec:
+  policyName: hardway-local-path
+  validationActions: [Warn]
+---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: local-path
   annotations:
     storageclass.kubernetes.io/is-default-class: "true"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-local-path`"
   labels:
     addonmanager.kubernetes.io/mode: EnsureExists
 provisioner: hardway.dev/local-path

@@ -1,10 +1,57 @@
 # The API metrics.k8s.io. The leader of the metrics-servers on the controllers serves it. The Service has no selector,
 # because the leader writes its EndpointSlice.
-# The real metrics-server can replace them, after `hardway addons remove 30-metrics-server`.
+#
+# The real metrics-server has the same names, and a mixture of both serves nothing. So this policy refuses its Deployment, its
+# selector and its subjects, and names the remedy. Helm stops before it writes, and prints the annotation `release-name`.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: hardway-metrics-server
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - {operations: [CREATE], apiGroups: [apps], apiVersions: [v1], resources: [deployments], resourceNames: [metrics-server]}
+      - {operations: [UPDATE], apiGroups: [""], apiVersions: [v1], resources: [services], resourceNames: [metrics-server]}
+      - operations: [UPDATE]
+        apiGroups: [rbac.authorization.k8s.io]
+        apiVersions: [v1]
+        resources: [clusterrolebindings, rolebindings]
+        resourceNames: ["system:metrics-server", "metrics-server:system:auth-delegator", metrics-server-auth-reader]
+  variables:
+    - name: createsDeployment
+      expression: >-
+        oldObject == null && request.namespace == 'kube-system' &&
+        !object.metadata.?labels[?'addonmanager.kubernetes.io/mode'].hasValue()
+    - name: changesOurs
+      expression: oldObject != null && oldObject.metadata.?annotations[?'meta.helm.sh/release-name'].orValue('').contains('Hardway')
+    - name: addsSelector
+      expression: dyn(object).?spec.?selector.hasValue() && !dyn(oldObject).?spec.?selector.hasValue()
+    - name: bindsServiceAccount
+      expression: dyn(object).?subjects.orValue([]).exists(subject, subject.kind == 'ServiceAccount')
+  validations:
+    - expression: "!(variables.createsDeployment || (variables.changesOurs && (variables.addsSelector || variables.bindsServiceAccount)))"
+      reason: Forbidden
+      message: Hardway has its own metrics server. Run `hardway addons remove 30-metrics-server`, and then install yours again.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: hardway-metrics-server
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+spec:
+  policyName: hardway-metrics-server
+  validationActions: [Deny]
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: system:metrics-server
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 rules:
@@ -19,6 +66,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: system:metrics-server
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 roleRef:
@@ -34,6 +83,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: metrics-server:system:auth-delegator
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 roleRef:
@@ -50,6 +101,8 @@ kind: RoleBinding
 metadata:
   name: metrics-server-auth-reader
   namespace: kube-system
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 roleRef:
@@ -110,6 +163,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: system:aggregated-metrics-reader
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -125,6 +180,8 @@ kind: Service
 metadata:
   name: metrics-server
   namespace: kube-system
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
     k8s-app: metrics-server
@@ -136,6 +193,8 @@ apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:
   name: v1beta1.metrics.k8s.io
+  annotations:
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
     k8s-app: metrics-server

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import string
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,6 +11,9 @@ from typing import Any
 import yaml
 
 DIRECTORY = Path(__file__).parent
+# Helm refuses to replace an object of ours, and prints this annotation. So its value names the remedy.
+HINT_FOR_HELM = "meta.helm.sh/release-name"
+INGRESS_HOST_PORTS = json.dumps([{"containerPort": each, "hostPort": each} for each in (80, 443)])
 
 
 def render(name: str, values: Mapping[str, str]) -> str:

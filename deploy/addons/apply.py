@@ -8,9 +8,11 @@ from __future__ import annotations
 import urllib.parse
 from collections.abc import Iterable, Sequence
 
+from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.addons.plan import ENSURE_EXISTS, FIELD_MANAGER, MODE_LABEL
 from deploy.access.api import Api, APIError, collection_path
+from deploy.addons import HINT_FOR_HELM
 
 NOT_FOUND, CONFLICT = 404, 409
 AS_MANAGER = f"fieldManager={FIELD_MANAGER}"
@@ -43,14 +45,19 @@ def withdraw(api: Api, objects: Iterable[Object]) -> None:
         metadata = obj["metadata"]
         path = f"{collection_path(str(obj['kind']), metadata.get('namespace'))}/{metadata['name']}"
         try:
-            found = api.get(path)["metadata"]
-            if any(
-                each["manager"] in (FIELD_MANAGER, FORMER[0]) for each in found.get("managedFields") or ()
-            ):
-                api.request("DELETE", path, {"preconditions": {"uid": found["uid"]}})
+            found = api.get(path)
+            if _is_ours(found, obj):
+                api.request("DELETE", path, {"preconditions": {"uid": found["metadata"]["uid"]}})
         except APIError as error:
             if error.code != NOT_FOUND:
                 raise
+
+
+def _is_ours(found: Object, manifest: Object) -> bool:
+    """False for the user's object of the same name. The manager also labels a StorageClass of the user."""
+    managers = {each["manager"] for each in found["metadata"].get("managedFields") or ()}
+    has_our_fields = not managers.isdisjoint((FIELD_MANAGER, FORMER[0]))
+    return has_our_fields and found.get("provisioner") == manifest.get("provisioner")
 
 
 def _settle(api: Api, obj: Object) -> None:
@@ -75,6 +82,16 @@ def _create(api: Api, path: str, obj: Object) -> None:
     except APIError as error:
         if error.code != CONFLICT:
             raise
+        _add_hint(api, f"{path}/{obj['metadata']['name']}", obj)
+
+
+def _add_hint(api: Api, path: str, obj: Object) -> None:
+    """Give the hint for Helm to an object that an earlier version has created without it."""
+    if hint := o.annotations_of(obj).get(HINT_FOR_HELM):
+        found = api.get(path)
+        if _is_ours(found, obj) and HINT_FOR_HELM not in o.annotations_of(found):
+            patch = {"metadata": {"annotations": {HINT_FOR_HELM: hint}}}
+            api.request("PATCH", f"{path}?{AS_MANAGER}", patch, MERGE)
 
 
 def _apply(api: Api, path: str, obj: Object) -> Object:

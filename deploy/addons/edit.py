@@ -12,8 +12,13 @@ from controllers.addons import folder as files
 from controllers.addons.folder import BadManifest, described, identity
 from controllers.addons.plan import MODE_LABEL, RECONCILE
 from deploy.addons.folders import LEFT_OUT, REMOVED, Folders
+from deploy.addons.leftout import STORAGE
 from deploy.addons.presence import Presence
 from deploy.addons.table import ADDONS
+
+VOLUMES_STAY = (
+    "Its volumes keep their data, and pods go on using them. Only this add-on deletes or expands them."
+)
 
 # -- list ----------------------------------------------------------------------------------------------------
 
@@ -104,7 +109,10 @@ def refuse_taken(folders: Folders, name: str, objects: Sequence[Object]) -> None
             continue
         for obj in theirs:
             if identity(obj) in mine:
-                raise BadManifest(f"{described(obj)} belongs to the add-on {addon_name(file)}")
+                other = addon_name(file)
+                is_replaceable = other in ADDONS and ADDONS[other].field
+                remedy = f": first run `hardway addons remove {other}`" if is_replaceable else ""
+                raise BadManifest(f"{described(obj)} belongs to the add-on {other}{remedy}")
 
 
 # -- remove --------------------------------------------------------------------------------------------------
@@ -117,7 +125,8 @@ def remove(folders: Folders, name: str) -> str:
         if not ADDONS[name].field:
             raise ValueError(f"{name} cannot be removed: the cluster needs it")
         folders.write(f"{name}.yaml", REMOVED)
-        return f"{name}: its objects go within seconds; `hardway addons add {name}` takes this back"
+        said = f"{name}: its objects go within seconds; `hardway addons add {name}` takes this back"
+        return f"{said}\n{VOLUMES_STAY}" if ADDONS[name].field == STORAGE else said
     if not found:
         there = ", ".join(map(addon_name, folders.where())) or "none"
         raise ValueError(f"no add-on is called {name!r} (there are {there})")

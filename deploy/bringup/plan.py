@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import json
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -157,12 +156,11 @@ class Plan:
     def addon_values(self) -> dict[str, str]:
         """The values of this cluster for the manifests of add-ons."""
         authority = self.inventory.path("ca.pem").read_bytes()  # of the metrics-servers, too
-        ports = [{"containerPort": each, "hostPort": each} for each in (80, 443)]
         return {
             "CLUSTER_DNS": self.topology.network.cluster_dns,
             "CLUSTER_DOMAIN": self.topology.network.cluster_domain,
             "DNS_IMAGE": self.daemons_image.references[0],
-            "INGRESS_PORTS": json.dumps(ports if self.topology.on_machines else []),
+            "INGRESS_PORTS": addons.INGRESS_HOST_PORTS if self.topology.on_machines else "[]",
             "METRICS_PORT": str(METRICS_PORT),
             "CLUSTER_CA": base64.b64encode(authority).decode(),
         }

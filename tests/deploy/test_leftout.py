@@ -209,10 +209,19 @@ def test_machines_remember_a_removal_in_the_state(tmp_path: Path) -> None:
     assert list(leftout.causes(parsed(hosts=MACHINES), state)) == [leftout.DNS]
 
 
+def test_the_users_class_stays_though_the_manager_has_labelled_it(tmp_path: Path) -> None:
+    found = {"metadata": {"uid": "1", "managedFields": [{"manager": "addon-manager"}]}, "provisioner": "mine"}
+    objects = goals_of(parsed(), tmp_path).plan.addon("30-local-path")
+    api = Mock(get=lambda _: found)
+    apply.withdraw(api, [each for each in objects if each["kind"] == "StorageClass"])
+    api.request.assert_not_called()
+
+
 def test_only_our_own_objects_are_deleted(tmp_path: Path) -> None:
     def get(path: str) -> dict[str, Any]:
         manager = "addon-manager" if path.endswith("/local-path") else "kubectl-client-side-apply"
-        return {"metadata": {"uid": "1", "managedFields": [{"manager": manager}]}}
+        metadata = {"uid": "1", "managedFields": [{"manager": manager}]}
+        return {"metadata": metadata, "provisioner": "hardway.dev/local-path"}
 
     api, objects = Mock(get=get), goals_of(parsed(), tmp_path).plan.addon("30-local-path")
     apply.withdraw(api, objects)
