@@ -1,4 +1,4 @@
-"""A minor upgrade by the commands of docs/kubeadm.md, while a Deployment serves.
+"""The upgrades of docs/kubeadm.md: the first as it is printed, then a minor one while a Deployment serves.
 
 The pinned kubeadm is 1.34. It refuses the release 1.35, but with `--force` it takes a release candidate.
 So it stands in for the newer kubeadm of the page, whose packages tests/bare/test_apt.py covers.
@@ -7,8 +7,7 @@ So it stands in for the newer kubeadm of the page, whose packages tests/bare/tes
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from pathlib import Path
+from collections.abc import Iterator, Mapping
 
 import pytest
 
@@ -26,10 +25,11 @@ NODES = ("server", "node-0", "node-1")
 CANDIDATE = "v1.35.0-rc.0"
 FOR_THE_PINNED_KUBEADM = {
     "s/v1.35/v1.36/": "s/v1.34/v1.35/",
-    "kubeadm='1.36.2-*'": "kubeadm",
-    "kubectl='1.36.2-*'": "kubectl",
-    "kubelet='1.36.2-*'": "kubelet='1.35.0-*'",
-    "apply v1.36.2": f"apply --force {CANDIDATE}",
+    "plan v1.34.3": "plan",
+    "kubeadm='1.34.3-*'": "kubeadm",
+    "kubectl='1.34.3-*'": "kubectl",
+    "kubelet='1.34.3-*'": "kubelet='1.35.0-*'",
+    "apply --yes v1.34.3": f"apply --force {CANDIDATE}",
 }
 # The budget keeps one pod through a drain. The sleep lets the proxies drop a pod before it stops.
 SERVE = """
@@ -52,9 +52,9 @@ NEW_IN_1_35 = """kubectl run new --image nginx --dry-run=server -o jsonpath={.sp
     --overrides '{"spec": {"hostnameOverride": "kept"}}'"""
 
 
-def block(name: str) -> str:
+def block(name: str, changes: Mapping[str, str] = FOR_THE_PINNED_KUBEADM) -> str:
     commands: str = dict(pages.RUN.findall((ROOT / "docs/kubeadm.md").read_text()))[name]
-    for typed, instead in FOR_THE_PINNED_KUBEADM.items():
+    for typed, instead in changes.items():
         commands = commands.replace(typed, instead)
     return commands.replace(" && ", "\n")  # bash ignores a failure in the middle of such a list
 
@@ -74,20 +74,31 @@ def upgrade_kubelet(hosts: Hosts, node: str) -> None:
     hosts.sh("jumpbox", f"eventually sh -c 'kubectl get node {node} | grep \" Ready .*v1.35\"'")
 
 
-@pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Hosts]:
-    with raised(tmp_path, ["kubeadm", "kubectl"]) as made:
+@pytest.fixture(scope="module")
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
+    with raised(tmp_path_factory.mktemp("upgrade"), ["kubeadm", "kubectl"]) as made:
         made.tool("bare", "up", "--kubeadm", "--kubernetes-version", "v1.34.0")
         yield made
 
 
+def test_the_first_upgrade_works_as_it_is_printed(hosts: Hosts) -> None:
+    hosts.sh("server", block("upgrade_kubeadm", {}))
+    said = hosts.sh("server", block("upgrade_apply", {}), timeout=900)
+    print(said)
+    assert 'SUCCESS! A control plane node of your cluster was upgraded to "v1.34.3"' in said
+    hosts.sh("server", block("upgrade_kubelet", {}))
+    hosts.sh("jumpbox", "eventually sh -c 'kubectl get node server | grep \" Ready .*v1.34.3\"'")
+    assert kubelet_versions(hosts) == ["v1.34.3", "v1.34.0", "v1.34.0"]
+
+
 def test_a_deployment_serves_through_a_minor_upgrade(hosts: Hosts) -> None:
+    before = kubelet_versions(hosts)
     hosts.sh("jumpbox", SERVE)
     assert hosts.sh("jumpbox", NEW_IN_1_35) == ""
     for upgraded, node in enumerate(NODES):
-        hosts.sh(node, block("upgrade_kubeadm"))
+        hosts.sh(node, block("upgrade_repository") + block("upgrade_kubeadm"))
         hosts.sh(node, "kubeadm upgrade node" if upgraded else block("upgrade_apply"), timeout=900)
-        assert kubelet_versions(hosts) == ["v1.35.0"] * upgraded + ["v1.34.0"] * (len(NODES) - upgraded)
+        assert kubelet_versions(hosts) == ["v1.35.0"] * upgraded + before[upgraded:]
         upgrade_kubelet(hosts, node)
     assert kubelet_versions(hosts) == ["v1.35.0"] * len(NODES)
     assert hosts.sh("jumpbox", NEW_IN_1_35) == "kept"
