@@ -22,6 +22,7 @@ from componentbase.backoff import Backoff
 from componentbase.clock import RealClock
 from componentbase.flags import Values
 from componentbase.health import Health
+from kubeclient import transport
 from kubeclient.delegated import Delegated, FrontProxy
 from kubeclient.fence import Fence
 from kubeclient.informer import Informer
@@ -98,6 +99,8 @@ def _kubelet_context(values: Values) -> ssl.SSLContext:
         authority = authority or config.ca_pem
         if cert is None:
             cert, key = config.cert_pem, config.key_pem
+    else:
+        authority = authority or transport.SERVICE_ACCOUNT / "ca.crt"
     return tlsutil.client_context(authority, cert, key, insecure=values.kubelet_insecure_tls)
 
 
@@ -178,7 +181,8 @@ class Replica:
 
 async def run(values: Values) -> None:
     """Serve until cancelled. Raises LeaseLost."""
-    kubelets = Kubelets(_kubelet_context(values), values.kubelet_request_timeout)
+    token = transport.load(values.kubeconfig).token
+    kubelets = Kubelets(_kubelet_context(values), values.kubelet_request_timeout, token)
     try:
         async with RestClient.connect(values.kubeconfig, user_agent=AGENT) as client:
             await Replica(values, client, kubelets).run()

@@ -32,16 +32,20 @@ class ScrapeFailed(Exception):
 
 
 class Kubelets:
-    """An HTTPS client for kubelets."""
+    """An HTTPS client for kubelets. In a pod, `token` gives that of its service account."""
 
-    def __init__(self, context: ssl.SSLContext, timeout: float) -> None:
+    def __init__(
+        self, context: ssl.SSLContext, timeout: float, token: Callable[[], str] | None = None
+    ) -> None:
+        self._token = token
         limits = httpx.Limits(max_keepalive_connections=64, keepalive_expiry=120.0)
         self._client = httpx.AsyncClient(verify=context, timeout=timeout, limits=limits, trust_env=False)
 
     async def fetch(self, address: str, path: str) -> str:
         """A page of the kubelet at `host:port`. Raises ScrapeFailed."""
         try:
-            response = await self._client.get(f"https://{address}{path}")
+            headers = {"Authorization": f"Bearer {self._token()}"} if self._token else {}
+            response = await self._client.get(f"https://{address}{path}", headers=headers)
         except (httpx.HTTPError, OSError) as error:
             raise ScrapeFailed(str(error) or type(error).__name__) from error
         if response.status_code != 200:

@@ -23,7 +23,7 @@ def declare_flags() -> Flags:
     """All flags; any other is refused by name."""
     flags = Flags(AGENT, "Keeps a cluster in line with a folder of manifests.", version=version.GIT_VERSION)
     process.add_flags(flags, AGENT, 0)
-    flags.string("addon-path", "/etc/kubernetes/addons", "The folder of manifests.")
+    flags.string("addon-path", "/etc/kubernetes/addons", "The folder of manifests; empty for none.")
     return flags
 
 
@@ -32,10 +32,10 @@ class Manager(process.Manager):
 
     async def lead(self, client: RestClient) -> None:
         clock, recorder = RealClock(), EventRecorder(client, activator.AGENT)
-        controller = AddonController(client, Path(self._values.addon_path), clock)
-        await tasks.all_of(
-            [controller.run(), activator.Activator(client, recorder, clock).run(), recorder.run()]
-        )
+        loops = [activator.Activator(client, recorder, clock).run(), recorder.run()]
+        if self._values.addon_path:
+            loops.append(AddonController(client, Path(self._values.addon_path), clock).run())
+        await tasks.all_of(loops)
 
 
 def main(argv: Sequence[str]) -> int:

@@ -15,7 +15,7 @@ from pathlib import Path
 from apimachinery import atomicfile
 from componentbase import installed, version
 from deploy import systemd
-from deploy.bare import access, apt, layout
+from deploy.bare import access, addons, apt, layout
 from deploy.system import packages, pinned, proctitle
 from deploy.topology import OUTSIDE_VARIABLE
 
@@ -136,6 +136,7 @@ def _usual() -> dict[str, Path | str]:
         **{place: file for place, file in plugins if file.name in installed.CNI_PLUGINS},
         **{PLACES[name]: launcher(name) for name in OURS},
         **{f"kubeadm/{file.name}": file for file in FOR_KUBEADM.iterdir()},
+        **{f"kubeadm/{name}": text for name, text in addons.manifests().items()},
         "kubeadm/hosts": "".join(f"{node.address}\t{node.name}\n" for node in layout.NODES),
     }
 

@@ -14,17 +14,20 @@ from deploy.images.oci import Entry, Image
 from deploy.system import searchpath
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-REPOSITORIES = (*CONTROL_PLANE, "kube-proxy", "coredns/coredns", "hardway/overlay")
+ADDONS = ("metrics-server", "kube-addon-manager")
+REPOSITORIES = (*CONTROL_PLANE, "kube-proxy", "coredns/coredns", "hardway/overlay", "hardway/addons")
 PACKAGES = (*standard.DAEMONS_PACKAGES, "kubeproxy")
 MODULES = (
     *standard.DAEMONS_MODULES,
+    "controllers.ingress.app",
+    "controllers.localpath.app",
     "clusterdns.coredns",
     "etcdlite.etcdutl.app",
     "kubeproxy.app",
     "kubeproxy.overlay.app",
 )
 PROGRAMS = {
-    **{name: standard.DAEMONS_PROGRAMS[name] for name in CONTROL_PLANE},
+    **{name: standard.DAEMONS_PROGRAMS[name] for name in (*CONTROL_PLANE, *ADDONS)},
     "etcdutl": "etcdlite.etcdutl",
     "kube-proxy": "kubeproxy",
     "coredns": "clusterdns.coredns",

@@ -13,7 +13,7 @@ from typing import NamedTuple, NoReturn
 
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
-from deploy.bare import cluster, installed, layout, loaded, up
+from deploy.bare import addons, cluster, installed, layout, loaded, up
 from deploy.bare.access import BareHost
 from deploy.bringup import down, privileges
 from deploy.bringup.start import UpError
@@ -76,6 +76,9 @@ def _make_ready(state: State, wanted: cluster.Cluster) -> None:
         report.step(f"warning: {error}")  # a drill or the user may have broken it, and needs the shell
     else:
         report.step("the cluster is ready, and kubectl works on the jumpbox")
+        report.step(
+            f"{layout.DOWNLOADS}/kubeadm has add-ons for `kubectl apply`: {', '.join(addons.manifests())}"
+        )
 
 
 def _finish(state: State) -> None:

@@ -13,10 +13,12 @@ from pathlib import Path
 
 import pytest
 
+from deploy import ROOT
 from deploy.bare import installed
 from deploy.plan.state import State
 from hardway.drills import catalogue, engine, needs
 from hardway.drills.executor import Executor
+from tests import pages
 from tests.bare.hosts import Hosts
 
 pytestmark = [
@@ -138,6 +140,13 @@ def test_half_a_repair_fails_and_is_reset(hosts: Hosts, name: str) -> None:
     executor.run(catalogue.find(name).half, "half")
     hosts.tool("drill", "check", code=1)
     assert "The cluster is healthy" in hosts.tool("drill", "reset")
+
+
+def test_the_offered_add_ons_work(hosts: Hosts) -> None:
+    commands = dict(pages.RUN.findall((ROOT / "docs/bare.md").read_text()))["addons"]
+    hosts.sh("jumpbox", commands + (Path(__file__).parent / "addons.sh").read_text(), timeout=900)
+    rows = json.loads(hosts.tool("status", "-o", "json"))["leftOut"]
+    assert [row["leftOut"] for row in rows if row["state"] != "replaced"] == ["load balancers"]
 
 
 def test_reset_undoes_any_work_on_the_nodes(hosts: Hosts, tmp_path: Path) -> None:

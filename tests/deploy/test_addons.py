@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+import yaml
 
 from clusterdns.app import ReadyPage
 from deploy import addons
-from deploy.access.api import collection_path
+from deploy.access.api import APIError, collection_path
+from deploy.addons import apply
 from deploy.addons.table import ADDONS
+from deploy.bare import addons as bare_addons
+from deploy.bare import images as bare_images
 from deploy.images import python, standard
 
 VALUES = {
@@ -93,3 +99,24 @@ def test_other_addons_find_what_they_import_in_the_image_of_cluster_dns() -> Non
 def test_cluster_dns_passes_its_readiness_probe_in_time() -> None:
     (container,) = found("Deployment", "clusterdns")["spec"]["template"]["spec"]["containers"]
     assert container["readinessProbe"]["timeoutSeconds"] > ReadyPage.SYNC_TIMEOUT
+
+
+def test_the_manifests_for_kubeadm_need_only_images_of_bare_hosts_and_no_add_on_manager() -> None:
+    text = "---\n".join(bare_addons.manifests().values())
+    assert "addonmanager" not in text and "hardway addons" not in text
+    assert all(each["kind"] and each["metadata"]["name"] for each in yaml.safe_load_all(text))
+    references = {tuple(each.split(":")) for each in re.findall(r"image: (\S+)", text)}
+    assert references == {("hardway/addons", "1"), ("hardway/haproxy", "1")}
+    assert all(bare_images.has(*each) for each in references)
+
+
+@pytest.mark.parametrize(
+    ("provisioner", "verbs"), [("hardway.dev/local-path", ["POST", "PATCH"]), ("example.org/mine", ["POST"])]
+)
+def test_only_our_class_of_an_earlier_version_gets_the_hint_for_helm(
+    provisioner: str, verbs: list[str]
+) -> None:
+    stored = {"metadata": {"managedFields": [{"manager": "addon-manager"}]}, "provisioner": provisioner}
+    api = Mock(get=lambda _: stored, request=Mock(side_effect=[APIError(409, "exists"), stored]))
+    apply.settle(api, [found("StorageClass", "local-path")])
+    assert [call.args[0] for call in api.request.call_args_list] == verbs

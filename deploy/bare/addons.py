@@ -1,0 +1,66 @@
+"""The add-ons of `hardway up` as manifests for `kubectl apply` on a cluster of kubeadm.
+
+Such a cluster has no units of ours. So the files in `files/addons` add pods that do the work of those.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from apimachinery import yamldoc
+from apimachinery.objects import Object
+from controllers.addons.plan import MODE_LABEL
+from deploy import addons
+from deploy.gateway.plan import OWN_REGISTRY, OWN_REPOSITORIES
+from deploy.plan.units import METRICS_PORT
+
+PODS = Path(__file__).parent / "files/addons"
+VALUES = {
+    "DNS_IMAGE": "hardway/addons:1",
+    "INGRESS_PORTS": addons.INGRESS_HOST_PORTS,
+    "METRICS_PORT": str(METRICS_PORT),
+    "CLUSTER_CA": "",
+}
+
+
+def _objects(addon: str) -> Iterator[Object]:
+    """The objects of an add-on, without all that refers to the add-on manager or to `hardway addons`."""
+    for obj in addons.load(addon, VALUES):
+        if not obj["kind"].startswith("ValidatingAdmissionPolicy"):
+            del obj["metadata"]["labels"][MODE_LABEL]
+            obj["metadata"].get("annotations", {}).pop(addons.HINT_FOR_HELM, None)
+            obj["metadata"] = {key: value for key, value in obj["metadata"].items() if value}
+            yield obj
+
+
+def _metrics() -> Iterator[Object]:
+    """The metrics server is one pod here, with a service account and a certificate that it signs itself."""
+    for obj in _objects("30-metrics-server"):
+        if obj["metadata"]["name"] == "system:metrics-server-leader":
+            continue
+        if "subjects" in obj:
+            obj["subjects"] = [
+                {"kind": "ServiceAccount", "name": "metrics-server", "namespace": "kube-system"}
+            ]
+        elif obj["kind"] == "Service":
+            obj["spec"]["selector"] = {"k8s-app": "metrics-server"}
+        elif obj["kind"] == "APIService":
+            del obj["spec"]["caBundle"]
+            obj["spec"]["insecureSkipTLSVerify"] = True
+        yield obj
+
+
+def _text(objects: Iterator[Object]) -> str:
+    text = b"---\n".join(map(yamldoc.write, objects)).decode()
+    return text.replace(f"{OWN_REGISTRY}/", f"{OWN_REPOSITORIES}/")  # bare hosts do not know that registry
+
+
+def manifests() -> dict[str, str]:
+    """The manifests by the names of their files."""
+    return {
+        "metrics.yaml": _text(_metrics()) + (PODS / "metrics.yaml").read_text(),
+        "storage.yaml": _text(_objects("30-local-path")),
+        "ingress.yaml": _text(_objects("50-ingress")) + (PODS / "ingress.yaml").read_text(),
+        "gateway-api.yaml": addons.render("optional/gateway-api", {}),
+    }
