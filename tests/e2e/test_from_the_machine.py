@@ -89,6 +89,5 @@ def test_up_opens_a_host_port_on_a_running_cluster(web: Space) -> None:
     cluster.hardway("up")
     eventually("the host port", lambda: client_seen(f"http://127.0.0.1:{port}") == ROUTER)
     rows = json.loads(cluster.hardway("status", "-o", "json", code=None))["services"]
-    assert [(row["service"], row["problem"]) for row in rows if row["type"] == "hostPort"] == [
-        ("port 8081", "")
-    ]
+    (row,) = (each for each in rows if each["type"] == "hostPort")
+    assert row["service"] == "port 8081" and row["trouble"] is None
