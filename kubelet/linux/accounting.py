@@ -128,16 +128,18 @@ def network_of_pod(path: str) -> dict[str, dict[str, int]]:
 def of_node(root: str, mount: Path = cgroups.MOUNT) -> Account:
     """The CPU time and memory of the node whose pods are below the cgroup `root`.
 
-    A host of a local cluster shares its machine. It is that cgroup, which has the kubelet too.
-    Without cgroups, it is the processes of its PID namespace. Any other node is the whole machine.
+    A node that shares its machine is one cgroup: `root` if that has the kubelet too, or else the root of its
+    cgroup namespace. Without cgroups, it is the processes of its PID namespace. Any other node is the whole
+    machine.
     """
     if root.strip("/"):
-        if f":{root.rstrip('/')}/" in _text(PROC / "self/cgroup") and "working_set" in (
-            own := of_group(root, mount)
-        ):
-            return own
-        if not of_group(root, mount):
+        own = of_group(root, mount)
+        if not own:
             return _of_processes()
+        if "working_set" in own and f":{root.rstrip('/')}/" in _text(PROC / "self/cgroup"):
+            return own
+    if _is_part_of_a_machine(mount):
+        return of_group("/", mount)
     ticks = [int(word) for word in _text(PROC / "stat").split("\n", 1)[0].split()[1:9]]
     memory = _kibibytes(PROC / "meminfo")
     return {
@@ -145,6 +147,15 @@ def of_node(root: str, mount: Path = cgroups.MOUNT) -> Account:
         "usage": memory["MemTotal"] - memory["MemFree"],
         "working_set": memory["MemTotal"] - memory["MemAvailable"],
     }
+
+
+def _is_part_of_a_machine(mount: Path) -> bool:
+    """True if the top cgroup counts CPU and memory, and is not the kernel's true root."""
+    if cgroups.version(mount) == 2:
+        return (mount / "memory.current").exists()  # the true root lacks this file
+    tops = (mount / "memory", mount / "cpuacct")
+    # In version 1, only the true root has a release agent.
+    return all(top.is_dir() and not (top / "release_agent").exists() for top in tops)
 
 
 def _of_processes() -> Account:

@@ -72,11 +72,13 @@ def _os_image() -> str:
 
 
 def close_to_others(root: Path) -> None:
-    """Create the kubelet's directory without access for other users.
+    """Create the kubelet's directories without access for other users.
 
-    It contains the pods' Secrets and tokens, in files that any user inside a container must be able to read.
+    They contain the pods' Secrets and tokens, in files that any user in a container must be able to read.
     """
     root.mkdir(mode=0o750, parents=True, exist_ok=True)
+    for name in ("pods", "plugins"):  # the manifests of CSI drivers demand that these hostPaths exist
+        (root / name).mkdir(mode=0o750, exist_ok=True)
     held = stat.S_IMODE(root.stat().st_mode)
     if held & 0o027:
         root.chmod(held & ~0o027)

@@ -75,6 +75,28 @@ def test_both_cgroup_versions_give_the_same_account(tmp_path: Path, version: int
     assert value(text, "container_fs_writes_bytes_total", device="8:0") == 8
 
 
+@pytest.mark.parametrize(
+    ("files", "used"),
+    [
+        ("cgroup.controllers memory.current", 7),
+        ("cgroup.controllers", 2048),
+        ("cpuacct/cpuacct.usage memory/memory.usage_in_bytes", 7),
+        ("cpuacct/cpuacct.usage memory/memory.usage_in_bytes memory/release_agent", 2048),
+    ],
+    ids=["v2-namespace", "v2-machine", "v1-namespace", "v1-machine"],
+)
+def test_a_node_is_the_root_of_its_cgroup_namespace(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, files: str, used: int
+) -> None:
+    monkeypatch.setattr(accounting, "PROC", tmp_path)
+    (tmp_path / "stat").write_text("cpu 1 2 3 4 5 6 7 8\n")
+    (tmp_path / "meminfo").write_text("MemTotal: 9 kB\nMemFree: 1 kB\nMemAvailable: 7 kB\n")
+    for name in files.split():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text("7\n")
+    assert accounting.of_node("/", tmp_path)["working_set"] == used
+
+
 def test_a_host_without_cgroups_is_its_processes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(accounting, "PROC", tmp_path)
     for pid in ("1", "7"):
