@@ -207,7 +207,7 @@ async def bare(topology: Topology, state: State) -> Figures:
     pid = Control(NODE, state.socket(NODE)).pid()
     runtime = CriRuntime(f"unix:///proc/{pid}/root/run/containerd/containerd.sock")
     try:
-        cri = Bare(runtime, f"{state.host_cgroup(NODE)}/bench")
+        cri = Bare(runtime, "/bench")
         await cri.timed(1)
         ones = [await cri.timed(1) for _ in range(SINGLES)]
         twenties, after = list[float](), list[Costs]()

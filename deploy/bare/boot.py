@@ -27,8 +27,8 @@ ENVIRONMENT = {"container": "hardway", "PATH": layout.PATH, "TERM": "dumb", "LAN
 def _isolate(name: str, cgroup: str, console: str) -> None:
     """The steps of pid 1 before it becomes systemd."""
     linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
-    cgroups.occupy(cgroups.find(), cgroup)
-    linux.unshare(linux.CLONE_NEWNS | linux.CLONE_NEWCGROUP | linux.CLONE_NEWUTS | linux.CLONE_NEWIPC)
+    cgroups.unshare_at(cgroups.find(), cgroup)
+    linux.unshare(linux.CLONE_NEWNS | linux.CLONE_NEWUTS | linux.CLONE_NEWIPC)
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
     provision.install(name)
     isolation.mount_kernel(console)

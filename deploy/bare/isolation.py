@@ -15,8 +15,7 @@ import uuid
 from pathlib import Path
 
 from componentbase import linux
-from deploy.hosts import sysctls
-from deploy.system import cgroups
+from deploy.hosts import sysctls, sysfs
 
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
 READ_ONLY = ("sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "mtrr")  # below /proc
@@ -104,17 +103,13 @@ def drop_privileges() -> None:
 
 def mount_kernel(console: str) -> None:
     """Mount a new /run, /dev, /proc and /sys. The caller is pid 1 of new PID, mount and cgroup namespaces."""
-    table = [line.split() for line in Path("/proc/self/mounts").read_text().splitlines()]
-    hierarchies = {
-        Path(place): (kind, options) for _, place, kind, options, *_ in table if kind in ("cgroup", "cgroup2")
-    }
-    aliases = {path: path.readlink() for path in cgroups.ROOT.iterdir() if path.is_symlink()}
+    cgroup_layout = sysfs.read_cgroup_layout()
     _replace("/run", "tmpfs", "mode=755")
     _mount_devices(console)
     _replace("/proc", "proc")
     _replace("/sys", "sysfs")
     _make_read_only(Path("/sys"))
-    _mount_cgroups(hierarchies, aliases)
+    sysfs.mount_cgroups(cgroup_layout)
     _guard_settings()
 
 
@@ -146,22 +141,6 @@ def _mount_devices(console: str) -> None:
     linux.unmount("/dev", linux.MNT_DETACH)
     linux.mount(new, "/dev", flags=linux.MS_MOVE)
     new.rmdir()
-
-
-def _mount_cgroups(hierarchies: dict[Path, tuple[str, str]], aliases: dict[Path, Path]) -> None:
-    """The machine's layout of hierarchies. In a cgroup namespace, each begins at the host's own group."""
-    if cgroups.ROOT in hierarchies:
-        linux.mount("cgroup2", cgroups.ROOT, "cgroup2", QUIET)
-        return
-    linux.mount("tmpfs", cgroups.ROOT, "tmpfs", QUIET, "mode=755")
-    for place, (kind, options) in hierarchies.items():
-        if place.parent == cgroups.ROOT:
-            place.mkdir()
-            names = [each for each in options.split(",") if "name=" in each or each in place.name.split(",")]
-            linux.mount(kind, place, kind, QUIET, ",".join(names))
-    for alias, target in aliases.items():
-        alias.symlink_to(target)
-    _make_read_only(cgroups.ROOT)
 
 
 def _guard_settings() -> None:

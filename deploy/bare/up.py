@@ -176,7 +176,8 @@ def _plan(state: State, host: Host, trees: Mapping[str, Path]) -> HostPlan:
     unit = Unit(name="boot", program=program, arguments=(*arguments, layout.cgroup(state, host.name)))
     (own := state.host(host.name) / "own").mkdir(parents=True, exist_ok=True)
     shows = {**_shown_to_all(state), str(layout.OWN): own, **trees}
-    return HostPlan(host=host, units=(unit,), files={}, shows=shows)
+    # Each boot makes a new cgroup namespace for systemd.
+    return HostPlan(host=host, units=(unit,), files={}, shows=shows, own_cgroups=False)
 
 
 def _registry_plans(

@@ -30,6 +30,7 @@ from deploy.plan import configs, losses, steps
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, Step
 from deploy.plan.units import METRICS_PORT, Unit, unit_names, units_for
+from deploy.system import cgroups, namespaces
 from deploy.topology import Host, Topology
 from pki import layout
 from pki.layout import Inventory
@@ -73,11 +74,17 @@ class Plan:
         report.detail(f"certificates: {count}, {len(inventory.changed)} files made or renewed")
         return inventory
 
+    def _cgroup_root(self, host: Host) -> str:
+        """The path of a host's cgroup, as its kubelet sees it. Without a namespace, `/` is the machine's."""
+        try:
+            has_namespace = namespaces.has_own_cgroups(self.control(host).pid())
+        except HostDown:
+            has_namespace = bool(cgroups.find().roots)
+        return "/" if has_namespace else self.state.host_cgroup(host.name)
+
     def files(self, host: Host, machine: configs.Machine) -> Files:
         """The files of a host. Its certificates must have been made."""
-        rendered = configs.files_for(
-            self.topology, host, machine, cgroup_root=self.state.host_cgroup(host.name)
-        )
+        rendered = configs.files_for(self.topology, host, machine, cgroup_root=self._cgroup_root(host))
         files = {
             path: (text.encode(), configs.mode(path))
             for path, text in rendered.items()
@@ -90,7 +97,7 @@ class Plan:
 
     def units(self, host: Host) -> tuple[Unit, ...]:
         """The units of a host."""
-        units = units_for(self.topology, host, cgroup_root=self.state.host_cgroup(host.name))
+        units = units_for(self.topology, host, cgroup_root=self._cgroup_root(host))
         proxies = beside.proxy_environment(self.topology, os.environ)
         pulls = {"kubelet"} if self.topology.runtime == "embedded" else set()
         return tuple(

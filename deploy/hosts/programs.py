@@ -7,15 +7,23 @@ import os
 import shlex
 import shutil
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy.hosts import storage
 from deploy.plan.units import ETC, PKI, Unit
 from deploy.system.namespaces import PROGRAMS
 
 MODULES = {"systemctl": "deploy.systemd.systemctl", "journalctl": "deploy.systemd.journalctl"}
 FOR_UNITS = Path("/run/hardway/sbin")  # those programs that the daemons find too
+LOCAL_BIN = Path("/usr/local/bin")
+NODE_TOOLS = (
+    *MODULES,
+    *("crictl", "ctr", "containerd", "runc", "kubectl", "etcdctl", "etcdutl"),
+    *("ip", "nft", "iptables", "iptables-save", "ipvsadm", "conntrack"),
+)
+WRAPPER = b"#!/bin/sh\n# Hardway writes this file at each start of the node, unless you replace it.\n"
 # etcdctl refuses a setting that is both a flag and a variable, so the variables cannot simply be exported.
 ETCDCTL = """\
 #!/bin/sh
@@ -85,6 +93,29 @@ def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> N
         _module("etcdutl", "etcdlite.etcdutl")
     if units and is_controller and (etcdctl := shutil.which("etcdctl")):
         _script("etcdctl", ETCDCTL % shlex.quote(etcdctl))
+
+
+def add_wrappers(sources: Sequence[Path], folder: Path = LOCAL_BIN) -> None:
+    """Put the tools that lie in `sources` on the usual PATH. Other programs of their names stay.
+
+    A pod that runs `chroot /host` has the PATH of its image. Links would not do: `cp` of the user's own
+    program would follow them into /run, where it is lost at the next start.
+    """
+    search = os.pathsep.join(map(str, sources))
+    for name in NODE_TOOLS:
+        program = shutil.which(name, path=search)
+        if program and not os.path.lexists(folder / name):
+            command = f'exec {shlex.quote(program)} "$@"\n'
+            with contextlib.suppress(OSError):  # a node with a full disk must still start
+                atomicfile.write(folder / name, WRAPPER + os.fsencode(command), 0o755)
+
+
+def remove_wrappers(folder: Path = LOCAL_BIN) -> None:
+    """Remove those of the last start. Their programs may have moved since."""
+    for name in NODE_TOOLS:
+        with contextlib.suppress(OSError), (folder / name).open("rb") as file:
+            if file.read(len(WRAPPER)) == WRAPPER:
+                (folder / name).unlink()
 
 
 def link_paths(paths: Mapping[str, str] = KUBEADM, mark: Path = LINKED) -> None:

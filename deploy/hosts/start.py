@@ -19,14 +19,14 @@ from typing import NoReturn
 from componentbase import installed, linux, mountinfo
 from deploy import systemd
 from deploy.access.control import Control, HostDown
-from deploy.hosts import environment, files, network, programs, shares, started, storage, sysctls
+from deploy.hosts import environment, files, network, programs, shares, started, storage, sysctls, sysfs
 from deploy.hosts.staticpods import MANIFESTS
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
 from deploy.plan.configs import CNI_BIN
 from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.plan.units import ETC, ROUTER_NETNS, Unit
-from deploy.system import cgroups, namespaces, proctitle, rootless, sources
+from deploy.system import cgroups, namespaces, proctitle, rootless, searchpath, sources
 from deploy.topology import Host, Topology
 
 POD_NETWORKS = "/etc/cni/net.d"
@@ -45,7 +45,8 @@ class HostPlan:
     `files` maps a path on the host to (content, mode). `sockets` are open sockets that its units inherit, by
     the variable that names the descriptor. Without `own_network` the host uses the network of the process
     that starts it. `shows` are folders of the machine, by their path on the host. `shares` are those
-    that the user has asked for. With `initiator`, it may use the machine's iSCSI initiator.
+    that the user has asked for. With `initiator`, it may use the machine's iSCSI initiator. With
+    `own_cgroups` it gets a cgroup namespace, if it can have cgroups at all.
     """
 
     host: Host
@@ -56,6 +57,7 @@ class HostPlan:
     shows: Mapping[str, Path] = field(default_factory=dict)
     shares: Mapping[str, Bind] = field(default_factory=dict)
     initiator: bool = False
+    own_cgroups: bool = True
 
     @property
     def sees_router(self) -> bool:
@@ -116,7 +118,33 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
         _make_node_paths()
     if not plan.own_network:  # what slirp4netns mounts for its sandbox would cover the router's own /tmp
         linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
+    _install_programs(plan, tree)
+    return tree
+
+
+def _install_programs(plan: HostPlan, tree: Tree) -> None:
+    is_own = tree.keeps_writes(programs.LOCAL_BIN)
+    if is_own:
+        programs.remove_wrappers()  # `install` would take them for the real programs
     programs.install(plan.units, is_controller=plan.host.role == "controller", runs_pods=plan.runs_pods)
+    if is_own and plan.runs_pods:
+        programs.add_wrappers([Path(namespaces.PROGRAMS), *searchpath.folders()])
+
+
+def _isolate(state: State, plan: HostPlan, groups: cgroups.Hierarchies, table: int) -> Tree:
+    """Move pid 1 into the host's cgroups, and then into its file tree."""
+    cgroup = state.host_cgroup(plan.host.name)
+    cgroup_layout = None
+    if plan.own_cgroups and groups.roots:
+        cgroup_layout = sysfs.read_cgroup_layout()
+        cgroups.unshare_at(groups, cgroup)
+    cgroups.join(groups, cgroup)
+    cgroups.delegate(groups, cgroup)
+    tree = _mount_tree(state, plan, table)
+    if cgroup_layout is not None:
+        sysfs.mount_cgroups(cgroup_layout)
+    if plan.runs_pods:
+        _hide_unified(groups)
     return tree
 
 
@@ -181,11 +209,9 @@ def _pid_one(
     os.chdir("/")
     # Planned services get the proxies that they need. The router and the empty hosts of the labs have none.
     environment.clean(with_proxies=not plan.has_services)
-    cgroups.join(groups, state.host_cgroup(plan.host.name))
     _redirect(state.log(plan.host.name, "supervisor"))
-    tree = _mount_tree(state, plan, table)
-    if plan.runs_pods:
-        _hide_unified(groups)
+    machine_sysfs = os.open(sysfs.SYS, os.O_PATH)
+    tree = _isolate(state, plan, groups, table)
     for descriptor in lent:
         storage.lend_initiator(descriptor)
     linux.sethostname(plan.host.name)
@@ -204,7 +230,7 @@ def _pid_one(
         plan.host.name, plan.units, listener, descriptors=descriptors, tree=tree, has_files=plan.has_services
     ).run()
     if plan.own_network:
-        storage.leave_nfs()
+        storage.leave_nfs(machine_sysfs)
     return 0
 
 

@@ -11,8 +11,7 @@ from pathlib import Path
 from componentbase import linux, mountinfo
 
 MACHINE_NETWORK = Path("/run/hardway/machine.netns")
-OWN_SYSFS = Path("/run/hardway/sysfs")
-MACHINE_NFS = Path("/sys/fs/nfs")  # /sys of a host is the machine's
+NFS_MOUNTS = Path("/sys/fs/nfs")
 SESSIONS = Path("/sys/class/iscsi_session")
 RECORDS = "var-lib/kubelet/plugins/kubernetes.io/iscsi"  # below a host's state: a folder for each session
 FLUSH_SECONDS = 1.5  # with the grace of the units, it fits into that of a host
@@ -57,23 +56,20 @@ def _iscsiadm(*words: str) -> None:
     subprocess.run(["iscsiadm", "-m", *words], capture_output=True, timeout=LOGOUT_SECONDS, check=False)
 
 
-def leave_nfs() -> None:
+def leave_nfs(machine_sysfs: int) -> None:
     """The last step of pid 1: write what is left to NFS servers, and then stop talking to them.
 
     Otherwise the kernel would keep the host alive until each server responds. Linux can do this since 6.5.
+    `machine_sysfs` is the machine's open /sys. The mounts that it lists are not the host's, and go on.
     """
-    if os.getpid() != 1 or not MACHINE_NFS.is_dir():
+    if os.getpid() != 1 or not NFS_MOUNTS.is_dir():
         return
     if places := [mount.place for mount in mountinfo.read() if mount.kind in ("nfs", "nfs4")]:
         with contextlib.suppress(ProcessLookupError):
             os.kill(-1, signal.SIGKILL)  # as pid 1: the processes of this host, so that none writes on
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):
             subprocess.Popen(["sync", "--file-system", *places]).wait(FLUSH_SECONDS)
-    with contextlib.suppress(OSError):
-        # A sysfs shows the NFS mounts of the network namespace that has mounted it: only this host's.
-        OWN_SYSFS.mkdir()
-        linux.mount("sysfs", OWN_SYSFS, "sysfs")
-        for switch in OWN_SYSFS.glob("fs/nfs/*/shutdown"):
+    for switch in NFS_MOUNTS.glob("*/shutdown"):
+        if not os.access(switch.relative_to("/sys"), os.F_OK, dir_fd=machine_sysfs):
             with contextlib.suppress(OSError):
-                if not (MACHINE_NFS / switch.parent.name).exists():
-                    switch.write_text("1")
+                switch.write_text("1")

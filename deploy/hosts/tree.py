@@ -9,7 +9,8 @@
     /var/log    `<state>/hosts/<host>/var-log`
     /run, /tmp  empty at every start, as after a reboot; so is /dev/shm
     /proc       of the host's own PID namespace
-    /dev, /sys  the machine's devices and kernel
+    /sys        the machine's kernel, with the host's own interfaces and cgroups (`sysfs`)
+    /dev        the machine's devices
 
 The Python environment and the source tree, which the daemons need, keep their paths even below a replaced
 part. The mounts exist only on this host, and the kernel removes them with its last process.
@@ -30,7 +31,7 @@ from pathlib import Path
 import deploy
 from componentbase import linux, mountinfo
 from componentbase.mountinfo import Mount
-from deploy.hosts import layers
+from deploy.hosts import layers, sysfs
 from deploy.hosts.layers import ROOT, Layer, Way
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc", "/dev", "/sys")
@@ -89,6 +90,10 @@ class Tree:
             file.seek(0)
             return mountinfo.parse(file.read())
 
+    def keeps_writes(self, folder: Path) -> bool:
+        """True if the folder is on an overlay. A write to a shared folder would reach the machine."""
+        return os.access(folder, os.W_OK) and folder.stat().st_dev in self.overlays.values()
+
     def refresh(self) -> None:
         """Show files that the machine has made, replaced or removed since the host last looked for them.
 
@@ -138,8 +143,9 @@ class Builder:
         parts = {layer.path: part for layer in reversed(planned) if (part := self._part(layer))}
         parts[Path("/etc")] = Bind(self._overlay(Path("/etc"), self.base / "etc", self.base / "etc-work"))
         copied = self._copies(copies or {})
-        own = self._of_the_kernel(table)
+        own = self._devices(table)
         self._enter(parts.pop(ROOT).source)
+        self._mount_sysfs(table)
         for path, part in own.items():
             _attach(path, part)
         if own[DEV].source != DEV:
@@ -255,9 +261,9 @@ class Builder:
                     _make_place(folder / entry.name, entry)
         return folder
 
-    def _of_the_kernel(self, table: Sequence[Mount]) -> dict[Path, Bind]:
-        """/sys and /dev. With root, /dev is an overlay in memory: new devices appear, and new files stay."""
-        parts = {path: Bind(path) for path in (Path("/sys"), Path("/dev"))}
+    def _devices(self, table: Sequence[Mount]) -> dict[Path, Bind]:
+        """With root, /dev is an overlay in memory: new devices appear, and new files stay."""
+        parts = {DEV: Bind(DEV)}
         with contextlib.suppress(OSError):
             if not self.in_user_namespace:  # its overlays have no devices; and its root cannot write to /dev
                 devices = self._overlay(Path("/dev"), self._new_folder(), self._new_folder())
@@ -276,6 +282,14 @@ class Builder:
         self.tree.overlays[ROOT] = ROOT.stat().st_dev
 
     # -- in the host's tree, where no link leads to the machine's ------------------------------------------
+
+    def _mount_sysfs(self, table: Sequence[Mount]) -> None:
+        """In a user namespace, the kernel refuses a new sysfs if that would grant more than the machine's."""
+        try:
+            sysfs.mount_sysfs(MACHINE, table)
+        except PermissionError as error:
+            self.say(f"/sys shows the machine's interfaces: {error.strerror}")
+            _attach(sysfs.SYS, Bind(sysfs.SYS))
 
     def _attach_parts(
         self, parts: Mapping[Path, Bind], origins: Mapping[Path, Mount], binds: Mapping[Path, Bind]

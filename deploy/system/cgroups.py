@@ -1,6 +1,6 @@
 """One cgroup per host, `/hardway/<cluster>/<host>`, in every hierarchy of cgroup version 1 or 2.
 
-They account for the memory and CPU of a host and are the root of the kubelet's pods. They also list the
+They account for the memory and CPU of a host, and are the root of its cgroup namespace. They also list the
 processes that are left of a cluster if all other records of it are lost.
 """
 
@@ -13,6 +13,8 @@ import time
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
+
+from componentbase import linux
 
 ROOT = Path("/sys/fs/cgroup")
 # The group of the daemons. Version 2 allows processes in leaves only; the pods' groups are its siblings.
@@ -115,6 +117,14 @@ def _enable_controllers(directory: Path) -> None:
             (directory / "cgroup.subtree_control").write_text(f"+{name}")
 
 
+def _disable_controllers(top: Path) -> None:
+    """Version 2: take all controllers from the groups below `top`. The kernel wants the deepest first."""
+    for directory, _, _ in os.walk(top, topdown=False):
+        file = Path(directory) / "cgroup.subtree_control"
+        if names := _words(file):
+            file.write_text(" ".join(f"-{name}" for name in names))
+
+
 def _copy_cpuset(directory: Path) -> None:
     """Version 1: copy the cpuset of the parent. A new one is empty and accepts no process."""
     for name in ("cpuset.cpus", "cpuset.mems"):
@@ -124,20 +134,18 @@ def _copy_cpuset(directory: Path) -> None:
 
 
 def make(hierarchies: Hierarchies, path: str, *, controllers: bool = True) -> None:
-    """Make the group `path`, and in it a group for the daemons, in every hierarchy. Existing groups stay."""
+    """Make the group `path` in every hierarchy that has controllers. Existing groups stay."""
     for root in hierarchies.roots:
         directory, enables = root, controllers and hierarchies.version == 2
         if enables:
             _evacuate(root)
-        for part in [*Path(path.lstrip("/")).parts, DAEMONS]:
+        for part in Path(path.lstrip("/")).parts:
             if enables:
                 _enable_controllers(directory)
             directory = directory / part
             directory.mkdir(exist_ok=True)
             if hierarchies.version == 1:
                 _copy_cpuset(directory)
-    for root in hierarchies.others:  # the real kubelet wants its root in these too
-        (root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
 
 
 def update_weights(hierarchies: Hierarchies) -> None:
@@ -158,11 +166,26 @@ def update_weights(hierarchies: Hierarchies) -> None:
 
 def join(hierarchies: Hierarchies, path: str) -> None:
     """Move the calling process into the daemons' group below `path`. Its future children start there."""
-    for root in hierarchies.roots:
-        (root / path.lstrip("/") / DAEMONS / "cgroup.procs").write_text(str(os.getpid()))
+    _occupy(hierarchies, f"{path}/{DAEMONS}")
 
 
-def occupy(hierarchies: Hierarchies, path: str) -> None:
+def delegate(hierarchies: Hierarchies, path: str) -> None:
+    """Version 2: let the groups below `path` have limits. No process may be in `path` itself."""
+    if hierarchies.version == 2:
+        for root in hierarchies.roots:
+            _enable_controllers(root / path.lstrip("/"))
+
+
+def unshare_at(hierarchies: Hierarchies, path: str) -> None:
+    """Move the calling process into the group `path`, and make that the root of a new cgroup namespace."""
+    for root in hierarchies.everywhere:
+        # After a crash of its host, the group is still delegated, and so accepts no process.
+        _disable_controllers(root / path.lstrip("/"))
+    _occupy(hierarchies, path)
+    linux.unshare(linux.CLONE_NEWCGROUP)
+
+
+def _occupy(hierarchies: Hierarchies, path: str) -> None:
     """Make the group `path` in every hierarchy, and move the calling process into it."""
     for root in hierarchies.everywhere:
         (directory := root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)

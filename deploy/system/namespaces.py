@@ -73,6 +73,18 @@ def connected(sock: socket.socket, address: str, port: int, timeout: float) -> s
     return sock
 
 
+def has_own_cgroups(pid: int) -> bool:
+    """True if the host whose pid 1 is `pid` has a cgroup namespace.
+
+    It has none without root, or if version 0.3 or earlier has started it. It is then in the machine's,
+    which only root may enter again.
+    """
+    try:
+        return not Path(f"/proc/{pid}/ns/cgroup").samefile("/proc/self/ns/cgroup")
+    except OSError:  # the attempt to enter its other namespaces reports the cause
+        return False
+
+
 def enter(pid: int, *, processes: bool = True) -> None:
     """Join the namespaces of the host whose pid 1 is `pid`.
 
@@ -80,7 +92,11 @@ def enter(pid: int, *, processes: bool = True) -> None:
     (clone(2): EINVAL when the namespace for children differs). Callers that execute a program without forking
     pass False.
     """
-    kinds = ("mnt", "uts", "ipc", "net", *(("pid",) if processes else ()))
+    kinds = ["mnt", "uts", "ipc", "net"]
+    if processes:
+        kinds.append("pid")
+    if has_own_cgroups(pid):
+        kinds.append("cgroup")
     descriptors = [os.open(f"/proc/{pid}/ns/{kind}", os.O_RDONLY | os.O_CLOEXEC) for kind in kinds]
     for descriptor in descriptors:
         setns(descriptor)
@@ -96,6 +112,8 @@ def search_path() -> str:
 
 def inside(pid: int, command: Sequence[str]) -> list[str]:
     """The command line that runs `command` on the host whose pid 1 is `pid`, as `hardway exec` does."""
-    kinds = ("mount", "uts", "ipc", "net", "pid")
+    kinds = ["mount", "uts", "ipc", "net", "pid"]
+    if has_own_cgroups(pid):
+        kinds.append("cgroup")
     enter = ["nsenter", f"--target={pid}", *(f"--{kind}" for kind in kinds)]
     return [*enter, "--", "env", f"PATH={search_path()}", *command]

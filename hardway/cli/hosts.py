@@ -17,7 +17,7 @@ from deploy.hosts import staticpods
 from deploy.machines import plan
 from deploy.machines.ssh import Remote, command_line
 from deploy.plan.units import ETC
-from deploy.system import namespaces
+from deploy.system import cgroups, namespaces
 from deploy.systemd import services
 from deploy.topology import ROUTER, Host
 from hardway.cli.context import Context
@@ -72,6 +72,8 @@ def _enter(context: Context, command: Sequence[str]) -> int:
         os.execvp(command[0], list(command))
 
     def on_the_host(pid: int) -> int:
+        if namespaces.has_own_cgroups(pid):  # from outside its root, a runtime could start no container
+            cgroups.join(cgroups.find(), context.state.host_cgroup(context.host().name))
         namespaces.enter(pid)
         os.chdir("/")
         if Path(ADMIN).exists() and not os.environ.get("KUBECONFIG", "").startswith(ETC):

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from deploy.hosts import sysfs
 from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, processes, remove, update_weights
 from tests.needs import require
 
@@ -36,6 +37,17 @@ NAMED, HYBRID = Path("/sys/fs/cgroup/systemd"), Path("/sys/fs/cgroup/unified")
 )
 def test_layouts(mounts: str, found: Hierarchies) -> None:
     assert parse_mounts(mounts) == found
+
+
+def test_a_host_mounts_each_hierarchy_by_its_controllers_or_its_name() -> None:
+    elsewhere = "none /run/cilium/cgroupv2 cgroup2 rw 0 0\n"
+    memberships = "3:name=systemd:/\n2:memory:/a:b\n1:cpu,cpuacct:/\n0::/\n"
+    assert sysfs.parse_hierarchies(V1 + UNIFIED + elsewhere, memberships) == {
+        CONTROLLERS[0]: ("cgroup", "cpu,cpuacct"),
+        CONTROLLERS[1]: ("cgroup", "memory"),
+        NAMED: ("cgroup", "name=systemd"),
+        HYBRID: ("cgroup2", ""),
+    }
 
 
 @pytest.fixture

@@ -138,3 +138,18 @@ def test_a_share_is_read_only_unless_the_topology_says_otherwise(machine: Machin
         machine.bare("up", "controller-0")
     assert machine.hardway("clean").returncode == 0
     assert machine.sh("cat /srv/home/out/file") == "result\n"
+
+
+def test_sysfs_has_the_interfaces_of_the_host(machine: Machine) -> None:
+    machine.bare("up", "worker-0")
+    address = machine.on(
+        "worker-0", "ip link add only-here type bridge; cat /sys/class/net/only-here/address"
+    )
+    assert address.strip() in machine.on("worker-0", "ip link show only-here")
+
+
+def test_the_tools_of_a_node_are_not_written_to_a_share(machine: Machine) -> None:
+    machine.share({"folder": "~/out", "at": "/usr/local/bin", "writable": True})
+    machine.bare("up", "worker-0")
+    machine.on("worker-0", "touch /usr/local/bin/mine")
+    assert machine.sh("ls /srv/home/out") == "mine\n"

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from componentbase import linux
 from deploy import ROOT
 from deploy.access.control import Control, HostDown
 from deploy.bringup import doctor, down
+from deploy.bringup.plan import Plan
 from deploy.hosts import network
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
@@ -158,6 +159,29 @@ def test_what_a_host_sees(cluster: Cluster) -> None:
         cluster.inside("worker-0", "env", path, sys.executable, "-c", "import yaml, deploy; print(1)")
         == "1\n"
     )
+
+
+def test_a_host_sees_only_its_own_cgroups(cluster: Cluster) -> None:
+    cluster.up(*cluster.names)
+    for name in cluster.names:
+        memberships = cluster.inside(name, "cat", "/proc/1/cgroup").split()
+        assert {line.split(":")[2] for line in memberships} == {"/system"}
+        for root in cgroups.find().roots:
+            assert cluster.inside(name, "find", str(root), "-type", "d") == f"{root}\n{root}/system\n"
+            cluster.inside(name, "mkdir", f"{root}/made")
+            assert Path(f"{root}{cluster.state.host_cgroup(name)}/made").is_dir()
+
+
+@pytest.mark.parametrize("has_namespace", [True, False], ids=["today", "started-by-0.3"])
+def test_the_pods_of_a_running_host_stay_in_its_cgroup(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, has_namespace: bool
+) -> None:
+    started = replace(cluster.plan("worker-0"), own_cgroups=has_namespace)
+    monkeypatch.setattr(cluster, "plan", lambda name: started)
+    cluster.up("worker-0")
+    units = {unit.name: unit for unit in Plan(TOPOLOGY, cluster.state).units(started.host)}
+    of_daemons = Path(units["kubelet"].flags["cgroup-root"]) / cgroups.DAEMONS
+    assert f":{of_daemons}\n" in cluster.inside("worker-0", "cat", "/proc/1/cgroup")
 
 
 def test_commands_reach_a_host(cluster: Cluster) -> None:
