@@ -58,12 +58,22 @@ async def served(server: Running, name: str, stored: bytes) -> tuple[Object, byt
     return orjson.loads(as_json.content), as_protobuf.content
 
 
+def date_taints(obj: Object) -> None:
+    """The server gives a device's taint the time of each read, unless it has one."""
+    if obj["kind"] != "ResourceSlice":
+        return
+    for device in obj["spec"].get("devices") or ():
+        for taint in device.get("taints") or ():
+            taint["timeAdded"] = taint.get("timeAdded") or "2026-01-01T00:00:00Z"
+
+
 @pytest.mark.parametrize("name", KINDS)
 def test_every_field_in_both_directions(server: Running, name: str) -> None:
     version = KINDS[name].api_version
     for variant in VARIANTS:
         sent = filled(version, name, protobuf.definition_of(version, name) or "", variant)
         sent["metadata"]["name"] = "v1.filled"  # the aggregator panics at another form
+        date_taints(sent)
         from_json, theirs = asyncio.run(served(server, name, orjson.dumps(sent)))
         from_protobuf, _ = asyncio.run(served(server, name, protobuf.write(sent)))
         assert misread(from_json, theirs) == []
