@@ -83,7 +83,7 @@ class Reflector(Generic[ObjectT]):
         self.resource_version = ""
         self.has_listed = asyncio.Event()
         self._client = client
-        self._selection = selection
+        self.selection = selection
         self._on_change = on_change
         self._before_list = before_list
         self._after_list = after_list
@@ -119,7 +119,7 @@ class Reflector(Generic[ObjectT]):
 
     async def _recover_from(self, error: Exception, *, lasted: float) -> None:
         """Go back to listing if the watch cannot be resumed. Otherwise wait before the next try."""
-        resource = self._selection.gvr.qualified
+        resource = self.selection.gvr.qualified
         if self._state is _State.WATCHING and isinstance(error, StatusError) and _needs_new_list(error):
             log.info("Watch expired, listing again", extra={"resource": resource, "err": str(error)})
             self._state = _State.LISTING
@@ -141,7 +141,7 @@ class Reflector(Generic[ObjectT]):
     async def _replace_store_with_list(self) -> None:
         self._before_list()
         items, version = await self._list_all_pages()
-        gvr = self._selection.gvr
+        gvr = self.selection.gvr
         for item in items:
             # Items of a list lack these two, but those of a watch have them. Readers must see no difference.
             item.setdefault("apiVersion", gvr.api_version)
@@ -171,10 +171,10 @@ class Reflector(Generic[ObjectT]):
 
     async def _list_page(self, *, limit: int, token: str | None = None) -> Object:
         return await self._client.list(
-            self._selection.gvr,
-            self._selection.namespace,
-            label_selector=self._selection.label_selector,
-            field_selector=self._selection.field_selector,
+            self.selection.gvr,
+            self.selection.namespace,
+            label_selector=self.selection.label_selector,
+            field_selector=self.selection.field_selector,
             limit=limit,
             continue_=token,
         )
@@ -183,11 +183,11 @@ class Reflector(Generic[ObjectT]):
 
     async def _apply_events_until_watch_ends(self) -> None:
         events = self._client.watch(
-            self._selection.gvr,
-            self._selection.namespace,
+            self.selection.gvr,
+            self.selection.namespace,
             resource_version=self.resource_version,
-            label_selector=self._selection.label_selector,
-            field_selector=self._selection.field_selector,
+            label_selector=self.selection.label_selector,
+            field_selector=self.selection.field_selector,
         )
         # Without `aclosing`, a cancelled watch would stay open until the generator is collected.
         async with contextlib.aclosing(events):
@@ -213,7 +213,7 @@ class Reflector(Generic[ObjectT]):
                 # It only advances the version, so that the watch of a quiet resource can still be resumed.
                 pass
             case _:
-                resource = self._selection.gvr.qualified
+                resource = self.selection.gvr.qualified
                 log.error("Unknown watch event", extra={"type": event.type, "resource": resource})
                 return
         self.resource_version = obj["metadata"]["resourceVersion"]

@@ -308,6 +308,13 @@ def _refuse(cluster: Cluster, targets: tuple[Target, ...], values: Values, key: 
 # Scenarios with these need `--simulate`. `simulation/faults.py` makes them.
 ONLY_SIMULATED = (
     Entry("lose-responses", "requests of the host take effect, but many responses are lost", HOST, _refuse),
+    Entry(
+        "fail-writes",
+        "random writes to the API fail, and have no effect",
+        CLUSTER,
+        _refuse,
+        (_number("percent", 30, "of all writes", 0.01, 100),),
+    ),
     Entry("compact", "etcd forgets its history, so watches cannot resume", CLUSTER, _refuse, lasting=False),
     Entry(
         "restore",

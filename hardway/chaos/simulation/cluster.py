@@ -16,7 +16,7 @@ import asyncio
 import contextlib
 import logging
 import tempfile
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from pathlib import Path
@@ -41,6 +41,7 @@ from hardway.chaos.simulation.runtime import Container
 from hardway.chaos.simulation.supervisor import Exit, Supervised
 from hardway.chaos.targets import View
 from kubeclient.http1.message import ConnectionFailed
+from kubeclient.reflector import Reflector
 from kubeclient.resources import NODES, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
@@ -107,6 +108,7 @@ class SimulatedCluster:
         self._admin = from_kubeconfig(self.kubeconfig)
         self._observers: dict[type, list[Callable[[Any], None]]] = {LogEntry: [], Exit: [], ApiRequest: []}
         self._lease_holders: dict[str, str] = {}
+        self._share_of_failing_writes = 0.0
         self._hosts = {host.name: Installation(machine, topology, host, self.pki) for host in topology.hosts}
         self._units = {
             (host, unit): Supervised(machine, installation, unit, self._report)
@@ -124,7 +126,12 @@ class SimulatedCluster:
             self._observers[Exit].remove(_fail_boot)
             return await main(self)
 
-        with patches.observed(_LogHandler(self._report_log), self._report_request):
+        chance = self.random("failing writes")
+        with (
+            patches.observed(_LogHandler(self._report_log), self._report_request),
+            patches.reflectors_listed(self.machine),
+            patches.writes_failing(lambda: chance.random() < self._share_of_failing_writes),
+        ):
             return self.machine.run(boot_and_run)
 
     async def _boot(self) -> None:
@@ -237,6 +244,10 @@ class SimulatedCluster:
         """Set the error of a host's time of day; 0 corrects it. Monotonic time and timers do not change."""
         self.machine.hosts[host].clock_skew = seconds
 
+    def fail_writes(self, share: float) -> None:
+        """Let a share of the API's writes fail without an effect. Reads and watches still work."""
+        self._share_of_failing_writes = share
+
     def disk(self, host: str) -> Disk:
         return self.machine.hosts[host].disk
 
@@ -252,6 +263,14 @@ class SimulatedCluster:
     def etcd_server(self, host: str) -> EtcdServer | None:
         process = self._units[host, "etcdlite"].process
         return process.state.get(EtcdServer) if process else None
+
+    def reflectors(self) -> Iterator[tuple[str, Reflector[Any]]]:
+        """The reflector of each informer that runs and has listed, with the name of its daemon."""
+        for supervised in self._units.values():
+            if process := supervised.process:
+                for reflector in process.state.get(Reflector, ()):
+                    if reflector.has_listed.is_set():
+                        yield str(process), reflector
 
     def etcd_leader(self) -> str | None:
         """Of the members that believe to lead, the one with the latest term."""

@@ -225,6 +225,11 @@ class Faults:
     # -- etcd
 
     @asynccontextmanager
+    async def fail_writes(self, targets: Targets, values: Values) -> InForce:
+        with self._adding("failing writes", float(values["percent"]) / 100, self._cluster.fail_writes):
+            yield
+
+    @asynccontextmanager
     async def replace_member(self, targets: Targets, values: Values) -> InForce:
         host = targets[0].host
         with self._down([(host, MEMBER)]):
@@ -291,6 +296,7 @@ SIMULATED: Mapping[str, Callable[[Faults, Targets, Values], AbstractAsyncContext
     "disk-slow": Faults.disk_slow,
     "torn-wal": Faults.torn_wal,
     "replace-member": Faults.replace_member,
+    "fail-writes": Faults.fail_writes,
     "compact": Faults.compact,
     "restore": Faults.restore,
 }

@@ -45,10 +45,9 @@ class Plan:
 
 def generate_events(seed: int, length: float) -> dict[int, Event]:
     """The faults and actions of a seed, by their numbers."""
-    events: list[Event] = [
-        *generate_faults(Random(f"{seed}/faults"), length),
-        *generate_actions(Random(f"{seed}/user"), length, WORKERS),
-    ]
+    actions = generate_actions(Random(f"{seed}/user"), length, WORKERS)
+    faults = generate_faults(Random(f"{seed}/faults"), length, [action.at for action in actions])
+    events: list[Event] = [*faults, *actions]
     events.sort(key=lambda event: event.at)
     return dict(enumerate(events, start=1))
 

@@ -2,10 +2,14 @@
 
 Each schedule has only a few kinds of faults (swarm testing). In an even mix, one fault hides the effect of
 another: a daemon that is killed often never keeps a stale cache for long enough to act on it.
+
+Faults come in bursts. Many promises hold only in the calm between them.
 """
 
 from __future__ import annotations
 
+import bisect
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from random import Random
 
@@ -20,19 +24,24 @@ MEMBERS = ("leader/etcdlite", "leader/etcdlite", *(f"{host}/etcdlite" for host i
 API_SERVERS = tuple(f"{host}/apiserver" for host in CONTROLLERS)
 ELECTED = ("scheduler-holder/scheduler", "controllers-holder/controllers")
 KUBELETS = tuple(f"{host}/kubelet" for host in WORKERS)
-NODE_AGENTS = (*KUBELETS, *(f"{host}/kubeproxy" for host in WORKERS))
+PROXIES = tuple(f"{host}/kubeproxy" for host in WORKERS)
+NODE_AGENTS = (*KUBELETS, KUBELETS, KUBELETS, PROXIES)
 CONTROL_PLANE = ("leader", "controllers-holder", "scheduler-holder", *CONTROLLERS)
 
 # Seconds. They lie on both sides of an election timeout, of a leader's lease, and of a node's grace period.
 SHORT = (0.5, 2.0, 6.0, 20.0)
 LONG = (2.0, 10.0, 30.0, 70.0)
-MEAN_PAUSES = (6.0, 12.0, 25.0)  # between the starts of two faults
+MEAN_PAUSES = (6.0, 10.0, 15.0)  # between the starts of two faults
+# So long after an action, the daemons are in the middle of their work.
+REACTION_TIMES = (0.01, 0.03, 0.1, 0.3)
 DIRECTIONS = ("both", "in", "out")
 
 SHARE_WITHOUT_FAULTS = 0.1
-SHARE_ONLY_ON_WORKERS = 0.15  # some promises hold only while the control plane has fresh caches
-SHARE_WITH_RESTORE = 0.3  # of the others
-CALM_START = 40.0  # seconds; most other schedules check those promises before their first fault
+SHARE_ONLY_ON_WORKERS = 0.2  # some promises hold only while the control plane has fresh caches
+SHARE_WITH_RESTORE = 0.25  # of the others
+CALM_START = 45.0  # seconds before the first burst
+BURST = 75.0  # seconds in which faults begin
+BURST_INTERVAL = 300.0  # seconds
 CALM_AROUND_RESTORE = 15.0  # seconds
 
 
@@ -41,20 +50,41 @@ class Kind:
     """A fault, with the choices for its target, its duration and its parameters."""
 
     fault: str
-    targets: tuple[str, ...]
+    targets: tuple[str | tuple[str, ...], ...]  # those of an inner tuple are struck together
     durations: tuple[float | None, ...] = SHORT
     parameters: dict[str, tuple[Value, ...]] = field(default_factory=dict)
 
-    def step(self, random: Random, at: float) -> Step:
-        chosen = {name: random.choice(values) for name, values in self.parameters.items()}
-        return Step(
-            at=round(at, 2),
-            fault=self.fault,
-            target=random.choice(self.targets),
-            duration=random.choice(self.durations),
-            values=SCHEDULABLE[self.fault].values(chosen),
-            optional=True,
-        )
+    def steps(self, random: Random, at: float) -> list[Step]:
+        parameters = {name: random.choice(values) for name, values in self.parameters.items()}
+        values = SCHEDULABLE[self.fault].values(parameters)
+        duration = random.choice(self.durations)
+        chosen = random.choice(self.targets)
+        targets = (chosen,) if isinstance(chosen, str) else chosen
+        return [
+            Step(
+                at=round(at, 2),
+                fault=self.fault,
+                target=target,
+                duration=duration,
+                values=values,
+                optional=True,
+            )
+            for target in targets
+        ]
+
+
+@dataclass(frozen=True)
+class Pair:
+    """Two faults that reach a rare path only together. The second begins while the first lasts."""
+
+    first: Kind
+    second: Kind
+
+    def steps(self, random: Random, at: float) -> list[Step]:
+        first = self.first.steps(random, at)
+        ends = first[0].ends
+        second_at = random.choice((random.uniform(at, ends), ends))
+        return first + self.second.steps(random, second_at)
 
 
 ON_WORKERS = (
@@ -83,36 +113,63 @@ ON_CONTROL_PLANE = (
     Kind("clock", (*API_SERVERS, *ELECTED), SHORT, {"seconds": (-20, -2, 2, 20)}),
 )
 COMPACTION = Kind("compact", ("all",), (None,))
+FAILING_WRITES = Kind("fail-writes", ("all",), (6.0, 20.0), {"percent": (15, 40)})
+_ABSENCES = (6.0, 9.0, 20.0)
+_KILL_API_SERVERS = Kind("kill", (API_SERVERS,), (0.5,))
+PAIRS = (
+    # A member that lacks entries takes part in an election.
+    Pair(Kind("kill", MEMBERS, (2.0, 6.0)), Kind("kill", ("leader/etcdlite",), (2.0, 6.0))),
+    # A watch must be resumed at a server that does not have the missed changes.
+    Pair(
+        Kind("partition", ("workers", "scheduler-holder", "controllers-holder"), _ABSENCES), _KILL_API_SERVERS
+    ),
+    Pair(Kind("pause", (*ELECTED, KUBELETS, PROXIES), _ABSENCES), _KILL_API_SERVERS),
+    Pair(Kind("partition", CONTROL_PLANE, _ABSENCES), COMPACTION),
+    # The power fails while much is written, but not yet synced.
+    Pair(Kind("disk-slow", ("controllers",), (2.0,), {"ms": (400,)}), Kind("power-off", ("controllers",))),
+)
 RESTORE = Kind("restore", ("all",), (10.0, 25.0), {"revision": ("bumped", "kept", "kept")})
 
 
-def generate_faults(random: Random, seconds: float) -> list[Step]:
-    """The faults that begin within `seconds`, in their order."""
+def generate_faults(random: Random, seconds: float, action_times: Sequence[float] = ()) -> list[Step]:
+    """The faults that begin within `seconds`, in their order. Some are aimed at the user's actions."""
     dice = random.random()
     if dice < SHARE_WITHOUT_FAULTS:
         return []
+    times = _choose_times(random, seconds, action_times)
     if dice < SHARE_WITHOUT_FAULTS + SHARE_ONLY_ON_WORKERS:
-        return _scatter(random, random.sample(ON_WORKERS, 3), seconds)
-    kinds = random.sample(ON_CONTROL_PLANE, random.randint(2, 4))
+        return _scatter(random, random.sample(ON_WORKERS, 3), times)
+    kinds: list[Kind | Pair] = [random.choice(PAIRS)]
+    kinds += random.sample(ON_CONTROL_PLANE, random.randint(1, 3))
     kinds += random.sample(ON_WORKERS, random.randint(0, 2))
     if random.random() < 0.5:
-        kinds.append(COMPACTION)  # it matters only to a watch that another fault has interrupted
-    calm_until = random.choice((0.0, 1.0, 1.0)) * min(CALM_START, seconds / 3)
-    steps = [step for step in _scatter(random, kinds, seconds) if step.at >= calm_until]
+        kinds.append(FAILING_WRITES)  # no other fault sends so many daemons down their error paths
+    steps = _scatter(random, kinds, times)
     if random.random() < SHARE_WITH_RESTORE:
-        return _with_restore(steps, RESTORE.step(random, random.uniform(0.0, seconds * 0.8)))
+        (restore,) = RESTORE.steps(random, random.uniform(seconds * 0.2, seconds * 0.8))
+        return _with_restore(steps, restore)
     return steps
 
 
-def _scatter(random: Random, kinds: list[Kind], seconds: float) -> list[Step]:
-    """Faults at independent times. So some overlap, and some are far apart."""
+def _choose_times(random: Random, seconds: float, action_times: Sequence[float]) -> list[float]:
+    """Independent times within the bursts. So some faults overlap, and some are far apart."""
     rate = 1 / random.choice(MEAN_PAUSES)
-    steps = []
-    at = random.expovariate(rate)
+    first_burst = min(CALM_START, seconds / 2)
+    times = []
+    at = first_burst
     while at < seconds:
-        steps.append(random.choice(kinds).step(random, at))
+        if (at - first_burst) % BURST_INTERVAL < BURST:
+            times.append(at)
         at += random.expovariate(rate)
-    return steps
+        next_action = bisect.bisect(action_times, at)
+        if next_action < len(action_times) and random.random() < 0.5:
+            at = action_times[next_action] + random.choice(REACTION_TIMES)
+    return times
+
+
+def _scatter(random: Random, kinds: Sequence[Kind | Pair], times: Sequence[float]) -> list[Step]:
+    steps = [step for at in times for step in random.choice(kinds).steps(random, at)]
+    return sorted(steps, key=lambda step: step.at)
 
 
 def _with_restore(steps: list[Step], restore: Step) -> list[Step]:

@@ -28,6 +28,7 @@ faults:
 - {at: 1s, fault: loss, target: any-worker, for: 4s}
 - {at: 2s, fault: clock, target: worker-0/kubelet, for: 4s, with: {seconds: 30}}
 - {at: 3s, fault: restart, target: leader/etcdlite}
+- {at: 4s, fault: fail-writes, target: all, for: 4s, with: {percent: 50}}
 - {at: 9s, fault: compact, target: all}
 - {at: 15s, fault: restore, target: all, for: 5s}
 - {at: 40s, fault: restore, target: all, for: 10s, with: {revision: kept}}

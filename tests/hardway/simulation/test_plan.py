@@ -11,6 +11,7 @@ import pytest
 from hardway.chaos import schema
 from hardway.chaos.record import Run, Simulated
 from hardway.chaos.simulation import faults
+from hardway.chaos.simulation.judges.verdicts import RECOVERY
 from hardway.chaos.simulation.options import format_numbers, parse_numbers
 from hardway.chaos.simulation.plan import generate_events, generate_plan
 from hardway.chaos.simulation.schedule import generate_faults
@@ -22,10 +23,18 @@ SCHEDULES = [generate_faults(Random(seed), 120) for seed in range(100)]
 
 def test_all_faults_occur_but_never_in_one_schedule() -> None:
     wanted = {"kill", "pause", "power-off", "partition", "lose-responses", "clock", "compact", "restore"}
+    wanted.add("fail-writes")
     used = [{step.fault for step in steps} for steps in SCHEDULES]
     assert wanted <= set().union(*used) <= faults.SIMULATED.keys()
     assert not any(wanted <= each for each in used)
     assert set() in used
+
+
+def test_a_long_run_has_calm_periods_in_which_all_rules_apply() -> None:
+    for seed in range(50):
+        steps = [step for step in generate_faults(Random(seed), 900) if step.fault != "restore"]
+        recovery = max(RECOVERY.values())
+        assert not [step for step in steps if step.at < 645 and step.ends + recovery > 600]
 
 
 def test_no_fault_overlaps_a_restore() -> None:

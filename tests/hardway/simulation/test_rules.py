@@ -169,6 +169,13 @@ def findings(history):
     return "\n".join(problem for rule in LIVENESS for _, problem in rule.check(history))
 
 
+def test_a_finished_pod_runs_no_container():
+    change = (POD, merged(POD, status={"phase": "Failed"}))
+    (found,) = objections(change, [container("p")])
+    assert "has Failed, but its container main runs" in found
+    assert not objections(change, [])
+
+
 # The finding: facts that lead to it, and further facts that end it.
 STATES = {
     "belongs to the deleted ConfigMap": ([PART, merged(OWNER, metadata={"uid": "successor"})], [OWNER]),

@@ -17,7 +17,7 @@ from etcdlite.client import EtcdClient, EtcdError
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.load.api import FAILURES
 from hardway.chaos.simulation.cluster import ApiRequest, LogEntry, SimulatedCluster
-from hardway.chaos.simulation.judges import restart
+from hardway.chaos.simulation.judges import informers, restart
 from hardway.chaos.simulation.judges.apiclients import ApiClients
 from hardway.chaos.simulation.judges.etcdclients import EtcdClients
 from hardway.chaos.simulation.judges.history import Change, Container, History, describe
@@ -31,6 +31,7 @@ from kubeclient.rest import RestClient
 from kubeproxy.rules import RuleSet
 
 STATE_INTERVAL = 2.0  # seconds between two checks of the liveness rules
+CACHE_INTERVAL = 5.0  # seconds between two checks of the informers; without faults, none lags longer
 QUIET = 12.0  # seconds without a write; the longest back-off of the scheduler is 10
 CONVERGENCE_TIMEOUT = 400.0  # seconds; for a cluster that keeps changing, and so exhausts no rule's patience
 MAX_REPEATS = 150  # of one request in STATE_INTERVAL; more show a loop without a back-off
@@ -86,6 +87,7 @@ class Judges:
             group.create_task(self._etcd.follow(), name="etcd")
             await self._listed.wait()
             group.create_task(self._api.run(), name="API")
+            group.create_task(self._keep_judging_informers(), name="informers")
             group.create_task(
                 self._etcd.let_leases_expire(lambda: self._verdicts.is_met(Needs.CONTROL_PLANE))
             )
@@ -94,6 +96,23 @@ class Judges:
                 self._requests.clear()
                 self._look_at_nodes()
                 self.report(*self._verdicts.judge_state())
+
+    async def _keep_judging_informers(self) -> None:
+        while True:
+            earlier_revision = self.history.revision
+            await asyncio.sleep(CACHE_INTERVAL)
+            if self._verdicts.is_met(Needs.WHOLE_CLUSTER):
+                self.report(*self._find_stale_caches(floor=earlier_revision))
+            elif self._verdicts.is_met(Needs.NO_RESTORE):
+                self.report(*self._find_stale_caches(floor=0))
+
+    def _find_stale_caches(self, floor: int) -> Iterator[Violation]:
+        for daemon, reflector in self._cluster.reflectors():
+            cache = informers.Cache(
+                reflector.selection, int(reflector.resource_version), reflector.store.list()
+            )
+            if problem := informers.find_stale_object(cache, self.history, floor):
+                yield Violation("informers", f"{daemon} {problem}")
 
     # -- what the run tells the judges -----------------------------------------------------------------------
 
@@ -182,11 +201,17 @@ class Judges:
         """Wait until the cluster is as its objects say, and quiet. Faults and actions must have ended."""
         began = time.time()
         while not self.violations:
-            await asyncio.sleep(2.0)
+            earlier_revision = self.history.revision
+            await asyncio.sleep(STATE_INTERVAL)
             self._look_at_nodes()
             with contextlib.suppress(*FAILURES):
                 await self._stop_endless_work()
-            obstacle = self._find_unrest(began) or self._verdicts.first_finding() or await self._read_all()
+            obstacle = (
+                self._find_unrest(began)
+                or self._verdicts.first_finding()
+                or next(self._find_stale_caches(earlier_revision), None)
+                or await self._read_all()
+            )
             if obstacle is None:
                 return
             if time.time() > began + CONVERGENCE_TIMEOUT:

@@ -37,10 +37,12 @@ from prometheus_client.samples import Sample
 from apiserver.request.message import Request
 from apiserver.rest.metrics import RequestMetrics
 from componentbase import features, linux, log, series, tasks, timeouts, tlsutil, virtualtime
+from etcdlite.client import EtcdClient, Unavailable
 from etcdlite.raft.node import RawNode
 from hardway.chaos.simulation.machine.files import Database
 from hardway.chaos.simulation.machine.processes import Machine, Process
 from hardway.chaos.simulation.machine.tcp import Socket, os_error
+from kubeclient.reflector import Reflector
 
 STUCK_AFTER = 10.0
 """Seconds of CPU between two checks for an endless loop. A debugger that waits uses none."""
@@ -405,6 +407,39 @@ def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> It
         patcher.set(logging.root, "handlers", [logs])
         patcher.callback(logging.root.setLevel, logging.root.level)
         log.set_verbosity(0)
+        yield
+
+
+@contextlib.contextmanager
+def reflectors_listed(machine: Machine) -> Iterator[None]:
+    """Keep a list of each process's running reflectors in its state."""
+    run = Reflector.run
+
+    async def run_listed(reflector: Reflector[Any]) -> None:
+        running = machine.current.state.setdefault(Reflector, [])
+        running.append(reflector)
+        try:
+            await run(reflector)
+        finally:
+            running.remove(reflector)
+
+    with _Patcher() as patcher:
+        patcher.set(Reflector, "run", run_listed)
+        yield
+
+
+@contextlib.contextmanager
+def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
+    """Ask before each of the API servers' writes whether it finds etcd unavailable."""
+    swap = EtcdClient.swap
+
+    def swap_or_fail(*arguments: Any, **options: Any) -> object:
+        if must_fail():
+            raise Unavailable("the fault fail-writes has refused this write")
+        return swap(*arguments, **options)
+
+    with _Patcher() as patcher:
+        patcher.set(EtcdClient, "swap", swap_or_fail)
         yield
 
 

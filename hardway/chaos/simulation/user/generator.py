@@ -31,7 +31,9 @@ TEAM = "team"  # the namespace that the user may delete
 VOLUMES = 6
 PRUNE_INTERVAL = 300.0  # seconds
 # Short pauses let an action meet the effects of the one before. Long ones let the cluster finish.
-PAUSES = (0.02, 0.3, 1.0, 2.0, 4.0, 10.0)
+PAUSES = (0.02, 0.3, 1.0, 3.0, 7.0, 9.0)
+# The user stays with one activity for a while. Events from the others would repair what a daemon has missed.
+REPEATS = (1, 2, 3)
 BUDGET_SETTLES = 5.0  # seconds
 BETWEEN_REQUESTS = 0.1  # seconds
 
@@ -49,10 +51,11 @@ def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODE
     """The actions of one run, in the order of their times."""
     user = _User(random, nodes)
     activities = user.set_up()
-    is_hasty = user.chance(0.5)
     while user.now < seconds:
-        user.now += random.choice(PAUSES[:-1] if is_hasty else PAUSES)
-        random.choice(activities)()
+        activity = random.choice(activities)
+        for _ in range(random.choice(REPEATS)):
+            user.now += random.choice(PAUSES)
+            activity()
     for turn in range(1, int(seconds / PRUNE_INTERVAL) + 1):
         user.actions.append(Action(turn * PRUNE_INTERVAL, "prune", "Pod"))
     in_time = [action for action in user.actions if action.at < seconds]
@@ -182,7 +185,7 @@ class _User:
         if self.chance(0.25):
             self.add_for_pod("evict", {})
         else:
-            self.add_for_pod("delete", {"gracePeriodSeconds": 0} if self.chance(0.3) else {})
+            self.add_for_pod("delete", {"gracePeriodSeconds": 0} if self.chance(0.5) else {})
 
     def relabel_pod(self) -> None:
         """Take a pod away from its workload, or move it between Services."""
@@ -201,15 +204,20 @@ class _User:
 
     def change_service(self) -> None:
         service = self.random.choice(self.services)
-        if self.chance(0.4):
+        if self.chance(0.25):
             self.add("delete", service, {})
             self.create_service(service, self.pick_delay())
             return
+        # These fields concern only kube-proxy. No change of an EndpointSlice follows them.
+        routing = {
+            "type": self.random.choice(("ClusterIP", "NodePort")),
+            "internalTrafficPolicy": self.random.choice(("Cluster", "Local")),
+        }
         changes: Sequence[Object] = (
             {"selector": {"app": None, "tier": None, **self.pick_selector()}},
             {"ports": [*manifests.service_ports(self.random), {"$patch": "replace"}]},
-            {"type": self.random.choice(("ClusterIP", "NodePort"))},
-            {"internalTrafficPolicy": self.random.choice(("Cluster", "Local"))},
+            routing,
+            routing,
         )
         self.add("patch", service, {"spec": self.random.choice(changes)})
 

@@ -26,6 +26,7 @@ RULES = {
     "API writes": "an acknowledged write is in etcd, and overwrites no other",
     "API reads": "each API server returns what etcd holds",
     "API watches": "a watch shows each selected change once and in order, also when it is resumed",
+    "informers": "a daemon's cache is the state of etcd at its resourceVersion, and catches up",
     "objects": "an object keeps its identity, its generation follows its spec, and finalizers hold it",
     "deletions": "nothing is deleted without a cause, and no owner or namespace goes too early",
     "garbage collection": "the dependents of a deleted owner go, and deletions finish",
@@ -117,11 +118,14 @@ SAFETY = (
     SafetyRule("Service addresses", services.addresses_are_unique, ALWAYS, ("Service",)),
     SafetyRule("Service addresses", services.addresses_stay_allocated, CONTROL_PLANE, ("IPAddress",)),
     SafetyRule("one pod for a name", nodes.pod_outlives_its_containers, ALWAYS, POD),
+    SafetyRule("containers", nodes.pod_runs_once, ALWAYS, POD),
     SafetyRule("containers", nodes.pod_status_is_true, WHOLE_CLUSTER, POD),
     SafetyRule("nodes", nodes.heartbeats_are_honoured, CONTROL_PLANE, ("Node",)),
     SafetyRule("nodes", nodes.taint_eviction_has_a_cause, CONTROL_PLANE, POD),
 )
 
+AT_THE_NEXT_SYNC = 3.0
+"""kube-proxy syncs up to once a second. A longer wait would let the next change hide a missed one."""
 BEFORE_A_POD_STOPS = 5.0
 """Traffic must leave a terminating pod while that still runs."""
 AT_ONCE = 20.0
@@ -144,7 +148,7 @@ LIVENESS = (
     LivenessRule("scheduling", scheduling.pods_are_scheduled, WHOLE_CLUSTER, AT_ONCE),
     LivenessRule("volumes", volumes.volumes_converge, CONTROL_PLANE, AFTER_A_TIMER),
     LivenessRule("endpoints", services.endpoints_follow_pods, CONTROL_PLANE, BEFORE_A_POD_STOPS),
-    LivenessRule("proxy rules", services.proxies_follow_endpoints, WHOLE_CLUSTER, BEFORE_A_POD_STOPS),
+    LivenessRule("proxy rules", services.proxies_follow_endpoints, WHOLE_CLUSTER, AT_THE_NEXT_SYNC),
     LivenessRule("containers", nodes.containers_follow_pods, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("nodes", nodes.nodes_are_ready, WHOLE_CLUSTER, AT_ONCE),
     LivenessRule("nodes", nodes.node_failures_are_noticed, CONTROL_PLANE, 2 * AT_ONCE),

@@ -66,18 +66,28 @@ def _has_run(pod: Pod) -> bool:
     return any("running" in state for state in _container_states(pod))
 
 
+def pod_runs_once(change: Change, history: History) -> Iterator[str]:
+    """A kubelet that starts again must neither revive a pod, nor start a container beside the old one."""
+    if not change.is_update:
+        return
+    before = o.status(change.old).get("phase")
+    phase = o.status(change.new).get("phase")
+    if is_finished(change.old) and phase != before:
+        yield f"went from {before} to {phase}"
+    running = [container.name for container in history.containers if container.pod_uid == o.uid(change.new)]
+    if len(running) > 1:
+        yield f"runs the containers {' and '.join(sorted(running))} at once"
+    if running and is_finished(change.new):
+        yield f"has {phase}, but its container {running[0]} runs"
+
+
 def pod_status_is_true(change: Change, history: History) -> Iterator[str]:
     if not change.is_update:
         return
     pod: Pod = change.new
-    before, phase = o.status(change.old).get("phase"), o.status(pod).get("phase")
-    if is_finished(change.old) and phase != before:
-        yield f"went from {before} to {phase}"
+    phase = o.status(pod).get("phase")
     if not is_finished(pod) and _restarts(pod) < _restarts(change.old):
         yield f"went back from {_restarts(change.old)} to {_restarts(pod)} restarts"
-    running = [container.name for container in history.containers if container.pod_uid == o.uid(pod)]
-    if len(running) > 1:
-        yield f"runs the containers {' and '.join(sorted(running))} at once"
     if o.meta(pod).get("deletionGracePeriodSeconds") and _was_killed(pod) and _has_run(change.old):
         yield "had its container killed before the end of its grace period"
     # The kubelet restarts a container whose image was changed, whatever the policy says.
