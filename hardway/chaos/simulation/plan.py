@@ -26,8 +26,8 @@ LIGHT_WORK = Work(
     etcd_keys=3,
     api_writers=1,
     replicas=1,
-    pause=2.0,
-    probe_interval=4.0,
+    pause=3.0,
+    probe_interval=8.0,
     # The user may leave every node cordoned or tainted, and the Deployment must still recover.
     tolerated=("node.kubernetes.io/unschedulable", TAINT),
 )

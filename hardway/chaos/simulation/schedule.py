@@ -15,6 +15,7 @@ from random import Random
 
 from hardway.chaos.catalogue import SCHEDULABLE, Value
 from hardway.chaos.schema import Step
+from hardway.chaos.simulation.user.generator import BUSY, ROUND
 
 CONTROLLERS = ("controller-0", "controller-1", "controller-2")
 WORKERS = ("worker-0", "worker-1", "worker-2")
@@ -39,9 +40,7 @@ DIRECTIONS = ("both", "in", "out")
 SHARE_WITHOUT_FAULTS = 0.1
 SHARE_ONLY_ON_WORKERS = 0.2  # some promises hold only while the control plane has fresh caches
 SHARE_WITH_RESTORE = 0.25  # of the others
-CALM_START = 45.0  # seconds before the first burst
-BURST = 75.0  # seconds in which faults begin
-BURST_INTERVAL = 300.0  # seconds
+CALM_START = 45.0  # seconds in each of the user's rounds before the burst
 CALM_AROUND_RESTORE = 15.0  # seconds
 
 
@@ -154,11 +153,11 @@ def generate_faults(random: Random, seconds: float, action_times: Sequence[float
 def _choose_times(random: Random, seconds: float, action_times: Sequence[float]) -> list[float]:
     """Independent times within the bursts. So some faults overlap, and some are far apart."""
     rate = 1 / random.choice(MEAN_PAUSES)
-    first_burst = min(CALM_START, seconds / 2)
+    calm_start = min(CALM_START, seconds / 2)
     times = []
-    at = first_burst
+    at = calm_start
     while at < seconds:
-        if (at - first_burst) % BURST_INTERVAL < BURST:
+        if calm_start <= at % ROUND < BUSY:
             times.append(at)
         at += random.expovariate(rate)
         next_action = bisect.bisect(action_times, at)

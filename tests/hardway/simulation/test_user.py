@@ -8,7 +8,7 @@ import typing
 from random import Random
 
 from hardway.chaos.simulation.user.actions import Action, Verb
-from hardway.chaos.simulation.user.generator import WORKLOADS, generate_actions
+from hardway.chaos.simulation.user.generator import BUSY, ROUND, WORKLOADS, generate_actions
 
 
 def test_a_seed_decides_the_actions():
@@ -30,5 +30,5 @@ def test_each_seed_uses_a_part_and_a_few_seeds_use_everything():
 
 def test_ten_hours_use_few_names():
     actions = generate_actions(Random(3), 36_000)
-    assert len(actions) > 10_000
+    assert len(actions) > 10_000 * BUSY / ROUND
     assert len({(action.kind, action.namespace, action.name) for action in actions}) < 70

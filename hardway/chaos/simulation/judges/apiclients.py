@@ -25,6 +25,7 @@ from kubeclient.rest import RestClient
 
 NAMESPACE = "default"
 INTERVAL = 4.0  # seconds between two rounds of writes and reads
+IDLE_INTERVAL = 20.0  # the same, once nothing has happened for that long
 TIMEOUT = 5.0
 WATCH_SECONDS = 20  # watches are short, so that they are often resumed
 MAX_WAITING = 5000  # responses that wait for the history
@@ -74,13 +75,13 @@ class ApiClients:
         self._waiting: deque[Response] = deque(maxlen=MAX_WAITING)
         self._acknowledged = 0  # the highest revision of a write
 
-    async def run(self) -> None:
+    async def run(self, is_idle: Callable[[], bool]) -> None:
         async with asyncio.TaskGroup() as group:
             for query in WATCHED:
                 group.create_task(self._keep_watching(query), name=f"watch {query}")
             for number in itertools.count():
                 await self._write_and_read(number)
-                await asyncio.sleep(INTERVAL)
+                await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
 
     def judge_responses(self) -> None:
         """Judge the responses whose revision the history has reached."""

@@ -18,7 +18,7 @@ from hardway.chaos.checker.violation import Violation
 from hardway.chaos.load.api import FAILURES
 from hardway.chaos.simulation.cluster import ApiRequest, LogEntry, SimulatedCluster
 from hardway.chaos.simulation.judges import informers, restart
-from hardway.chaos.simulation.judges.apiclients import ApiClients
+from hardway.chaos.simulation.judges.apiclients import IDLE_INTERVAL, ApiClients
 from hardway.chaos.simulation.judges.etcdclients import EtcdClients
 from hardway.chaos.simulation.judges.history import Change, Container, History, describe
 from hardway.chaos.simulation.judges.rules.catalogue import Needs
@@ -86,7 +86,7 @@ class Judges:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._etcd.follow(), name="etcd")
             await self._listed.wait()
-            group.create_task(self._api.run(), name="API")
+            group.create_task(self._api.run(self._is_idle), name="API")
             group.create_task(self._keep_judging_informers(), name="informers")
             group.create_task(
                 self._etcd.let_leases_expire(lambda: self._verdicts.is_met(Needs.CONTROL_PLANE))
@@ -96,6 +96,11 @@ class Judges:
                 self._requests.clear()
                 self._look_at_nodes()
                 self.report(*self._verdicts.judge_state())
+
+    def _is_idle(self) -> bool:
+        """True without faults and writes. The judges' own requests would then take most of the CPU."""
+        has_been_quiet = self._last_write is not None and time.time() - self._last_write.at > IDLE_INTERVAL
+        return has_been_quiet and self._verdicts.is_met(Needs.CONTROL_PLANE)
 
     async def _keep_judging_informers(self) -> None:
         while True:

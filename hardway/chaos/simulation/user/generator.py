@@ -29,7 +29,9 @@ WORKLOADS = {
 COMMON_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job")
 TEAM = "team"  # the namespace that the user may delete
 VOLUMES = 6
-PRUNE_INTERVAL = 300.0  # seconds
+# Seconds. The user rests at the end of each round, since a new spec would begin a new wait of the judges.
+ROUND = 300.0
+BUSY = 120.0
 # Short pauses let an action meet the effects of the one before. Long ones let the cluster finish.
 PAUSES = (0.02, 0.3, 1.0, 3.0, 7.0, 9.0)
 # The user stays with one activity for a while. Events from the others would repair what a daemon has missed.
@@ -56,8 +58,11 @@ def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODE
         for _ in range(random.choice(REPEATS)):
             user.now += random.choice(PAUSES)
             activity()
-    for turn in range(1, int(seconds / PRUNE_INTERVAL) + 1):
-        user.actions.append(Action(turn * PRUNE_INTERVAL, "prune", "Pod"))
+        since_start_of_round = user.now % ROUND
+        if since_start_of_round > BUSY:
+            user.now += ROUND - since_start_of_round
+    for turn in range(1, int(seconds / ROUND) + 1):
+        user.actions.append(Action(turn * ROUND, "prune", "Pod"))
     in_time = [action for action in user.actions if action.at < seconds]
     return sorted(in_time, key=lambda action: action.at)
 
