@@ -122,6 +122,9 @@ class Requests:
                 outcome = await future
         except BaseException as error:  # also a timeout, and a client that gives up
             self.failed += 1
+            if future.done() and not future.cancelled():
+                # Its deadline may have passed during the proposal. asyncio logs an error that nobody reads.
+                future.exception()
             if isinstance(error, ConsensusError):
                 raise errors.from_consensus(error) from error
             raise
