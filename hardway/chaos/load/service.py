@@ -142,7 +142,7 @@ class Load:
         async with asyncio.TaskGroup() as looking:
             tasks = [looking.create_task(self._look_on(), name="deployment")]
             tasks += [
-                looking.create_task(self._knock_on(worker), name=f"service from {worker}")
+                looking.create_task(self._keep_probing(worker), name=f"service from {worker}")
                 for worker in self._workers
             ]
             try:
@@ -179,13 +179,13 @@ class Load:
             time.monotonic(), int((found.get("status") or {}).get("readyReplicas", 0)), nodes, restarts
         )
 
-    async def _knock_on(self, worker: str) -> None:
+    async def _keep_probing(self, worker: str) -> None:
         while True:
             began = time.monotonic()
             responded = await self._responds(worker, self._address)
             self.seen.responses.append((time.monotonic(), worker, responded))
             await asyncio.sleep(max(0.05, self._work.probe_interval - (time.monotonic() - began)))
 
-    def whole(self, look: Look) -> bool:
+    def has_all_replicas(self, look: Look) -> bool:
         """True if both the Deployment's status and its pods show the wanted number of ready replicas."""
         return look.nodes is not None and look.ready == self.replicas and len(look.nodes) == self.replicas
