@@ -218,8 +218,9 @@ def assemble_view(
     uid: str, name: str, namespace: str, parts: Sequence[SandboxView | ContainerView]
 ) -> PodView:
     """Make a pod's view from its sandboxes and containers, which the runtime lists in no order."""
+    # The attempt decides which of two is newer, because the node's clock may have been set back in between.
     sandboxes = [part for part in parts if isinstance(part, SandboxView)]
     sandboxes.sort(key=lambda sandbox: (sandbox.attempt, sandbox.created_at), reverse=True)
     containers = [part for part in parts if isinstance(part, ContainerView)]
-    containers.sort(key=lambda container: (container.created_at, container.attempt), reverse=True)
+    containers.sort(key=lambda container: (container.attempt, container.created_at), reverse=True)
     return PodView(uid, name, namespace, tuple(sandboxes), tuple(containers))
