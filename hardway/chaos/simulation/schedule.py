@@ -17,6 +17,9 @@ from hardway.chaos.catalogue import SCHEDULABLE, Value
 from hardway.chaos.schema import Step
 from hardway.chaos.simulation.user.generator import BUSY, ROUND
 
+Targets = tuple[str | tuple[str, ...], ...]
+"""The choices for a fault. The targets of an inner tuple are struck together."""
+
 CONTROLLERS = ("controller-0", "controller-1", "controller-2")
 WORKERS = ("worker-0", "worker-1", "worker-2")
 
@@ -26,7 +29,7 @@ API_SERVERS = tuple(f"{host}/apiserver" for host in CONTROLLERS)
 ELECTED = ("scheduler-holder/scheduler", "controllers-holder/controllers")
 KUBELETS = tuple(f"{host}/kubelet" for host in WORKERS)
 PROXIES = tuple(f"{host}/kubeproxy" for host in WORKERS)
-NODE_AGENTS = (*KUBELETS, KUBELETS, KUBELETS, PROXIES)
+NODE_AGENTS: Targets = (*KUBELETS, KUBELETS, KUBELETS, PROXIES)
 CONTROL_PLANE = ("leader", "controllers-holder", "scheduler-holder", *CONTROLLERS)
 
 # Seconds. They lie on both sides of an election timeout, of a leader's lease, and of a node's grace period.
@@ -49,7 +52,7 @@ class Kind:
     """A fault, with the choices for its target, its duration and its parameters."""
 
     fault: str
-    targets: tuple[str | tuple[str, ...], ...]  # those of an inner tuple are struck together
+    targets: Targets
     durations: tuple[float | None, ...] = SHORT
     parameters: dict[str, tuple[Value, ...]] = field(default_factory=dict)
 
@@ -91,7 +94,7 @@ ON_WORKERS = (
     Kind("pause", NODE_AGENTS, LONG),
     Kind("power-off", WORKERS, LONG),
     Kind("partition", WORKERS, LONG, {"direction": DIRECTIONS}),
-    Kind("lose-responses", WORKERS),
+    Kind("lose-responses", (WORKERS,), LONG),
     Kind("clock", KUBELETS, LONG, {"seconds": (-90, -5, 5, 90)}),
 )
 ON_CONTROL_PLANE = (
@@ -112,7 +115,11 @@ ON_CONTROL_PLANE = (
     Kind("clock", (*API_SERVERS, *ELECTED), SHORT, {"seconds": (-20, -2, 2, 20)}),
 )
 COMPACTION = Kind("compact", ("all",), (None,))
-FAILING_WRITES = Kind("fail-writes", ("all",), (6.0, 20.0), {"percent": (15, 40)})
+# No other faults send so many daemons down their error paths.
+FAILING_REQUESTS = (
+    Kind("fail-writes", ("all",), (6.0, 20.0), {"percent": (15, 40)}),
+    Kind("lose-responses", (CONTROLLERS, WORKERS), (6.0, 20.0)),
+)
 _ABSENCES = (6.0, 9.0, 20.0)
 _KILL_API_SERVERS = Kind("kill", (API_SERVERS,), (0.5,))
 PAIRS = (
@@ -141,8 +148,7 @@ def generate_faults(random: Random, seconds: float, action_times: Sequence[float
     kinds: list[Kind | Pair] = [random.choice(PAIRS)]
     kinds += random.sample(ON_CONTROL_PLANE, random.randint(1, 3))
     kinds += random.sample(ON_WORKERS, random.randint(0, 2))
-    if random.random() < 0.5:
-        kinds.append(FAILING_WRITES)  # no other fault sends so many daemons down their error paths
+    kinds += random.sample(FAILING_REQUESTS, random.randint(0, 2))
     steps = _scatter(random, kinds, times)
     if random.random() < SHARE_WITH_RESTORE:
         (restore,) = RESTORE.steps(random, random.uniform(seconds * 0.2, seconds * 0.8))

@@ -6,6 +6,7 @@ import pytest
 
 from hardway.chaos.simulation.judges.history import KEPT_CHANGES, Change
 from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY, Needs
+from hardway.chaos.simulation.judges.rules.jobs import TRACKING
 from hardway.chaos.simulation.judges.verdicts import RECOVERY, Verdicts
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import FINALIZER, Action
@@ -167,6 +168,21 @@ def test_some_changes_are_never_right(objection):
 
 def findings(history):
     return "\n".join(problem for rule in LIVENESS for _, problem in rule.check(history))
+
+
+def test_a_name_may_return_but_not_a_uid():
+    deleted = [OWNER, (OWNER, None)]
+    (found,) = objections((None, OWNER), deleted)
+    assert "is back with the UID" in found
+    assert not objections((None, merged(OWNER, metadata={"uid": "successor"})), deleted)
+
+
+def test_a_job_records_a_result_before_it_releases_the_pod():
+    released = pod("p", JOB, status={"phase": "Failed"})
+    change = (merged(released, metadata={"finalizers": [TRACKING]}), released)
+    (found,) = objections(change, [JOB])
+    assert "lost its finalizer before Job default/web" in found
+    assert not objections(change, [merged(JOB, status={"uncountedTerminatedPods": {"failed": ["p"]}})])
 
 
 def test_a_finished_pod_runs_no_container():

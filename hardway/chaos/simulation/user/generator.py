@@ -8,6 +8,7 @@ again under an old name, and their number has a bound however long the run is.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from random import Random
 from typing import NamedTuple
 
@@ -89,7 +90,7 @@ class _User:
     def set_up(self) -> list[Callable[[], None]]:
         """Create the first objects, and return the activities of this seed."""
         optional = [self.replace_workload, self.delete_pod, self.relabel_pod, self.change_service]
-        optional += [self.drain_node, self.change_node, self.delete_owner]
+        optional += [self.drain_node, self.change_node, self.close_all_nodes, self.delete_owner]
         activities = [self.change_workload, self.change_workload, *self.random.sample(optional, 4)]
         if self.namespace == TEAM:
             activities.append(self.change_namespace)
@@ -129,6 +130,10 @@ class _User:
     def delete(self, target: Target, later: float = 0.0) -> None:
         policy = self.random.choice(("Background", "Background", "Foreground", "Orphan"))
         self.add("delete", target, {"propagationPolicy": policy}, later=later)
+        if self.chance(0.3):
+            # This update races with the deletion.
+            patch = {"metadata": {"annotations": {"touched": f"{self.now:.0f}"}}}
+            self.actions.append(replace(self.actions[-1], verb="patch", body=patch))
 
     def pick_delay(self) -> float:
         return self.random.choice((0.0, 1.0, 8.0, 20.0))
@@ -255,6 +260,19 @@ class _User:
         effect = self.random.choice(("NoSchedule", "NoExecute"))
         self.add("taint", node, {"key": manifests.TAINT, "effect": effect})
         self.add("taint", node, {"key": manifests.TAINT}, later=2 * self.pick_delay())
+
+    def close_all_nodes(self) -> None:
+        """Let new pods wait, and then open one node. Only that event can tell the scheduler to try again."""
+        nodes = [Target("Node", name) for name in self.random.sample(self.nodes, len(self.nodes))]
+        for node in nodes:
+            self.add("taint", node, {"key": manifests.TAINT, "effect": "NoSchedule"})
+        self.delete_pod()
+        self.delete_pod()
+        self.now += self.random.choice(PAUSES)
+        first, *others = nodes
+        self.add("taint", first, {"key": manifests.TAINT})
+        for node in others:
+            self.add("taint", node, {"key": manifests.TAINT}, later=self.pick_delay())
 
     # -- storage ---------------------------------------------------------------------------------------------
 

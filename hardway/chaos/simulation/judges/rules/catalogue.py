@@ -94,6 +94,8 @@ USER_KINDS = (
 
 SAFETY = (
     SafetyRule("objects", lifecycle.metadata_is_kept, ALWAYS),
+    # A creation that is repeated after a lost response may come after the deletion.
+    SafetyRule("objects", lifecycle.deletion_is_final, CONTROL_PLANE),
     SafetyRule("objects", lifecycle.finalizers_hold, ALWAYS),
     SafetyRule("deletions", lifecycle.deletion_has_a_cause, ALWAYS, USER_KINDS),
     SafetyRule("deletions", replicas.ownerless_pods_stay, CONTROL_PLANE, POD),
@@ -108,6 +110,7 @@ SAFETY = (
     SafetyRule("StatefulSets", statefulsets.order_is_kept, CONTROL_PLANE, POD),
     SafetyRule("DaemonSets", daemonsets.one_pod_for_each_node, CONTROL_PLANE, POD),
     SafetyRule("Jobs", jobs.pods_are_counted_once, CONTROL_PLANE, ("Job",)),
+    SafetyRule("Jobs", jobs.result_is_recorded_first, CONTROL_PLANE, POD),
     SafetyRule("Jobs", jobs.parallelism_is_kept, CONTROL_PLANE, POD),
     SafetyRule("CronJobs", jobs.concurrency_policy_is_kept, CONTROL_PLANE, ("Job",)),
     SafetyRule("scheduling", nodes.pod_stays_on_its_node, ALWAYS, POD),
@@ -128,6 +131,8 @@ AT_THE_NEXT_SYNC = 3.0
 """kube-proxy syncs up to once a second. A longer wait would let the next change hide a missed one."""
 BEFORE_A_POD_STOPS = 5.0
 """Traffic must leave a terminating pod while that still runs."""
+AFTER_A_BACKOFF = 13.0
+"""The scheduler's longest back-off is 10 seconds."""
 AT_ONCE = 20.0
 """For what follows from an event."""
 AFTER_A_TIMER = 90.0
@@ -145,7 +150,7 @@ LIVENESS = (
     LivenessRule("DaemonSets", daemonsets.daemon_sets_converge, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("Jobs", jobs.jobs_converge, WHOLE_CLUSTER, AFTER_A_TIMER),
     LivenessRule("CronJobs", jobs.cron_jobs_converge, CONTROL_PLANE, AFTER_A_TIMER),
-    LivenessRule("scheduling", scheduling.pods_are_scheduled, WHOLE_CLUSTER, AT_ONCE),
+    LivenessRule("scheduling", scheduling.pods_are_scheduled, WHOLE_CLUSTER, AFTER_A_BACKOFF),
     LivenessRule("volumes", volumes.volumes_converge, CONTROL_PLANE, AFTER_A_TIMER),
     LivenessRule("endpoints", services.endpoints_follow_pods, CONTROL_PLANE, BEFORE_A_POD_STOPS),
     LivenessRule("proxy rules", services.proxies_follow_endpoints, WHOLE_CLUSTER, AT_THE_NEXT_SYNC),

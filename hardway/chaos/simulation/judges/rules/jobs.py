@@ -50,6 +50,23 @@ def pods_are_counted_once(change: Change, history: History) -> Iterator[str]:
         yield f"gave up after {failed} failures, with a backoffLimit of {job['spec']['backoffLimit']}"
 
 
+def result_is_recorded_first(change: Change, history: History) -> Iterator[str]:
+    """A finished pod keeps its finalizer until its Job lists it. Otherwise a crash would lose its result."""
+    pod = change.old
+    if pod is None or not is_finished(pod) or TRACKING not in o.finalizers(pod):
+        return
+    if change.new is not None and TRACKING in o.finalizers(change.new):
+        return
+    job: Job | None = history.controller_of(pod, "Job")
+    if job is None or _outcome(job) or INDEX in o.annotations_of(pod):
+        return
+    if not all(o.is_controlled_by(version, job) for version in history.recent_versions(pod)):
+        return  # it was released as an orphan
+    uncounted = o.status(job).get("uncountedTerminatedPods", {})
+    if o.uid(pod) not in [*uncounted.get("succeeded", []), *uncounted.get("failed", [])]:
+        yield f"lost its finalizer before {describe(job)} had recorded its result"
+
+
 def parallelism_is_kept(change: Change, history: History) -> Iterator[str]:
     job: Job | None = history.controller_of(change.object, "Job")
     if job is None or change.old is not None:

@@ -17,6 +17,7 @@ from hardway.chaos.simulation.user.actions import FINALIZER, WIDGETS
 
 DEFINITION = "CustomResourceDefinition"
 FOREGROUND = "foregroundDeletion"
+REQUEST_TIMEOUT = 60.0  # seconds for which an API server works on a write
 DISCOVERY_LAG = 60.0  # seconds until the garbage collector knows of a change to a CRD
 
 
@@ -37,6 +38,14 @@ def metadata_is_kept(change: Change, history: History) -> Iterator[str]:
         yield "has a new spec, but the same generation"
     if is_workload and old["spec"] != new["spec"] and o.status(old) != o.status(new):
         yield "got a new spec and a new status in one write"
+
+
+def deletion_is_final(change: Change, history: History) -> Iterator[str]:
+    if change.old is not None:
+        return
+    for earlier in history.recent_changes(change.kind, REQUEST_TIMEOUT):
+        if earlier.new is None and o.uid(earlier.old) == o.uid(change.new):
+            yield f"is back with the UID that it had until revision {earlier.revision}"
 
 
 def finalizers_hold(change: Change, history: History) -> Iterator[str]:
