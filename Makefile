@@ -34,7 +34,7 @@ export PYTHONDONTWRITEBYTECODE :=
 .PHONY: help up down status smoke labs chaos test test-quick test-core test-all test-guest $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment programs parts pictures dist
 
 help: ## Show the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 up: $(READY) $(SYSTEM) ## Start the cluster: 3 controllers, 3 workers, DNS
 	@$(BIN)/hardway up
@@ -112,6 +112,11 @@ GUEST ?= /var/tmp/hardway-guest
 test-guest: ## Follow the README on a stock Debian 13 in qemu, as a user with sudo
 	@tests/guest/guest.sh build "$(GUEST)"
 	@tests/guest/guest.sh run "$(GUEST)" tests/guest/checks.sh
+
+.PHONY: test-guest-arm64
+test-guest-arm64: ## Run a small cluster and its smoke test on an emulated arm64
+	@GUEST_ARCH=arm64 tests/guest/guest.sh build "$(GUEST)"
+	@GUEST_ARCH=arm64 tests/guest/guest.sh run "$(GUEST)" "tests/guest/checks.sh arm64"
 
 # A person must judge the survivors, so it is no part of `test-all`.
 .PHONY: test-mutation

@@ -21,7 +21,7 @@ def on_node(cluster: Cluster) -> Iterator[Shell]:
     kubectl("wait", "--for=create", "serviceaccount/default")
     kubectl("debug", "node/worker-0", "--profile=sysadmin", "--image=busybox:1.35", "--", "sleep", "600")
     pod = kubectl("wait", "pod", "--all", "--for=condition=Ready", "--timeout=100s", "-o", "name")
-    yield lambda script: kubectl("exec", pod, "--", "chroot", "/host", "sh", "-ec", script)
+    yield lambda script: kubectl("exec", pod, "--", "chroot", "/host", "/bin/sh", "-ec", script)
     kubectl("delete", "namespace", NAMESPACE, "--wait=false")
 
 

@@ -1,6 +1,8 @@
 #!/bin/bash
 # Runs in the guest, as its user: `checks.sh [PART...]`. Each part is a function below.
 hardway=.venv/bin/hardway
+small="$hardway --name small"
+PATH=$PWD/.venv/bin:$PATH  # as `up` tells its user: set-up puts kubectl there
 passed=0 failed=0
 
 check() {
@@ -127,9 +129,21 @@ container() {
             ls /sys/fs/cgroup/hardway/*/worker-0/kubepods/memory.max"
 }
 
-. "$(dirname "$0")/nodes.sh"
+# The only part for the arm64 guest, where it runs as root.
+arm64() {
+    local -x KUBECONFIG=$PWD/.state/small/pki/admin.kubeconfig
+    check "the images are built" .venv/bin/python -m deploy.images.standard || return
+    if check "up with one worker" $small up --controllers 1 --workers 1; then
+        check "the node is arm64" says worker-0 kubectl get nodes --selector kubernetes.io/arch=arm64
+        check "smoke" $small smoke
+    fi
+    check "clean" $small clean
+}
 
-[ $# != 0 ] || set -- packages rootless readme bare_pod bare nodes container
+. "$(dirname "$0")/nodes.sh"
+. "$(dirname "$0")/cgroups.sh"
+
+[ $# != 0 ] || set -- packages rootless readme cgroups bare_pod bare nodes container
 for part; do "$part"; done
 echo "$passed passed, $failed failed"
 [ $failed = 0 ]
