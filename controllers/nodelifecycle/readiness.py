@@ -18,6 +18,7 @@ from controllers.runtime import Context, Controller, ignore_not_found, on_node
 from kubeclient.resources import NODES, PODS
 
 WORKERS = 8
+RECHECK_DELAY = 10.0  # seconds; a kubelet that is back has reported its node by then
 
 
 def compute_not_ready(pod: Pod, node: Node | None, now: float) -> list[PodCondition] | None:
@@ -49,7 +50,7 @@ class PodReadinessController(Controller):
         self.nodes = ctx.informers.informer(NODES)
         self.nodes.add_handler(self._on_node, lambda _, new: self._on_node(new))
         self.pods = ctx.informers.informer(PODS)
-        self.pods.add_handler(self._on_pod, lambda _, new: self._on_pod(new))
+        self.pods.add_handler(self._on_pod, self._on_pod_update)
 
     async def sync(self, key: str) -> float | None:
         pod = self.pods.store.get(key)
@@ -72,6 +73,11 @@ class PodReadinessController(Controller):
     def _on_pod(self, pod: Pod) -> None:
         if is_unreachable(self.nodes.store.get(pods.node_name(pod))):
             self._enqueue_ready(pod)
+
+    def _on_pod_update(self, old: Pod, new: Pod) -> None:
+        """A kubelet that lives sets Ready again at once. Without a delay, both would write without end."""
+        if pods.is_ready(new) and is_unreachable(self.nodes.store.get(pods.node_name(new))):
+            self.queue.add_after(objects.key(new), RECHECK_DELAY)
 
     def _enqueue_ready(self, pod: Pod) -> None:
         if pods.is_ready(pod):
