@@ -15,7 +15,7 @@ import random
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, Protocol, TypeVar
 
 from apimachinery import objects as o
 from apimachinery.errors import StatusError, is_not_found
@@ -28,6 +28,8 @@ from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
 
 log = logging.getLogger(__name__)
 
+T = TypeVar("T")
+
 NORMAL = "Normal"
 WARNING = "Warning"
 
@@ -36,6 +38,7 @@ SIMILAR_WINDOW = 600.0
 SPAM_BURST = 25
 SPAM_RATE = 1 / 300
 CACHE_SIZE = 4096
+EVENT_TTL = 3600.0  # seconds; by default, the API server has then deleted an event that was not repeated
 QUEUE_SIZE = 10_000  # waiting events; client-go drops those beyond a thousand
 _SEND_ATTEMPTS = 12
 _SEND_PAUSE = 10.0
@@ -75,6 +78,7 @@ class _Sent:
     name: str
     first: str
     count: int = 0
+    last: float = 0.0
 
 
 @dataclass(slots=True)
@@ -93,14 +97,16 @@ class Correlator:
 
     def correlate(self, event: Object, now: float) -> Outcome | None:
         """The decision about an event; None to drop it, because there are too many about this object."""
+        forget_oldest(self._similar, lambda similar: now - similar.last > SIMILAR_WINDOW)
+        forget_oldest(self._sent, lambda sent: now - sent.last > EVENT_TTL)
+        forget_oldest(self._buckets, lambda bucket: bucket.is_full(now))
         event, identity = self._aggregate(event, now)
         sent = self._sent.get(identity) or _Sent(event["metadata"]["name"], event["firstTimestamp"])
         sent.count += 1
+        sent.last = now
         remember(self._sent, identity, sent)
-        bucket = self._buckets.get(_source(event))
-        if bucket is None:
-            bucket = TokenBucket(SPAM_RATE, SPAM_BURST, now)
-            remember(self._buckets, _source(event), bucket)
+        bucket = self._buckets.get(_source(event)) or TokenBucket(SPAM_RATE, SPAM_BURST, now)
+        remember(self._buckets, _source(event), bucket)
         if not bucket.try_take(now):
             return None
         if sent.count == 1:
@@ -115,14 +121,10 @@ class Correlator:
 
     def _aggregate(self, event: Object, now: float) -> tuple[Object, tuple[str, ...]]:
         group = (*_source(event), event["type"], event["reason"])
-        similar = self._similar.get(group)
-        if similar is None or now - similar.last > SIMILAR_WINDOW:
-            similar = _Similar()
+        similar = self._similar.get(group) or _Similar()
         similar.last = now
         similar.messages.add(event["message"])
         remember(self._similar, group, similar)
-        while now - next(iter(self._similar.values())).last > SIMILAR_WINDOW:
-            self._similar.popitem(last=False)
         if len(similar.messages) <= SIMILAR_LIMIT:
             return event, (*group, event["message"])
         # The set is only used to detect "more than ten", so it must not grow with every new message.
@@ -144,6 +146,12 @@ def remember(cache: OrderedDict[Any, Any], identity: tuple[object, ...], value: 
     cache[identity] = value
     cache.move_to_end(identity)
     if len(cache) > CACHE_SIZE:
+        cache.popitem(last=False)
+
+
+def forget_oldest(cache: OrderedDict[Any, T], is_needless: Callable[[T], bool]) -> None:
+    """Drop the oldest values, up to the first that is still needed."""
+    while cache and is_needless(next(iter(cache.values()))):
         cache.popitem(last=False)
 
 

@@ -14,7 +14,7 @@ from apimachinery import objects as o
 from apimachinery.objects import AnyObject, Object
 from componentbase.clock import Clock
 from kubeclient import events
-from kubeclient.events import Outbox, Outcome, reference, remember
+from kubeclient.events import Outbox, Outcome, forget_oldest, reference, remember
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.resources import NEW_EVENTS
 from kubeclient.rest import RestClient
@@ -47,8 +47,8 @@ class SeriesCorrelator:
             patch = {"series": {"count": count, "lastObservedTime": event["eventTime"]}}
             event = {**known, **patch}
         remember(self._known, identity, (event, now))
-        while now - next(iter(self._known.values()))[1] > SERIES_SECONDS:
-            self._known.popitem(last=False)
+        forget_oldest(self._known, lambda entry: now - entry[1] > SERIES_SECONDS)
+        forget_oldest(self._buckets, lambda bucket: bucket.is_full(now))
         bucket = self._buckets.get(about) or TokenBucket(events.SPAM_RATE, events.SPAM_BURST, now)
         remember(self._buckets, about, bucket)
         return Outcome(event, patch) if bucket.try_take(now) else None

@@ -24,6 +24,11 @@ class TokenBucket:
         self._tokens -= 1
         return 0.0 if self._tokens >= 0 else -self._tokens / self._rate
 
+    def is_full(self, now: float) -> bool:
+        """True if a new bucket would behave the same."""
+        self._refill(now)
+        return self._tokens >= self._burst
+
     def try_take(self, now: float) -> bool:
         """Take a token if there is one."""
         self._refill(now)

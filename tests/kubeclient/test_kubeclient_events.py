@@ -84,7 +84,10 @@ def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         correlator.correlate(event("m", name=f"p{n}"), 0)
     assert len(correlator._sent) == len(correlator._buckets) == len(correlator._similar) == 10
     correlator.correlate(event("m", name="late"), events.SIMILAR_WINDOW + 1)
-    assert len(correlator._similar) == 1
+    assert len(correlator._similar) == len(correlator._buckets) == 1
+    assert len(correlator._sent) == 10
+    correlator.correlate(event("m", name="late"), events.EVENT_TTL + 1)
+    assert len(correlator._sent) == 1
 
 
 def test_events_reach_the_server_and_survive_expiry() -> None:
