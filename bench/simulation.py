@@ -25,7 +25,7 @@ from hardway.chaos import targets
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.rafttrace import RaftTrace
-from hardway.chaos.simulation.schedule import API_SERVERS, LONG, MEMBERS, WORKERS, Kind
+from hardway.chaos.simulation.schedule import API_SERVERS, LONG, WORKERS, Kind
 from hardway.chaos.simulation.supervisor import Exit
 from hardway.chaos.simulation.testbed import SimulatedTestbed
 from kubeclient.http1.message import ConnectionFailed
@@ -37,10 +37,11 @@ RATE_SECONDS = 600
 HOUR = 3600
 LONGEST_FAULT = 70
 CALM = 120
+# None causes an election. A new leader of etcd renews all leases, so no Event would ever expire.
 SURVIVABLE = (
     Kind("partition", WORKERS, LONG),
     Kind("lose-responses", WORKERS),
-    Kind("pause", (*MEMBERS, *API_SERVERS), (2.0,)),
+    Kind("pause", API_SERVERS, (2.0,)),
     Kind("fail-writes", ("all",), (4.0,)),
 )
 Load = Sequence[Callable[[SimulatedCluster], Coroutine[Any, Any, None]]]
