@@ -23,6 +23,7 @@ from apiserver.auth.authorize import Attributes, Decision, Union
 from apiserver.kinds import SCHEME
 from apiserver.registry.call import Call
 from apiserver.request.user import User
+from apiserver.storage.watchcache import Entry
 
 
 def named(name: str = "x", metadata: Object | None = None, **fields: Any) -> Object:
@@ -45,18 +46,18 @@ def call(path: str, new: Object | None, old: Object | None = None, **more: Any) 
     return replace(made, **more)
 
 
+def _entry(obj: Object) -> Entry:
+    data = json.dumps(obj).encode()
+    return Entry(o.key(obj), o.namespace(obj), o.name(obj), 1, data[:1], data[1:], o.labels(obj), {})
+
+
 class Cache:
     def __init__(self, objects: list[Object]) -> None:
         self.unreadable: dict[str, str] = {}
-        self.entries = {
-            o.key(each): SimpleNamespace(
-                decoded=each.copy, labels=o.labels(each), rest=json.dumps(each)[1:].encode()
-            )
-            for each in objects
-        }
+        self.entries = {o.key(each): _entry(each) for each in objects}
         self.get = self.entries.get
 
-    def scan(self, prefix: str = "") -> list[Any]:
+    def scan(self, prefix: str = "") -> list[Entry]:
         return [entry for key, entry in self.entries.items() if key.startswith(prefix)]
 
 
