@@ -8,7 +8,7 @@
 `python -m bench edits [REVISION]` measures the time from an edit to its effect, and compares `up`.
 `python -m bench costs [real | REVISION]` measures a cluster's costs at rest, and `starved` how it recovers.
 `python -m bench soak MINUTES` watches the memory of all daemons for a long time.
-`python -m bench simulation HOURS [faults]` does so in simulated time.
+`python -m bench simulation HOURS` does so in simulated time.
 
 When it is interrupted or terminated, a measurement stops the processes that it has started.
 """

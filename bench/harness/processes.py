@@ -1,4 +1,4 @@
-"""Proportional memory and CPU time of processes, from /proc."""
+"""Proportional memory, CPU time and I/O of processes, from /proc."""
 
 from __future__ import annotations
 
@@ -44,3 +44,9 @@ def cpu_seconds(pid: int) -> float:
         own = time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
         return own + sum(int(field) for field in fields[13:15]) / TICKS
     return 0.0
+
+
+def transferred_bytes(pid: int) -> int:
+    """The bytes that a process has read and written, on sockets and files."""
+    counters = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    return int(counters["rchar"]) + int(counters["wchar"])

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from apimachinery.objects import Object
 from bench.harness.processes import cpu_seconds, descendants
+from bench.harness.watching import follow
 from deploy.access.control import Control
 from deploy.plan.state import State
 from deploy.topology import Topology
@@ -69,7 +70,7 @@ async def until(client: RestClient, enough: Callable[[dict[str, Object]], bool],
     """Follow the pods of the namespace until `enough` returns True for them."""
     seen: dict[str, Object] = {}
     async with asyncio.timeout(LIMIT):
-        async with contextlib.aclosing(client.watch(PODS, SPACE, resource_version=version)) as events:
+        async with contextlib.aclosing(follow(client, PODS, SPACE, version)) as events:
             async for event in events:
                 if event.type in ("ADDED", "MODIFIED"):
                     seen[event.object["metadata"]["name"]] = event.object

@@ -17,6 +17,7 @@ import uvloop
 from apimachinery.objects import Object
 from bench.harness import plane
 from bench.harness.load import Row, calls, heading, percentile, show
+from bench.harness.watching import follow
 from kubeclient.resources import EVENTS, LEASES, NODES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
 
@@ -75,9 +76,9 @@ async def give_back(client: RestClient, lease: Object) -> None:
 async def bindings(client: RestClient, since: str, count: int) -> dict[str, float]:
     """Time at which each of the next `count` pods was seen bound."""
     seen: dict[str, float] = {}
-    async with contextlib.aclosing(client.watch(PODS, "default", resource_version=since)) as events:
+    async with contextlib.aclosing(follow(client, PODS, "default", since)) as events:
         async for event in events:
-            name = event.object["metadata"].get("name", "")  # a bookmark has none
+            name = event.object["metadata"]["name"]
             if event.object.get("spec", {}).get("nodeName") and name not in seen:
                 seen[name] = time.perf_counter()
                 if len(seen) == count:
@@ -96,7 +97,7 @@ class Scheduled(NamedTuple):
 async def scheduled(client: RestClient, since: str, count: int) -> Scheduled:
     """Wait until the next `count` pods are bound and have their events."""
     reported: set[str] = set()
-    watch = client.watch(EVENTS, "default", resource_version=since, field_selector="reason=Scheduled")
+    watch = follow(client, EVENTS, "default", since, field_selector="reason=Scheduled")
     async with asyncio.TaskGroup() as group, contextlib.aclosing(watch):
         bound = group.create_task(bindings(client, since, count))
         while len(reported) < count:

@@ -13,11 +13,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 import shutil
 import statistics
 import subprocess
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,6 +28,7 @@ import uvloop
 
 from bench.etcd import turns
 from bench.harness import plane
+from bench.harness.processes import transferred_bytes
 from bench.scheduling import binding
 from kubeclient.resources import DEPLOYMENTS, PODS
 from kubeclient.rest import RestClient
@@ -70,6 +73,19 @@ async def scale(client: RestClient, name: str, replicas: int) -> tuple[float, fl
     return times.all_bound - began, times.all_reported - began
 
 
+async def _work_so_far(running: plane.Plane, client: RestClient) -> Figures:
+    """Counters of requests, bytes and CPU time. The three members of etcd are added up."""
+    metrics = (await client.raw("GET", "/metrics")).content.decode()
+    requests = re.findall(r"^apiserver_request_total\{.*\} (\S+)$", metrics, re.MULTILINE)
+    work: Figures = defaultdict(float)
+    work["requests"] = sum(map(float, requests))
+    work["I/O of the apiserver, kB"] = transferred_bytes(running.processes["apiserver"].pid) / 1000
+    for name, seconds in running.cpu().items():
+        daemon = name.partition("-")[0]
+        work[f"CPU of {daemon}, ms"] += seconds * 1000
+    return work
+
+
 async def _deploy(running: plane.Plane, side: Side) -> Figures:
     async with RestClient.from_kubeconfig(running.admin) as client, asyncio.timeout(binding.DEADLINE):
         running.start_scheduler(leader_elect="false", **side.flags)
@@ -77,14 +93,13 @@ async def _deploy(running: plane.Plane, side: Side) -> Figures:
         await binding.make_nodes(client, DEPLOYMENT_NODES)
         await scale(client, "first", 1)  # both daemons work now
         await asyncio.sleep(1)
-        before = running.cpu()
+        before = await _work_so_far(running, client)
         bound, reported = await scale(client, "many", SIZE)
-        spent = {name: seconds - before[name] for name, seconds in running.cpu().items()}
+        after = await _work_so_far(running, client)
     return {
         f"a Deployment has {SIZE:,} bound pods, s": bound,
         "  and their events, s": reported,
-        "  CPU of both daemons, s": sum(spent[name] for name in DAEMONS),
-        "  CPU with API server and etcd, s": sum(spent.values()),
+        **{f"  per pod: {name}": (after[name] - before[name]) / SIZE for name in before},
     }
 
 
