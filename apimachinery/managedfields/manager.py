@@ -27,9 +27,10 @@ from apimachinery.errors import Cause, StatusError
 from apimachinery.managedfields import fieldset, owners, typecheck, walk
 from apimachinery.managedfields.fieldset import FieldSet
 from apimachinery.managedfields.owners import APPLY, UPDATE, Manager, Owned, Owners
-from apimachinery.managedfields.types import Type
+from apimachinery.managedfields.types import Type, of_kind
 from apimachinery.managedfields.walk import Comparison
 from apimachinery.objects import Object
+from apimachinery.templatecache import TemplateCache
 
 # Returns the kind's type in another API version; None if the version is unknown.
 TypeIn = Callable[[str], Type | None]
@@ -47,6 +48,7 @@ STRIPPED: FieldSet = {
 }
 _NOBODYS = frozenset(NOBODYS.split())
 NOTHING: FieldSet = {}
+_first_entries_of_pods = TemplateCache()
 
 
 def _no_other_version(_version: str) -> None:
@@ -139,15 +141,24 @@ def _first_entries(write: Write, new: Object) -> list[Object]:
     ownable, metadata = dict(new), metadata_of(new)
     for name in ("apiVersion", "kind", "metadata"):
         ownable.pop(name, None)
-    if _NOBODYS.issuperset(metadata):
-        fields = walk.fields_of_new(write.kind, ownable)
-    else:
+    if not _NOBODYS.issuperset(metadata):
         ownable["metadata"] = {name: value for name, value in metadata.items() if name not in _NOBODYS}
-        fields = fieldset.difference(walk.fields_of_new(write.kind, ownable), STRIPPED)
+    if write.kind is of_kind("", "v1", "Pod"):
+        # The time is in whole seconds, so a rollout computes this once a second.
+        key = orjson.dumps([write.manager, write.now, write.subresource, write.ignored, ownable])
+        entry = _first_entries_of_pods.get(key, lambda: _entry_for_all_fields(write, ownable))
+    else:
+        entry = _entry_for_all_fields(write, ownable)
+    return [entry] if entry["fieldsV1"] else []
+
+
+def _entry_for_all_fields(write: Write, ownable: Object) -> Object:
+    fields = walk.fields_of_new(write.kind, ownable)
+    if "metadata" in ownable:
+        fields = fieldset.difference(fields, STRIPPED)
     if write.ignored:
         fields = fieldset.recursive_difference(fields, write.ignored)
-    owned = Owned(fields, write.api_version, write.now)
-    return [owners.encode_one(write.as_manager(UPDATE), owned)] if fields else []
+    return owners.encode_one(write.as_manager(UPDATE), Owned(fields, write.api_version, write.now))
 
 
 def _chosen(live: Any, new: Any, from_live: bool) -> Any:

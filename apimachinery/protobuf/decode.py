@@ -14,16 +14,25 @@ from apimachinery.protobuf import wire
 from apimachinery.protobuf.wire import Malformed
 from apimachinery.schema import table
 from apimachinery.schema.table import Type
+from apimachinery.templatecache import TemplateCache
 
 MAX_DEPTH = 128
 Raw = int | bytes
 _REPLACEMENTS = dict.fromkeys(range(0xDC80, 0xDD00), 0xFFFD)
+_POD_SPEC = "io.k8s.api.core.v1.PodSpec"
+_pod_specs = TemplateCache()
 
 
 def message(data: bytes, definition: str, depth: int = 0) -> dict[str, Any]:
     """The fields of a message. Raises Malformed, also for messages nested deeper than `MAX_DEPTH`."""
     if depth > MAX_DEPTH:
         raise Malformed("messages are nested too deeply")
+    if definition == _POD_SPEC:  # it cannot contain itself, so it never comes near that depth
+        return _pod_specs.get(data, lambda: _fields(data, definition, depth))
+    return _fields(data, definition, depth)
+
+
+def _fields(data: bytes, definition: str, depth: int) -> dict[str, Any]:
     out: dict[str, Any] = {}
     _into(out, data, layouts.of(definition), depth)
     return out
