@@ -14,14 +14,7 @@ ROLE = "e2e-hollow"
 UNMOVED = [{"operator": "Exists"}]  # pods that stay whatever becomes of their node
 
 
-def node(
-    name: str,
-    *,
-    ready: bool = True,
-    taints: list[Object] | None = None,
-    annotations: Object | None = None,
-    **labels: str,
-) -> Object:
+def node(name: str, *, ready: bool = True, **labels: str) -> Object:
     """A node that reports its status once and never again."""
     now = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     says = {"type": "Ready", "status": str(ready), "lastHeartbeatTime": now, "lastTransitionTime": now}
@@ -30,8 +23,8 @@ def node(
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "labels": own, "annotations": annotations or {}},
-        "spec": {"taints": [STRANGER, *(taints or [])]},
+        "metadata": {"name": name, "labels": own},
+        "spec": {"taints": [STRANGER]},
         "status": {"conditions": [says], "capacity": capacity, "allocatable": capacity},
     }
 
@@ -45,10 +38,6 @@ def pod_spec(**more: Any) -> Object:
         "containers": [container],
         **more,
     }
-
-
-def pod(name: str, **more: Any) -> Object:
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": pod_spec(**more)}
 
 
 def remove(cluster: Cluster) -> None:

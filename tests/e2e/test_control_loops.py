@@ -1,7 +1,6 @@
-"""Controllers whose work is API objects: volumes, ranges, claims, owners, tokens, certificate requests.
+"""Controllers that depend on the cluster's flags and roles, or that kubectl drives.
 
-All objects are created at the start, on nodes without a kubelet. The tests play the missing parts (a volume
-driver, a kubelet that wants to join) and check the results.
+No container runs: the node of these tests has no kubelet. tests/control has the controllers' rules.
 """
 
 from __future__ import annotations
@@ -28,79 +27,13 @@ from tests.e2e import hollow
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.e2e.space import Space, space
 
-NODE, LOST = "loops-0", "loops-1"
+NODE = "loops-0"
 LABEL = "e2e-loops"
-DRIVER = "attach.example.com"
-RANGE, ADDRESS = "10.33.0.0/28", "10.33.0.5"
-MANAGED = "volumes.kubernetes.io/controller-managed-attach-detach"
-OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "value": "gone", "effect": "NoExecute"}
 
 
 def thing(api_version: str, kind: str, name: str, **parts: Any) -> Object:
     metadata = {"name": name, "labels": {LABEL: ""}, **parts.pop("metadata", {})}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **parts}
-
-
-def volume(name: str, **source: Any) -> Object:
-    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Mi"}, "storageClassName": ""}
-    return thing("v1", "PersistentVolume", name, spec={**spec, **source})
-
-
-def claim(name: str, **more: Any) -> Object:
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
-    spec |= {"storageClassName": "", **more}
-    return thing("v1", "PersistentVolumeClaim", name, spec=spec)
-
-
-def using(name: str) -> list[Object]:
-    return [{"name": "v", "persistentVolumeClaim": {"claimName": name}}]
-
-
-def nodes() -> list[Object]:
-    return [
-        hollow.node(NODE, annotations={MANAGED: "true"}),
-        hollow.node(LOST, ready=False, taints=[OUT_OF_SERVICE]),
-    ]
-
-
-def volumes() -> list[Object]:
-    csi = {"driver": DRIVER, "volumeHandle": "disk-1"}
-    return [
-        volume("loops-disk", csi=csi),
-        claim("disk", volumeName="loops-disk"),
-        hollow.pod("has-disk", nodeName=NODE, volumes=using("disk")),
-        volume("loops-plain", hostPath={"path": "/tmp"}),
-        claim("plain", volumeName="loops-plain"),
-        hollow.pod("holder", nodeName=NODE, volumes=using("plain")),
-        thing(
-            "storage.k8s.io/v1",
-            "VolumeAttributesClass",
-            "loops-gold",
-            driverName=DRIVER,
-            parameters={"a": "b"},
-        ),
-        claim("golden", volumeName="loops-nowhere", volumeAttributesClassName="loops-gold"),
-    ]
-
-
-def others() -> list[Object]:
-    selected = {"metadata": {"labels": {"app": "old"}}, "spec": hollow.pod_spec(nodeName=NODE)}
-    request = {"name": "g", "exactly": {"deviceClassName": "gpu"}}
-    device = {"resources": {"claims": [{"name": "gpu"}]}}
-    wanted = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
-    return [
-        thing("networking.k8s.io/v1", "ServiceCIDR", "loops-range", spec={"cidrs": [RANGE]}),
-        thing("v1", "ReplicationController", "old", spec={"replicas": 2, "template": selected}),
-        thing(
-            "resource.k8s.io/v1",
-            "ResourceClaimTemplate",
-            "gpu",
-            spec={"spec": {"devices": {"requests": [request]}}},
-        ),
-        hollow.pod("has-device", nodeName=NODE, resourceClaims=wanted, container=device),
-        hollow.pod("on-a-dead-node", nodeName=LOST, terminationGracePeriodSeconds=300),
-        token("loops1", dt.timedelta(seconds=4)),
-    ]
 
 
 def token(identity: str, lives: dt.timedelta) -> Object:
@@ -115,42 +48,18 @@ def token(identity: str, lives: dt.timedelta) -> Object:
 def here(cluster: Cluster) -> Iterator[Space]:
     try:
         with space(cluster, "loops") as made:
-            create(made, [*nodes(), *volumes(), *others()])
-            made.kubectl("delete", "pod", "on-a-dead-node", "--wait=false")
+            create(made, [hollow.node(NODE), token("loops1", dt.timedelta(seconds=4))])
             yield made
     finally:
         hollow.remove(cluster)
-        kinds = "persistentvolumes,volumeattributesclasses,servicecidrs,csr,clusterroles,clusterrolebindings"
-        cluster.kubectl("delete", kinds, "-l", LABEL, "--timeout=60s", code=None)
+        cluster.kubectl("delete", "csr,clusterrolebindings", "-l", LABEL, "--timeout=60s", code=None)
 
 
 def create(made: Space, objects: list[Object]) -> None:
     for each in objects:
-        if each["kind"] != "Node" and each["kind"] not in ("PersistentVolume", "VolumeAttributesClass"):
+        if each["kind"] != "Node":
             each["metadata"].setdefault("namespace", made.name)
     made.cluster.kubectl("create", "-f", "-", stdin="\n".join(map(json.dumps, objects)))
-
-
-def finalizers(found: Object) -> list[str]:
-    return list(found["metadata"].get("finalizers") or [])
-
-
-# -- addresses of Services -----------------------------------------------------------------------------------
-
-
-def test_a_range_in_use_waits_for_its_last_service(here: Space) -> None:
-    spec = {"clusterIP": ADDRESS, "ports": [{"port": 80}]}
-    service = json.dumps(thing("v1", "Service", "in-range", spec=spec))
-    here.cluster.kubectl("wait", "--for=condition=Ready", "servicecidr/loops-range", "--timeout=60s")
-    eventually(
-        "every server knows it",
-        lambda: not here.kubectl("apply", "-f", "-", stdin=service, code=None).count("rror"),
-    )
-    here.cluster.kubectl("delete", "servicecidr", "loops-range", "--wait=false")
-    here.cluster.kubectl("wait", "--for=condition=Ready=false", "servicecidr/loops-range", "--timeout=60s")
-    assert here.get("service", "in-range")["spec"]["clusterIP"] == ADDRESS
-    here.kubectl("delete", "service", "in-range")
-    here.cluster.kubectl("wait", "--for=delete", "servicecidr/loops-range", "--timeout=60s")
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------
@@ -160,121 +69,19 @@ def test_a_new_node_gets_a_range_of_addresses_and_a_ttl(here: Space) -> None:
     def served() -> bool:
         found = {item["metadata"]["name"]: item for item in here.cluster.get("nodes")["items"]}
         ranges = [item["spec"].get("podCIDR") for item in found.values()]
-        assert None not in ranges and len(set(ranges)) == len(ranges) == 5
+        assert None not in ranges and len(set(ranges)) == len(ranges) == 4
         assert all(each.startswith("10.200.") and each.endswith("/24") for each in ranges)
         return found[NODE]["metadata"]["annotations"]["node.alpha.kubernetes.io/ttl"] == "0"
 
     eventually("every node has its own", served)
 
 
-# -- volumes -------------------------------------------------------------------------------------------------
-
-
-def attachments(here: Space) -> list[Object]:
-    return [
-        each for each in here.cluster.get("volumeattachments")["items"] if each["spec"]["nodeName"] == NODE
-    ]
-
-
-def attached(here: Space) -> list[str]:
-    found = here.cluster.get("node", NODE)["status"].get("volumesAttached") or []
-    return [each["name"] for each in found]
-
-
-def test_a_volume_is_attached_for_its_pod_and_detached_after_it(here: Space) -> None:
-    eventually("asked for", lambda: len(attachments(here)) == 1)
-    [asked] = attachments(here)
-    assert asked["spec"]["attacher"] == DRIVER
-    assert asked["spec"]["source"]["persistentVolumeName"] == "loops-disk"
-    assert attached(here) == []
-    name = asked["metadata"]["name"]
-    done = '{"status":{"attached":true}}'  # the driver's attacher has done it
-    here.cluster.kubectl(
-        "patch", "volumeattachment", name, "--subresource=status", "--type=merge", "-p", done
-    )
-    eventually("the kubelet is told", lambda: attached(here) == [f"kubernetes.io/csi/{DRIVER}^disk-1"])
-    eventually("the event", lambda: "SuccessfulAttachVolume" in here.reasons("has-disk"))
-    here.kubectl("delete", "pod", "has-disk")
-    eventually("given back", lambda: attachments(here) == [] and attached(here) == [])
-
-
-def test_what_is_in_use_is_not_removed(here: Space) -> None:
-    """A claim that a pod uses, the volume that is bound to it, and a VolumeAttributesClass that another claim
-    names.
-    """
-    eventually("bound", lambda: here.get("pvc", "plain")["status"]["phase"] == "Bound")
-    here.kubectl("delete", "pvc", "plain", "--wait=false")
-    here.cluster.kubectl("delete", "pv", "loops-plain", "--wait=false")
-    here.cluster.kubectl("delete", "volumeattributesclass", "loops-gold", "--wait=false")
-    held = {
-        "kubernetes.io/pvc-protection": ("-n", here.name, "pvc", "plain"),
-        "kubernetes.io/pv-protection": ("pv", "loops-plain"),
-        "kubernetes.io/vac-protection": ("volumeattributesclass", "loops-gold"),
-    }
-    for finalizer, what in held.items():
-        found = here.cluster.get(*what)
-        assert found["metadata"].get("deletionTimestamp") and finalizer in finalizers(found), what
-    here.kubectl("delete", "pod", "holder")
-    here.kubectl("delete", "pvc", "golden", "--wait=false")
-    for what in held.values():
-        where = what[:2] if what[0] == "-n" else ()
-        here.cluster.kubectl(*where, "wait", "--for=delete", f"{what[-2]}/{what[-1]}", "--timeout=60s")
-
-
-def test_a_pods_device_is_claimed_and_the_claim_goes_with_it(here: Space) -> None:
-    def claimed() -> bool:
-        [recorded] = here.get("pod", "has-device")["status"]["resourceClaimStatuses"]
-        return here.names("resourceclaims") == [recorded["resourceClaimName"]] and recorded["name"] == "gpu"
-
-    eventually("a claim was made and noted", claimed)
-    here.kubectl("delete", "pod", "has-device")
-    eventually("the claim is gone", lambda: here.names("resourceclaims") == [])
-
-
 # -- owners --------------------------------------------------------------------------------------------------
 
 
-def owned_by(owner: Object) -> Object:
-    reference = {part: owner["metadata"][part] for part in ("name", "uid")}
-    return {"ownerReferences": [{"apiVersion": "v1", "kind": "ConfigMap", **reference}]}
-
-
-def wrongly_owned(here: Space) -> set[str]:
-    found = here.cluster.get("events", "-A", "--field-selector=reason=OwnerRefInvalidNamespace")["items"]
-    return {each["involvedObject"]["name"] for each in found}
-
-
-def test_an_owner_is_looked_for_in_the_namespace_of_what_it_owns(here: Space) -> None:
-    """An object with an owner in another namespace is garbage.
-
-    A cluster-wide object is kept, with an event.
-    """
-    here.cluster.kubectl("create", "configmap", "loops-owner", "-n", "default")
-    here.kubectl("create", "configmap", "loops-owner")
-    try:
-        foreign = owned_by(here.cluster.get("configmap", "loops-owner", "-n", "default"))
-        own = owned_by(here.get("configmap", "loops-owner"))
-        create(
-            here,
-            [
-                thing("v1", "ConfigMap", name, metadata={"name": name, **owner})
-                for name, owner in (("foreign", foreign), ("own", own))
-            ],
-        )
-        role = thing("rbac.authorization.k8s.io/v1", "ClusterRole", "loops-owned", rules=[])
-        role["metadata"] |= own
-        here.cluster.kubectl("create", "-f", "-", stdin=json.dumps(role))
-        eventually("the stranger's is gone", lambda: "foreign" not in here.names("configmaps"))
-        eventually("both are said to be wrong", lambda: {"foreign", "loops-owned"} <= wrongly_owned(here))
-        assert "own" in here.names("configmaps")
-        here.cluster.kubectl("get", "clusterrole", "loops-owned")
-        here.kubectl("delete", "configmap", "loops-owner")
-        eventually("what was its own is gone", lambda: "own" not in here.names("configmaps"))
-    finally:
-        here.cluster.kubectl("delete", "configmap", "loops-owner", "-n", "default")
-
-
 def test_a_replicationcontroller_keeps_its_number(here: Space) -> None:
+    template = {"metadata": {"labels": {"app": "old"}}, "spec": hollow.pod_spec(nodeName=NODE)}
+    create(here, [thing("v1", "ReplicationController", "old", spec={"replicas": 2, "template": template})])
     eventually("two", lambda: len(here.living("old")) == 2)
     here.kubectl("scale", "rc", "old", "--replicas=3")
     here.wait("jsonpath={.status.replicas}=3", "rc/old")
@@ -382,14 +189,3 @@ def test_a_token_that_nobody_uses_ends(here: Space) -> None:
         assert "own" in here.names("secrets")
     finally:
         here.cluster.kubectl("patch", *TRACKING, "-p", json.dumps({"data": {"since": tracked}}))
-
-
-# -- what took its time -------------------------------------------------------------------------------------
-
-
-def test_a_pod_of_a_node_that_is_out_of_service_is_let_go(here: Space) -> None:
-    """The pod was deleted at the start of these tests.
-
-    Its kubelet would have 300 s, but the node is out of service.
-    """
-    eventually("the pod is gone", lambda: "on-a-dead-node" not in here.names("pods"))

@@ -23,9 +23,6 @@ from tests.e2e.space import Space, space
 @pytest.fixture(scope="module")
 def here(cluster: Cluster) -> Iterator[Space]:
     with space(cluster, "order") as made:
-        # No kubelet stops this pod. With a grace period, the namespace would wait for the pod's collector.
-        lost = pod_spec(nodeName="nowhere", terminationGracePeriodSeconds=0)
-        made.apply(manifest("v1", "Pod", "lost", spec=lost))
         yield made
 
 
@@ -41,24 +38,6 @@ def test_what_an_owner_made_goes_with_it(here: Space, how: str) -> None:
     if how == "foreground":  # the owner was the last to go
         assert here.items("replicasets,pods", "-l", f"app={how}") == []
     eventually("nothing left", lambda: here.items("replicasets,pods", "-l", f"app={how}") == [])
-
-
-def test_orphans_stay_and_are_adopted(here: Space) -> None:
-    here.apply(workload("Deployment", "parent", replicas=1))
-    here.rolled_out("deployment/parent")
-    before = here.names("pods", "-l", "app=parent")
-    here.kubectl("delete", "deployment", "parent", "--cascade=orphan")
-    [orphan] = here.items("replicasets", "-l", "app=parent")
-    eventually(
-        "no owner",
-        lambda: not here.items("replicasets", "-l", "app=parent")[0]["metadata"].get("ownerReferences"),
-    )
-    here.apply(workload("Deployment", "parent", replicas=1))
-    here.rolled_out("deployment/parent")
-    [adopted] = here.items("replicasets", "-l", "app=parent")
-    assert adopted["metadata"]["uid"] == orphan["metadata"]["uid"]
-    assert here.names("pods", "-l", "app=parent") == before
-    here.kubectl("delete", "deployment", "parent")
 
 
 @pytest.mark.core
@@ -274,8 +253,3 @@ def test_an_ephemeral_volume_lives_as_long_as_its_pod(here: Space) -> None:
     assert here.names("pvc") == ["scratch-tmp"]
     here.kubectl("delete", "pod", "scratch", "--now")
     eventually("claim and volume are gone", lambda: here.names("pvc") == [] and here.volumes() == [])
-
-
-def test_a_pod_whose_node_is_not_there_is_collected(here: Space) -> None:
-    """The pod was created before the first test, because a node must be missing for 40 s."""
-    eventually("gone", lambda: "lost" not in here.names("pods"), 90)

@@ -1,4 +1,4 @@
-"""Deployments, StatefulSets and DaemonSets with kubectl."""
+"""Deployments, StatefulSets and DaemonSets with kubectl. tests/control has the controllers' rules."""
 
 from __future__ import annotations
 
@@ -90,16 +90,6 @@ def test_a_rollout_that_makes_no_progress_says_so(here: Space) -> None:
     here.kubectl("delete", "deployment", "stuck")
 
 
-def test_recreate_never_runs_both(here: Space) -> None:
-    here.apply(workload("Deployment", "alone", replicas=1, strategy={"type": "Recreate"}))
-    here.rolled_out("deployment/alone")
-    here.kubectl("set", "env", "deployment/alone", "V=1")
-    here.rolled_out("deployment/alone")
-    sets = here.items("replicasets", "-l", "app=alone")
-    assert sorted(each["spec"]["replicas"] for each in sets) == [0, 1]
-    assert env_of(here.living("alone")) == {"1"}
-
-
 # -- StatefulSets --------------------------------------------------------------------------------------------
 
 
@@ -158,23 +148,6 @@ def test_a_claim_that_asks_for_more_gets_it(here: Space) -> None:
     eventually("the event", lambda: "ExternalExpanding" in here.reasons("data-grown-0"))
 
 
-def test_a_partition_holds_the_update_back(here: Space) -> None:
-    start_statefulset(here, "half")
-    here.kubectl(
-        "patch", "statefulset", "half", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":1}}}}'
-    )
-    here.kubectl("set", "env", "statefulset/half", "V=1")
-    eventually("half-1 is new", lambda: env_of([here.get("pod", "half-1")]) == {"1"})
-    here.rolled_out("statefulset/half")
-    assert env_of([here.get("pod", "half-0")]) == set()
-    here.kubectl(
-        "patch", "statefulset", "half", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'
-    )
-    here.rolled_out("statefulset/half")
-    assert env_of(here.living("half")) == {"1"}
-    assert len(here.items("controllerrevisions", "-l", "app=half")) == 2
-
-
 def test_claims_are_kept_or_deleted_as_told(here: Space) -> None:
     def claims() -> list[str]:
         return here.names("pvc", "-l", "app=told")
@@ -201,24 +174,6 @@ def test_claims_are_kept_or_deleted_as_told(here: Space) -> None:
     eventually("no volumes", lambda: volumes() == [])
 
 
-def test_a_parallel_statefulset_does_not_wait(here: Space) -> None:
-    """No pod is ever ready, but all are created. Ordinals begin at the configured number."""
-    probe = {"container": {"readinessProbe": {"exec": {"command": ["false"]}}}}
-    here.apply(
-        workload(
-            "StatefulSet",
-            "par",
-            pod=probe,
-            serviceName="par",
-            replicas=3,
-            podManagementPolicy="Parallel",
-            ordinals={"start": 5},
-        )
-    )
-    eventually("three at once", lambda: here.names("pods", "-l", "app=par") == ["par-5", "par-6", "par-7"])
-    here.kubectl("delete", "statefulset", "par")
-
-
 # -- DaemonSets --------------------------------------------------------------------------------------------
 
 
@@ -234,42 +189,3 @@ def test_a_daemonset_is_on_every_node_and_rolls(here: Space) -> None:
     here.kubectl("rollout", "undo", "daemonset/agent")
     here.rolled_out("daemonset/agent")
     eventually("the first template", lambda: env_of(here.living("agent")) == set())
-
-
-def test_a_daemonset_follows_labels_of_nodes(here: Space) -> None:
-    here.apply(workload("DaemonSet", "picky"))
-    here.rolled_out("daemonset/picky")
-    here.kubectl(
-        "patch", "daemonset", "picky", "-p", '{"spec":{"template":{"spec":{"nodeSelector":{"e2e":"yes"}}}}}'
-    )
-    eventually("nobody", lambda: here.living("picky") == [])
-    here.cluster.kubectl("label", "node", "worker-1", "e2e=yes")
-    try:
-        eventually("one", lambda: [p["spec"]["nodeName"] for p in here.living("picky")] == ["worker-1"])
-    finally:
-        here.cluster.kubectl("label", "node", "worker-1", "e2e-")
-    eventually("nobody again", lambda: here.living("picky") == [])
-    here.kubectl("delete", "daemonset", "picky")
-
-
-def test_a_daemonset_that_surges_keeps_the_old_until_the_new_is_ready(here: Space) -> None:
-    def ready_when(command: str) -> str:
-        probe = {"exec": {"command": [command]}, "periodSeconds": 1}
-        container = {"env": [{"name": "V", "value": command}], "readinessProbe": probe}
-        pod = {"container": container, "nodeSelector": {"kubernetes.io/hostname": "worker-1"}}
-        surge = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
-        return workload("DaemonSet", "surge", pod=pod, updateStrategy=surge)
-
-    here.apply(ready_when("true"))
-    here.rolled_out("daemonset/surge")
-    [old] = here.living("surge")
-    here.apply(ready_when("false"))
-    eventually("old and new", lambda: env_of(here.living("surge")) == {"true", "false"})
-    here.wait("jsonpath={.status.observedGeneration}=2", "daemonset/surge")
-    status = here.get("daemonset", "surge")["status"]
-    assert (status["numberAvailable"], status.get("updatedNumberScheduled", 0)) == (1, 0)
-    assert old["metadata"]["name"] in {pod["metadata"]["name"] for pod in here.living("surge")}
-    here.apply(ready_when("/bin/true"))
-    here.rolled_out("daemonset/surge")
-    eventually("the new alone", lambda: env_of(here.living("surge")) == {"/bin/true"})
-    here.kubectl("delete", "daemonset", "surge")
