@@ -26,6 +26,7 @@ from tests.ports import free_port
 OUTSIDE = f"127.0.0.1:{free_port()}"
 
 SMALL = ("controller-0", "worker-0", "worker-1", "balancer")
+ONE_CONTROLLER = (*SMALL, "worker-2")
 LOG_LINE = re.compile(r"^[EW]\d{4} \d\d:\d\d:\d\d\.\d+ .*\n?", re.MULTILINE)
 
 

@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
 
-pytestmark = [pytest.mark.own_cluster]
+pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER)]
 NODE, CONFIG = "worker-2", "/etc/kubernetes/kubelet-config.yaml"
 SCHEDULED = "/run/systemd/shutdown/scheduled"
 HERE = ("--image=busybox:1.35", "--overrides", json.dumps({"spec": {"nodeName": NODE}}))

@@ -14,9 +14,9 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
 
-pytestmark = [pytest.mark.own_cluster]
+pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER)]
 NAMESPACE = "e2e-flows"
 PROXY_CONFIG = "/etc/kubernetes/kube-proxy-config.yaml"
 SWITCHED_NODE = "worker-0"

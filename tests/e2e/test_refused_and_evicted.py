@@ -13,9 +13,9 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
 
-pytestmark = [pytest.mark.own_cluster]
+pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER)]
 NODE, CONFIG = "worker-1", "/etc/kubernetes/kubelet-config.yaml"
 NAMESPACE = "e2e-pressure"
 
