@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from apimachinery.errors import StatusError
 from apiserver.app import Server
 from controllers.app import Manager
 from etcdlite.server.server import EtcdServer
 from hardway.chaos.simulation.cluster import simulate
 from kubeclient.informer import Informer
-from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
+from kubeclient.resources import CONFIGMAPS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 from kubelet.agent import Kubelet
 
 pytestmark = pytest.mark.slow
@@ -61,6 +62,19 @@ def test_containers_and_rules_outlive_their_daemons_but_not_the_power():
         await asyncio.sleep(40)
         [successor] = cluster.containers(WORKER)
         assert successor.pod_uid == container.pod_uid and successor.id != container.id
+
+    simulate(1, main, controllers=1, workers=1)
+
+
+def test_a_write_that_is_made_to_fail_has_no_effect():
+    async def main(cluster):
+        async with cluster.client() as client:
+            cluster.fail_writes(1.0)
+            with pytest.raises(StatusError) as refusal:
+                await client.create(CONFIGMAPS, {"metadata": {"name": "a"}}, "default")
+            assert refusal.value.code >= 500
+            cluster.fail_writes(0.0)
+            await client.create(CONFIGMAPS, {"metadata": {"name": "a"}}, "default")  # the name is still free
 
     simulate(1, main, controllers=1, workers=1)
 
