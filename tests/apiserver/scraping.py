@@ -9,9 +9,12 @@ from prometheus_client.parser import text_string_to_metric_families
 Series = tuple[str, frozenset[tuple[str, str]]]
 
 
-def parse(text: str) -> Counter[Series]:
-    """The values of the API server's own series."""
-    own = "\n".join(line for line in text.splitlines() if line.startswith(("apiserver_", "aggregator_")))
+def parse(text: str, prefix: str | tuple[str, ...] = ("apiserver_", "aggregator_")) -> Counter[Series]:
+    """The values of the series whose names begin with `prefix`.
+
+    All servers of a process share their metrics. After many tests, it takes seconds to parse them all.
+    """
+    own = "\n".join(line for line in text.splitlines() if line.startswith(prefix))
     samples = [sample for family in text_string_to_metric_families(own) for sample in family.samples]
     return Counter({(sample.name, frozenset(sample.labels.items())): sample.value for sample in samples})
 

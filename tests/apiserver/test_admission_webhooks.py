@@ -365,13 +365,15 @@ def test_a_webhook_may_name_a_new_object_but_not_move_it(tmp_path: Path) -> None
 def test_metrics_tell_a_denial_from_a_failed_call(
     response: Object, policy: str, code: str, metric: str, labels: dict[str, str], tmp_path: Path
 ) -> None:
+    prefix = "apiserver_admission_webhook_"
+
     async def body() -> None:
         async with harness() as api, webhook(tmp_path, lambda _: response) as (url, bundle, _):
             await register(api, "ValidatingWebhookConfiguration", url, bundle, failurePolicy=policy)
-            before = scraping.parse((await api.call("GET", "/metrics")).text)
+            before = scraping.parse((await api.call("GET", "/metrics")).text, prefix)
             await api.call("POST", CONFIG_MAPS, config_map("a"))
-            added = scraping.parse((await api.call("GET", "/metrics")).text) - before
-        assert scraping.total(added, "apiserver_admission_webhook_request_total", code=code) == 1
-        assert scraping.total(added, f"apiserver_admission_webhook_{metric}", **labels) == 1
+            added = scraping.parse((await api.call("GET", "/metrics")).text, prefix) - before
+        assert scraping.total(added, f"{prefix}request_total", code=code) == 1
+        assert scraping.total(added, f"{prefix}{metric}", **labels) == 1
 
     run_on_virtual_time(body())

@@ -118,10 +118,10 @@ async def balanced(directory: Path, machine: str = "") -> AsyncIterator[Cluster]
 
 
 async def until(check: Callable[[], Awaitable[bool]]) -> None:
-    """Repeat the check until it holds."""
+    """Repeat the check until it holds. It costs six TLS handshakes, and haproxy needs seconds to react."""
     async with asyncio.timeout(WAIT_TIMEOUT):
         while not await check():  # noqa: ASYNC110
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.4)
 
 
 @pytest.mark.slow

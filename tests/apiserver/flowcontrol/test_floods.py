@@ -86,7 +86,7 @@ def test_dumps_and_metrics_show_a_full_level() -> None:
             rows = await dumped(api, "dump_requests?includeRequestDetails=1", "full")
             assert [" ".join(row[1:4]) for row in rows] == ["-1 -1 full", "0 0 full", "0 1 full"]
             assert rows[0][9:12] == ["full", "list", CONFIG_MAPS]
-            values = scraping.parse((await api.call("GET", "/metrics")).text)
+            values = scraping.parse((await api.call("GET", "/metrics")).text, "apiserver_flowcontrol_")
             for name, expected in (
                 ("current_inqueue_seats", 2),
                 ("upper_limit_seats", 1),
