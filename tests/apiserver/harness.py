@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
@@ -179,12 +180,32 @@ async def client_of(app: Any, version: str) -> AsyncIterator[httpx.AsyncClient]:
         await connections.close(0.1)
 
 
-def run(test: Callable[[Harness], Coroutine[Any, Any, None]], *flags: str) -> None:
+def run(test: Callable[[Harness], Coroutine[Any, Any, None]], *flags: str, first_start: bool = False) -> None:
+    """Run a test with a new server, on a copy of what an earlier server has stored at its first start.
+
+    With `first_start`, the storage is empty. A test needs that if it checks or patches the server's start.
+    Flags imply it, since they can change the default objects.
+    """
+    store = None if first_start or flags or MEMBERS else _store_after_first_start().copy()
+
     async def main() -> None:
-        async with harness(*flags) as api:
+        async with harness(*flags, store=store) as api:
             await test(api)
 
     run_on_virtual_time(main())
+
+
+@functools.cache
+def _store_after_first_start() -> MemoryStore:
+    """The default roles and other objects. To create them takes more than half the time of a start."""
+    store = MemoryStore()
+
+    async def start() -> None:
+        async with harness(store=store, http=""):
+            pass
+
+    run_on_virtual_time(start())
+    return store
 
 
 def run_on_virtual_time(main: Coroutine[Any, Any, None]) -> None:

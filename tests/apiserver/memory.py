@@ -89,6 +89,15 @@ class MemoryStore:
             else:
                 await changed.wait()
 
+    def copy(self) -> MemoryStore:
+        """An independent store with the same content and history."""
+        other = MemoryStore()
+        other.revision = self.revision
+        other._compacted = self._compacted
+        other._history = list(self._history)
+        other._now = self._now.copy()
+        return other
+
     def compact(self, revision: int) -> None:
         """Drop the history up to `revision`. Reads and watches below it raise Compacted."""
         self._compacted = revision

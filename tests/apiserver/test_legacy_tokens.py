@@ -129,4 +129,4 @@ def test_the_cluster_records_since_when_uses_are_known() -> None:
         await api.server.bootstrap._token_tracking()
         assert (await api.ok("GET", path))["data"]["since"] == "2020-01-01"
 
-    run(body)
+    run(body, first_start=True)

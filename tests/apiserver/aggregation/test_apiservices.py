@@ -199,4 +199,4 @@ def test_a_new_apiservice_of_the_same_name_inherits_no_discovery(monkeypatch: py
         await api.ok("POST", SERVICES, api_service("v1"))
         assert await documents_after_a_pass() is None
 
-    run(body)
+    run(body, first_start=True)
