@@ -3,6 +3,9 @@ delete.
 
 It speaks real HTTP on loopback. Tests request faults: `compact` deletes the history, `cut` breaks all
 watches, and `responses` are sent before anything else.
+
+The real server in memory would add about 70 ms of CPU time to each test, and sends no response on demand.
+The client meets it in test_kubeclient_apiserver.py.
 """
 
 from __future__ import annotations

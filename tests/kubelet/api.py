@@ -3,6 +3,8 @@ HTTP.
 
 It keeps objects by path, streams watches, merges patches, issues tokens and serves reviews. It checks
 no schema.
+
+The real server in memory would add about 70 ms of CPU time to each test. Kubelets meet it in tests/e2e.
 """
 
 from __future__ import annotations
