@@ -17,6 +17,7 @@ def settings() -> dict[str, str]:
 
 def build(program: Path, *files: Path) -> Path:
     """Build `program` with the `go` on the PATH, and return it. Raises OSError, CalledProcessError."""
-    command = ["go", "build", "-ldflags=-s -w", "-o", program, *files]
+    # Without -trimpath, Go's cache is keyed by folder, and each checkout compiles client-go again.
+    command = ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, *files]
     subprocess.run(command, env=os.environ | settings(), check=True, timeout=1800)
     return program
