@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, settings
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests import blocking, durations, egress, needs
+from tests import blocking, collecting, durations, egress, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -76,6 +76,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     if config.pluginmanager.has_plugin("cacheprovider"):
         config.pluginmanager.register(durations.Recorder())
+    if hasattr(config, "workerinput"):
+        config.pluginmanager.register(collecting)
     for name, meaning in PARTS.items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
     config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
