@@ -67,12 +67,13 @@ test-e2e test-bare: SPREAD := $(SIDE_BY_SIDE) --dist loadfile
 test-drills test-released: SPREAD := $(SIDE_BY_SIDE) --dist loadgroup
 
 # The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
-test: $(TESTS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
+# The static checks need no programs and no images, so they begin while those are set up.
+test: $(CHECKS) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
 	@echo "The static checks run, and then the quick tests. Those on a cluster run beside them, and report when they are done."
 	@$(MAKE) --no-print-directory --jobs=2 verify core-in-background test-quick
 
 .PHONY: core-in-background
-core-in-background:
+core-in-background: $(TESTS)
 	@said=$$($(MAKE) --no-print-directory test-core 2>&1); code=$$?; printf '\nOn the cluster:\n%s\n' "$$said"; exit $$code
 
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
