@@ -152,6 +152,8 @@ async def _print_memory(hours: int, cluster: SimulatedCluster) -> int:
             cluster.machine.collect_garbage()
             memory = f"{sys.getallocatedblocks():,} | {_heap_mebibytes():.0f}"
             print(f"| {hour} | {memory} | {_open_files()} | {len(exits)} |", flush=True)
+            if judges.violations:
+                break
         await judges.check_convergence()
         await judges.check_restart()
     print(f"\n{len(judges.violations)} violations", *judges.violations, sep="\n")
