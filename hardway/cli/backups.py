@@ -63,12 +63,14 @@ def save_on_machines(context: Context) -> int:
 
 def run_restore(context: Context) -> int:
     with context.lock():
-        print(*restore.into_local_cluster(context.arguments.file, context.topology, context.state), sep="\n")
+        lines = restore.into_local_cluster(context.arguments.file, context.topology, context.state)
+    print(context.for_this_cluster("\n".join(lines)))
     return 0
 
 
 def restore_on_machines(context: Context) -> int:
     with context.lock():
         run = Up(context.topology, context.state, Reporter())
-        print(*on_machines.restore_on_machines(run, context.arguments.file), sep="\n")
+        lines = on_machines.restore_on_machines(run, context.arguments.file)
+    print(context.for_this_cluster("\n".join(lines)))
     return 0

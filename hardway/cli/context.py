@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import re
+import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,7 +13,9 @@ from deploy.access.control import Control
 from deploy.gateway.plan import router_host
 from deploy.machines import lock
 from deploy.plan.state import State
-from deploy.topology import ROUTER, Host, Topology
+from deploy.topology import DEFAULT_NAME, ROUTER, TOPOLOGIES, Host, Topology
+
+_CALL = re.compile(r"(?<![\w/.-])hardway (?=[a-z])")
 
 
 @dataclass(frozen=True)
@@ -40,6 +44,17 @@ class Context:
         if name == ROUTER and not self.topology.on_machines:
             return router_host(self.topology)
         return self.topology.host(name)
+
+    def for_this_cluster(self, text: str) -> str:
+        """The text with the options that its `hardway` commands need to reach this cluster."""
+        arguments = self.arguments
+        words = ["--name", arguments.name] if arguments.name not in (None, DEFAULT_NAME) else []
+        if self.topology.is_bare:
+            text = text.replace("`hardway up`", "`hardway bare up`")
+        elif Path(arguments.topology).resolve().parent not in (self.state.root, TOPOLOGIES.resolve()):
+            words += ["--topology", str(arguments.topology)]
+        words += ["--state", str(arguments.state)] if arguments.state else []
+        return _CALL.sub(lambda match: f"{shlex.join(['hardway', *words])} ", text)
 
     def lock(self) -> contextlib.AbstractContextManager[object]:
         """Let only one command change the cluster. Raises Busy."""

@@ -6,16 +6,13 @@ import argparse
 import contextlib
 import random
 import re
-import shlex
 import sys
 import textwrap
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from deploy import ROOT
-from deploy.topology import DEFAULT_NAME, TOPOLOGIES
 from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.drills import catalogue, engine, needs
@@ -35,7 +32,6 @@ To look:  export KUBECONFIG=$(hardway kubeconfig), then kubectl
 To go on: hardway drill check   (or hint, solve, reset)
 
 `reset` deletes the namespace {namespace} with all that is in it."""
-CALL = re.compile(r"(?<![\w/.-])hardway (?=[a-z])")
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -65,21 +61,9 @@ def options(parser: argparse.ArgumentParser) -> None:
     actions.add_parser("reset", help="stop the drill, and make the cluster healthy")
 
 
-def _for_this_cluster(context: Context, text: str) -> str:
-    """The text with the options that its `hardway` commands need to reach this cluster."""
-    arguments = context.arguments
-    words = ["--name", arguments.name] if arguments.name not in (None, DEFAULT_NAME) else []
-    if context.topology.is_bare:
-        text = text.replace("`hardway up`", "`hardway bare up`")
-    elif Path(arguments.topology).resolve().parent not in (context.state.root, TOPOLOGIES.resolve()):
-        words += ["--topology", str(arguments.topology)]
-    words += ["--state", str(arguments.state)] if arguments.state else []
-    return CALL.sub(lambda match: f"{shlex.join(['hardway', *words])} ", text)
-
-
 def _say(context: Context, text: str, indent: str = "") -> None:
     """Print paragraphs. A command between backticks stays on one line, so that it can be copied."""
-    for line in _for_this_cluster(context, text).splitlines():
+    for line in context.for_this_cluster(text).splitlines():
         glued = re.sub(r"`[^`]*`", lambda match: match[0].replace(" ", "\0"), line)
         lines = textwrap.wrap(glued, WIDTH, break_long_words=False, break_on_hyphens=False)
         print(textwrap.indent("\n".join(lines), indent).replace("\0", " "), flush=True)
@@ -139,7 +123,7 @@ def _list(context: Context) -> int:
     done = sum(entry["progress"] == REPAIRED for entry in entries)
     runs = Records(context.state).current() is not None
     advice = "One runs: `hardway drill show`" if runs else "Begin one with `hardway drill start NAME`"
-    lines.append(_for_this_cluster(context, f"You have repaired {done} of {len(entries)}. {advice}."))
+    lines.append(context.for_this_cluster(f"You have repaired {done} of {len(entries)}. {advice}."))
     output.show(context.arguments, "\n".join(lines), entries)
     return 0
 
@@ -203,7 +187,7 @@ def _show(context: Context) -> int:
     print(f"{name}, level {drill.level} ({LEVELS[drill.level]})\n")
     _say(context, run.executor.fill(drill.symptom), "  ")
     scope = f" -n {current.namespace}" if re.search(r"\$\{?NS\b", drill.symptom) else ""
-    print(_for_this_cluster(context, ADVICE.format(namespace=current.namespace, scope=scope)))
+    print(context.for_this_cluster(ADVICE.format(namespace=current.namespace, scope=scope)))
     return 0
 
 
@@ -339,4 +323,4 @@ def drill(context: Context) -> int:
     try:
         return ACTIONS[context.arguments.action](context)
     except DrillError as error:
-        raise DrillError(_for_this_cluster(context, str(error))) from None
+        raise DrillError(context.for_this_cluster(str(error))) from None

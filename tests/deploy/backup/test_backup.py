@@ -7,6 +7,7 @@ import io
 import json
 import os
 import re
+import shlex
 import subprocess
 import tarfile
 from collections.abc import Callable, Collection, Sequence
@@ -120,7 +121,8 @@ def test_a_new_cluster_has_all_of_the_old_one(
 ) -> None:
     assert old.file.stat().st_mode & 0o777 == 0o600
     assert run_restore(tmp_path, old.file) == 0
-    assert capsys.readouterr().out.endswith("`hardway up` starts it.\n")
+    command = shlex.join(["hardway", "--state", str(tmp_path / "new"), "up"])
+    assert capsys.readouterr().out.endswith(f"`{command}` starts it.\n")
     state = State("lab", tmp_path / "new")
     for host in TOPOLOGY.by_role("controller"):
         data = state.host(host.name) / "var-lib" / "etcd"
