@@ -27,8 +27,8 @@ SECRETS = ("pki/admin.kubeconfig", "hosts/worker-0/var-log/kubelet.log")
 
 @pytest.fixture
 def home(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """The home of the user behind sudo. Other accounts cannot enter pytest's own folders."""
-    with tempfile.TemporaryDirectory() as name:
+    """The home of the user behind sudo. Other accounts cannot enter pytest's folders, or a private TMPDIR."""
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
         os.chown(name, USER, USER)
         Path(name).chmod(0o755)
         monkeypatch.setenv("SUDO_UID", str(USER))

@@ -186,6 +186,8 @@ def test_a_kernel_that_forbids_it_is_believed(tmp_path: Path) -> None:
     limit = 'echo 0 > /proc/sys/user/max_user_namespaces && exec "$@"'
     command = ["unshare", "--user", "--map-root-user", "sh", "-c", limit, "sh"]
     with elsewhere.machine() as front:
-        said = elsewhere.run([*front, *command, elsewhere.sys.executable, "-c", script])
+        said = elsewhere.run(
+            [*front, *elsewhere.as_user(tmp_path), *command, elsewhere.sys.executable, "-c", script]
+        )
     assert "the kernel forbids user namespaces" in said
     assert "sysctl -w user.max_user_namespaces=15000" in said

@@ -48,7 +48,8 @@ async def ask(channel: grpc.aio.Channel, method: str, request: Any = None) -> by
     return bytes(await call(request.SerializeToString() if request is not None else b""))
 
 
-def test_clients_call_over_the_socket(tmp_path: Path) -> None:
+def test_clients_call_over_the_socket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)  # the socket's whole path can be too long for the client
     running, ended = pod("running", ["a"]), pod("ended", ["b"])
     api = PodResources(lambda: [running], lambda: [running, ended], NO_DEVICES, NO_CLAIMS, VirtualClock())
     (tmp_path / SOCKET).parent.mkdir()
@@ -72,7 +73,7 @@ def test_clients_call_over_the_socket(tmp_path: Path) -> None:
             serving = group.create_task(podresources.serve(api, tmp_path))
             while not (tmp_path / SOCKET).is_socket():  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
-            async with grpc.aio.insecure_channel(f"unix://{tmp_path / SOCKET}") as channel:
+            async with grpc.aio.insecure_channel(f"unix:{SOCKET}") as channel:
                 await channel.channel_ready()
                 await talk(channel)
             serving.cancel()

@@ -34,7 +34,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
     """Runs a line on a machine without clusters. Returns exit code, output and errors."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("deploy.system.statedir._folders", lambda code: [tmp_path / "usual"])
-    monkeypatch.setattr("deploy.plan.state.RUN", tmp_path / "run")
+    monkeypatch.setattr("deploy.plan.state.RUN", Path("run"))  # relative, since a socket's path must be short
     monkeypatch.setattr("deploy.system.rootless.wanted", lambda: False)
     for name in ("HARDWAY_STATE", "HARDWAY_TOPOLOGY"):
         monkeypatch.delenv(name, raising=False)
