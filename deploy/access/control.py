@@ -53,6 +53,9 @@ class Control:
         except TimeoutError as error:
             connection.close()
             raise HostDown(f"the supervisor of host {self.host} does not accept commands") from error
+        except OSError:
+            connection.close()
+            raise
         return connection
 
     def _knock(self, connection: socket.socket) -> None:
