@@ -185,6 +185,16 @@ def test_a_job_records_a_result_before_it_releases_the_pod():
     assert not objections(change, [merged(JOB, status={"uncountedTerminatedPods": {"failed": ["p"]}})])
 
 
+def test_an_update_waits_for_the_new_pod_of_a_higher_ordinal():
+    updated = workload("StatefulSet", "db", image="server:2", replicas=2, podManagementPolicy="OrderedReady")
+    lower, higher = pod("db-0", updated), pod("db-1", updated)
+    change = (lower, terminating(lower))
+    (found,) = objections(change, [updated, higher, (higher, terminating(higher))])
+    assert "before all pods with a higher ordinal were updated" in found
+    successor = merged(higher, spec=updated["spec"]["template"]["spec"])
+    assert not objections(change, [updated, successor])
+
+
 def test_a_finished_pod_runs_no_container():
     change = (POD, merged(POD, status={"phase": "Failed"}))
     (found,) = objections(change, [container("p")])

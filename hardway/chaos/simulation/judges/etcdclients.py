@@ -24,6 +24,7 @@ LEASED_KEY = PREFIX + b"judges"
 LEASE_SECONDS = 5
 SILENCE = 3.0  # seconds until the watch tries the next member; the leaders renew their leases every 2 s
 RETRY = 0.2  # seconds
+READ_INTERVAL = 4.0  # seconds
 
 
 class Listener(Protocol):
@@ -103,6 +104,24 @@ class EtcdClients:
             if different and revision:
                 what = f"{host} differs from the watch in {min(different).decode()} at revision {revision}"
                 self._listener.report(Violation("etcd members", what))
+
+    async def keep_reading(self, host: str, is_calm: Callable[[], bool]) -> None:
+        """A linearizable read must include all that the watch has shown before it.
+
+        A member lags most when it has just come back. So one that does not respond is soon asked again.
+        """
+        while True:
+            floor = self._revision
+            try:
+                if not is_calm():
+                    response = await self._members[host].range(LEASED_KEY, timeout=SILENCE)
+                    if response.header.revision < floor:
+                        what = f"{host} served a read at {response.header.revision}, after revision {floor}"
+                        self._listener.report(Violation("etcd members", what))
+            except EtcdError:
+                await asyncio.sleep(RETRY)
+            else:
+                await asyncio.sleep(READ_INTERVAL)
 
     async def let_leases_expire(self, is_calm: Callable[[], bool]) -> None:
         """Put a key with a lease, again and again. It must go when the lease ends, and not before."""

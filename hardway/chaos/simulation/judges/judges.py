@@ -88,19 +88,22 @@ class Judges:
             await self._listed.wait()
             group.create_task(self._api.run(self._is_idle), name="API")
             group.create_task(self._keep_judging_informers(), name="informers")
-            group.create_task(
-                self._etcd.let_leases_expire(lambda: self._verdicts.is_met(Needs.CONTROL_PLANE))
-            )
+            group.create_task(self._etcd.let_leases_expire(self._is_calm))
+            for host in self._members:
+                group.create_task(self._etcd.keep_reading(host, self._is_calm))
             while True:
                 await asyncio.sleep(STATE_INTERVAL)
                 self._requests.clear()
                 self._look_at_nodes()
                 self.report(*self._verdicts.judge_state())
 
+    def _is_calm(self) -> bool:
+        return self._verdicts.is_met(Needs.CONTROL_PLANE)
+
     def _is_idle(self) -> bool:
         """True without faults and writes. The judges' own requests would then take most of the CPU."""
         has_been_quiet = self._last_write is not None and time.time() - self._last_write.at > IDLE_INTERVAL
-        return has_been_quiet and self._verdicts.is_met(Needs.CONTROL_PLANE)
+        return has_been_quiet and self._is_calm()
 
     async def _keep_judging_informers(self) -> None:
         while True:

@@ -37,6 +37,7 @@ BUSY = 120.0
 PAUSES = (0.02, 0.3, 1.0, 3.0, 7.0, 9.0)
 # The user stays with one activity for a while. Events from the others would repair what a daemon has missed.
 REPEATS = (1, 2, 3)
+FIRST_PODS_READY = 15.0  # seconds
 BUDGET_SETTLES = 5.0  # seconds
 BETWEEN_REQUESTS = 0.1  # seconds
 
@@ -62,6 +63,7 @@ def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODE
         since_start_of_round = user.now % ROUND
         if since_start_of_round > BUSY:
             user.now += ROUND - since_start_of_round
+    user.add_early_actions()
     for turn in range(1, int(seconds / ROUND) + 1):
         user.actions.append(Action(turn * ROUND, "prune", "Pod"))
     in_time = [action for action in user.actions if action.at < seconds]
@@ -108,6 +110,15 @@ class _User:
             self.add("patch", self.pick_node(), {"metadata": {"labels": {"disk": "ssd"}}})
         self.create_applications()
         return activities
+
+    def add_early_actions(self) -> None:
+        """The order of a rollout is promised only before the faults, and shows only if its pods are ready."""
+        self.now = FIRST_PODS_READY
+        for workload in self.workloads:
+            if workload.kind in ("Deployment", "StatefulSet", "DaemonSet") and self.chance(0.7):
+                self.roll_out(workload)
+        if self.chance(0.3):
+            self.apply_exported_objects()
 
     # -- single actions --------------------------------------------------------------------------------------
 
@@ -318,6 +329,14 @@ class _User:
         self.delete(owner, delay)
         if self.chance(0.3):
             self.add("create", owner, {}, later=delay)
+
+    def apply_exported_objects(self) -> None:
+        """Objects from another cluster get new UIDs, but their owner references still have the old ones."""
+        owner = Target("ConfigMap", "exported-owner", self.namespace)
+        self.add("create", owner, {})
+        reference = {"apiVersion": "v1", "kind": owner.kind, "name": owner.name, "uid": "of-another-cluster"}
+        manifest = {"metadata": {"ownerReferences": [reference]}}
+        self.add("create", owner._replace(name="exported-part"), manifest, comment="its owner has a new UID")
 
     def change_definition(self) -> None:
         served = self.random.choice((["v1"], ["v2"], ["v1alpha1", "v1"], ["v1", "v2"]))

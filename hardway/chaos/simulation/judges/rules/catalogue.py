@@ -21,7 +21,7 @@ from hardway.chaos.simulation.judges.rules import (
 from hardway.chaos.simulation.judges.rules.common import Findings
 
 RULES = {
-    "etcd members": "all members hold the same keys, and a watch shows each change once",
+    "etcd members": "all members hold the same keys, no read is stale, and a watch shows each change once",
     "etcd leases": "a key lives as long as its lease",
     "API writes": "an acknowledged write is in etcd, and overwrites no other",
     "API reads": "each API server returns what etcd holds",

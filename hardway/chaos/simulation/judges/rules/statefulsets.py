@@ -62,10 +62,18 @@ def order_is_kept(change: Change, history: History) -> Iterator[str]:
         namesakes = [pod for pod in pods if _ordinal(pod) == ordinal]
         if any(map(is_finished, namesakes)):
             return
-        if not any(_is_outdated(pod, version) for pod in namesakes for version in versions):
+        updates = [version for version in versions if any(_is_outdated(pod, version) for pod in namesakes)]
+        higher = set(range(ordinal + 1, fewest))
+        if not updates:
             yield "was deleted, although its StatefulSet needs it as it is"
-        elif all(map(is_healthy, namesakes)) and not healthy.issuperset(range(ordinal + 1, fewest)):
-            yield "was updated before all pods with a higher ordinal were ready"
+        elif all(map(is_healthy, namesakes)) and not any(higher <= _updated(pods, each) for each in updates):
+            yield "was updated before all pods with a higher ordinal were updated and ready"
+
+
+def _updated(pods: list[Pod], stateful_set: StatefulSet) -> set[int]:
+    """The ordinals that are ready with this template. An old pod that was just ready does not count."""
+    image = image_of(stateful_set["spec"]["template"])
+    return {_ordinal(pod) for pod in pods if is_healthy(pod) and image_of(pod) == image}
 
 
 def stateful_sets_converge(history: History) -> Findings:
