@@ -37,7 +37,7 @@ BUSY = 120.0
 PAUSES = (0.02, 0.3, 1.0, 3.0, 7.0, 9.0)
 # The user stays with one activity for a while. Events from the others would repair what a daemon has missed.
 REPEATS = (1, 2, 3)
-FIRST_PODS_READY = 15.0  # seconds
+ROLLOUT = 15.0  # seconds in which two pods become available
 BUDGET_SETTLES = 5.0  # seconds
 BETWEEN_REQUESTS = 0.1  # seconds
 
@@ -112,13 +112,12 @@ class _User:
         return activities
 
     def add_early_actions(self) -> None:
-        """The order of a rollout is promised only before the faults, and shows only if its pods are ready."""
-        self.now = FIRST_PODS_READY
-        for workload in self.workloads:
-            if workload.kind in ("Deployment", "StatefulSet", "DaemonSet") and self.chance(0.7):
-                self.roll_out(workload)
+        """Many promises hold only before the first fault."""
+        self.now = 0.0
         if self.chance(0.3):
             self.apply_exported_objects()
+        if self.chance(0.6):
+            self.roll_out_healthy_workload()
 
     # -- single actions --------------------------------------------------------------------------------------
 
@@ -193,6 +192,19 @@ class _User:
         if workload.kind == "Deployment" and self.chance(0.15):
             self.add("patch", workload, {"spec": {"paused": True}})
             self.add("patch", workload, {"spec": {"paused": False}}, later=self.pick_delay())
+
+    def roll_out_healthy_workload(self) -> None:
+        """The other workloads compete for the nodes. Most have a pending pod, which stops an update."""
+        kind = self.random.choice(("Deployment", "StatefulSet", "DaemonSet"))
+        workload = Target(kind, "healthy", "default")
+        manifest = manifests.workload(self.random, kind, workload.name, traits=())
+        if kind != "DaemonSet":
+            manifest["spec"]["replicas"] = 2
+        self.add("create", workload, manifest)
+        template = {"spec": {"containers": [{"name": "main", "image": "server:3"}]}}
+        patch = {"spec": {"template": template}}
+        self.add("patch", workload, patch, later=ROLLOUT, comment="set image server:3")
+        self.delete(workload, later=3 * ROLLOUT)
 
     def change_job(self, workload: Target) -> None:
         if workload.kind == "Job":
