@@ -148,6 +148,7 @@ def test_a_kubelet_reports_its_pods_probes_and_volumes(play: Callable[..., None]
         assert value(text, "kubelet_volume_stats_capacity_bytes", persistentvolumeclaim="data") > 0
         probes = kubelet.probes.metrics.registry
         assert value(metrics.render(probes), "prober_probe_total", pod="p", result="successful") == 1
+        await kubelet.clock.sleep(1)  # the first probe may have come at once, and a rate needs some time
         (reported,) = (await summary(kubelet, whole=True))["pods"]
         assert reported["cpu"]["usageNanoCores"] == pytest.approx(1e9, rel=0.01)
         assert {"volume", "ephemeral-storage"} <= set(reported) and {"rootfs", "logs"} <= set(
