@@ -248,7 +248,10 @@ class SchedulingLoop:
         self._queue.park(queued, events_that_may_help(profile, decision))
         # The nomination is written before any eviction, so that the next leader would keep the room free too.
         nomination = _nomination_to_write(pod.nominated_node, nominated_node)
-        await self._reporter.unschedulable(pod, message, nominated=nomination)
+        is_reported = await self._reporter.unschedulable(pod, message, nominated=nomination)
+        if not is_reported:
+            # An autoscaler adds a node only for a pod that has the condition.
+            self._retry_parked_pod(queued)
         if plan.node:
             await self._evict_victims(profile, queued, plan)
         elif plan.changed_claim is not None:

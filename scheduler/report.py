@@ -34,7 +34,7 @@ def reference(info: PodInfo) -> Object:
 class Reporter:
     """Writes the results of scheduling to the pods: events, conditions and nominated nodes.
 
-    Failed writes are only logged, because the next attempt writes again.
+    A failed write raises nothing. The pod's next attempt writes again.
     """
 
     def __init__(self, client: RestClient, recorder: SeriesRecorder) -> None:
@@ -53,8 +53,11 @@ class Reporter:
 
     async def unschedulable(
         self, info: PodInfo, message: str, *, nominated: str | None, reason: str = "Unschedulable"
-    ) -> None:
-        """Write an event, the condition and the nominated node. None keeps the node, "" removes it."""
+    ) -> bool:
+        """Write an event, the condition and the nominated node. None keeps the node, "" removes it.
+
+        Returns False if the write should be repeated.
+        """
         by = info.scheduler_name
         self._recorder.event(
             reference(info), "Warning", "FailedScheduling", message, action="Scheduling", controller=by
@@ -62,12 +65,12 @@ class Reporter:
         condition, before = _condition(info, "PodScheduled", "False", reason, message), info.unscheduled or {}
         condition["lastTransitionTime"] = before.get("lastTransitionTime") or condition["lastTransitionTime"]
         if nominated is None and condition.items() <= before.items():
-            return
+            return True
         status: Object = {"conditions": [{**condition, "lastProbeTime": None}]}
         if nominated is not None:
             status["nominatedNodeName"] = nominated or None
         # The version keeps an error from being written on a pod that was bound after all.
-        await self._patch_status(info, status, only_unchanged=reason != "Unschedulable")
+        return await self._patch_status(info, status, only_unchanged=reason != "Unschedulable")
 
     async def evict(self, profile: Profile, info: PodInfo, outcome: Outcome) -> bool:
         """Execute a preemption; False if a victim could not be deleted.
@@ -80,8 +83,9 @@ class Reporter:
             if victim.preempted:
                 continue
             condition = _condition(victim, "DisruptionTarget", "True", PREEMPTED, text)
-            await self._patch_status(victim, {"conditions": [condition]})
-            if await self._delete(victim):
+            # Without the condition, a Job could not tell this deletion from a failure.
+            is_marked = await self._patch_status(victim, {"conditions": [condition]})
+            if is_marked and await self._delete(victim):
                 self._preempted(victim, info, outcome.node)
             else:
                 done = False
@@ -129,7 +133,8 @@ class Reporter:
             return False
         return True
 
-    async def _patch_status(self, info: PodInfo, status: Object, *, only_unchanged: bool = False) -> None:
+    async def _patch_status(self, info: PodInfo, status: Object, *, only_unchanged: bool = False) -> bool:
+        """False after a transient failure. A repetition would not help if the server refuses the patch."""
         version = {"resourceVersion": info.version} if only_unchanged and info.version else {}
         body = {"metadata": {"uid": info.uid, **version}, "status": status}
         try:
@@ -139,6 +144,12 @@ class Reporter:
                 )
         except _FAILURES as error:
             log.debug("pod status not written", extra={"pod": info.key, "error": str(error)})
+            return not _is_transient(error)
+        return True
+
+
+def _is_transient(error: Exception) -> bool:
+    return not isinstance(error, errors.StatusError) or error.code == 429 or error.code >= 500
 
 
 def _condition(info: PodInfo, kind: str, status: str, reason: str, message: str) -> Object:

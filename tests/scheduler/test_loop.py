@@ -37,6 +37,7 @@ class Api:
 
     def __init__(self, bind: Bind) -> None:
         self.bind = bind
+        self.refuses_patches_with = 0
         self.bound: list[dict[str, Any]] = []
         self.patched: list[dict[str, Any]] = []
         self.methods: list[str] = []
@@ -52,6 +53,8 @@ class Api:
             return self.bind(request)
         if request.method == "PATCH":
             self.patched.append(body)
+            if code := self.refuses_patches_with:
+                return json(code, {"kind": "Status", "status": "Failure", "code": code, "message": "no"})
         return json(200, {"metadata": {"resourceVersion": "8"}})
 
 
@@ -212,6 +215,27 @@ def test_the_condition_names_the_generation_that_was_refused() -> None:
     made.add_pod(waiting)
     asyncio.run(drive(api, made, lambda: bool(api.patched)))
     assert api.patched[0]["status"]["conditions"][0]["observedGeneration"] == 3
+
+
+@pytest.mark.parametrize(
+    ("code", "place"), [(500, Place.BACKOFF), (503, Place.BACKOFF), (403, Place.UNSCHEDULABLE)]
+)
+def test_a_pod_whose_condition_is_lost_is_tried_again(code: int, place: Place) -> None:
+    api, made = Api(created), cluster("n1")
+    api.refuses_patches_with = code
+    made.add_pod(pod("p", cpu="8"))
+    asyncio.run(drive(api, made, lambda: bool(api.patched)))
+    assert made.queue.count_in(place) == 1
+
+
+def test_a_victim_is_not_deleted_without_its_condition() -> None:
+    api, made = Api(created), cluster("n1")
+    api.refuses_patches_with = 503
+    made.add_pod(pod("victim", cpu="2", node_name="n1"))
+    made.add_pod(pod("p", cpu="2", priority=10))
+    asyncio.run(drive(api, made, lambda: len(api.patched) == 2))
+    assert "DELETE" not in api.methods
+    assert made.queue.count_in(Place.BACKOFF) == 1
 
 
 def test_pods_that_wait_for_volumes_hold_up_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
