@@ -282,13 +282,17 @@ def test_the_least_important_pod_without_a_budget_makes_room(placed: Placing) ->
     assert placed.node("polite") == ""
     assert "preemptionPolicy=Never" in placed.said("polite"), placed.said("polite")
     cluster.kubectl("delete", "pod", "polite", "-n", NAMESPACE)
+    since = placed.pods["polite"]["metadata"]["resourceVersion"]
     placed.apply([pod("urgent", requests=size, affinity=both, priorityClassName="placing-high")])
 
     def nominated() -> bool:
         placed.look()
         assert "deletionTimestamp" in placed.pods["spare"]["metadata"]
         assert "deletionTimestamp" not in placed.pods["kept"]["metadata"]
-        return bool(placed.pods["urgent"]["status"].get("nominatedNodeName") == "worker-2")
+        # The victim has no container, so it ends at once. The binding then clears the nomination.
+        query = f"watch=1&resourceVersion={since}&fieldSelector=metadata.name=urgent&timeoutSeconds=1"
+        changes = cluster.kubectl("get", "--raw", f"/api/v1/namespaces/{NAMESPACE}/pods?{query}")
+        return '"nominatedNodeName":"worker-2"' in changes
 
     eventually("worker-2 is nominated", nominated)
     cluster.kubectl(
