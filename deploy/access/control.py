@@ -23,6 +23,7 @@ TIMEOUT = 5.0
 REFRESH_TIMEOUT = 1.0
 LIMIT = 1 << 20
 QUEUE_POLL = 0.01
+SEND_ATTEMPTS = 3
 STOP_TIMEOUT = 30.0
 STOP_POLL = 0.05
 
@@ -114,8 +115,7 @@ class Control:
 
     def _socket(self) -> socket.socket:
         """A new TCP socket of the host's network, from its supervisor. Only root could enter that network."""
-        with self._connect() as connection:
-            connection.sendall(ASKS_FOR_A_SOCKET)
+        with self._send(ASKS_FOR_A_SOCKET) as connection:
             descriptors = socket.recv_fds(connection, LIMIT, 1, socket.MSG_CMSG_CLOEXEC)[1]
         if not descriptors:
             raise PermissionError(f"host {self.host} was started by an earlier version: use sudo")
@@ -132,21 +132,35 @@ class Control:
 
     def call(self, command: str, **arguments: Any) -> dict[str, Any]:
         """Send one command and return the response. Raises HostDown, Refused."""
-        with self._connect() as connection:
-            return self._exchange(connection, command, arguments)
+        with self._send(_request(command, arguments)) as connection:
+            return self._receive(connection, command)
 
     @contextlib.contextmanager
     def reserve(self, name: str, undo: Sequence[str] = ()) -> Iterator[None]:
         """Reserve a name during the block (`deploy.hosts.reservations`). Raises HostDown, Refused."""
-        with self._connect() as connection:
-            self._exchange(connection, "reserve", {"unit": name, "undo": undo})
+        with self._send(_request("reserve", {"unit": name, "undo": undo})) as connection:
+            self._receive(connection, "reserve")
             yield
 
-    def _exchange(self, connection: socket.socket, command: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        with connection.makefile("rwb") as stream:
+    def _send(self, request: bytes) -> socket.socket:
+        """A new connection on which the request was sent. Raises HostDown.
+
+        The supervisor drops a client that is silent for a second, which happens on a busy machine. It has
+        then read no command, so it is safe to send that again.
+        """
+        for _ in range(SEND_ATTEMPTS):
+            connection = self._connect()
             try:
-                stream.write(json.dumps({"command": command, **arguments}).encode() + b"\n")
-                stream.flush()
+                connection.sendall(request)
+            except (TimeoutError, ConnectionError):
+                connection.close()
+            else:
+                return connection
+        raise HostDown(f"the supervisor of host {self.host} does not accept commands")
+
+    def _receive(self, connection: socket.socket, command: str) -> dict[str, Any]:
+        with connection.makefile("rb") as stream:
+            try:
                 line = stream.readline(LIMIT)
             except (TimeoutError, ConnectionError) as error:
                 raise HostDown(
@@ -158,3 +172,7 @@ class Control:
         if "error" in response:
             raise Refused(f"{self.host}: {response['error']}")
         return response
+
+
+def _request(command: str, arguments: dict[str, Any]) -> bytes:
+    return json.dumps({"command": command, **arguments}).encode() + b"\n"

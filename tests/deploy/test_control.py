@@ -37,3 +37,20 @@ def test_a_queue_that_stays_full_is_a_host_that_is_down(
             first.connect(str(path))
             with pytest.raises(HostDown, match="does not accept commands"):
                 Control("host", path).pid()
+
+
+@pytest.mark.parametrize("drops", [control.SEND_ATTEMPTS - 1, control.SEND_ATTEMPTS])
+def test_a_client_that_was_dropped_connects_again(drops: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    pairs = [socket.socketpair() for _ in range(drops + 1)]
+    for _, dropped in pairs[:drops]:
+        dropped.close()
+    connections = (connection for connection, _ in pairs)
+    monkeypatch.setattr(Control, "_connect", lambda _: next(connections))
+    client, supervisor = pairs[-1]
+    with client, supervisor:
+        supervisor.sendall(b'{"units": {}}\n')
+        if drops < control.SEND_ATTEMPTS:
+            assert Control("host", Path()).call("status") == {"units": {}}
+        else:
+            with pytest.raises(HostDown, match="does not accept commands"):
+                Control("host", Path()).call("status")
