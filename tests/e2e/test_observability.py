@@ -98,7 +98,7 @@ def test_the_logs_of_one_object(cluster: Cluster, trace: str) -> None:
 
 def test_no_log_and_no_span_has_a_secret(cluster: Cluster, trace: str) -> None:
     cluster.kubectl("create", "secret", "generic", "login", "--from-literal=password=hunter222")
-    eventually(lambda: "wal fsync" in cluster.hardway("story", "secret/login"))
+    eventually(lambda: "wal fsync" in cluster.hardway("story", "secret/login", "--spans"))
     for log in cluster.state.glob("hosts/*/var-log/*.log"):
         text = log.read_text(errors="replace")
         assert [secret for secret in ("hunter222", "aHVudGVyMjIy", "eyJhbGci") if secret in text] == [], log
