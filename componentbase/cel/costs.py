@@ -291,6 +291,9 @@ def _called(estimate: _Estimate, node: Call, overload: Overload) -> Found:
         return estimate.size(node.arguments[1]).most, None
     if node.function == "_+_" and kinds[0] in ("bytes", "list", "string"):
         return _added(estimate, node, kinds[0])
+    if node.function in _CONTAINMENT_COSTS:
+        parsing = _argument(estimate, node)[0] if kinds[1] == "string" else 0
+        return _CONTAINMENT_COSTS[node.function] + parsing, None
     found = _FUNCTIONS.get(node.function) or _BY_KIND.get((node.function, kinds[0] if kinds else ""))
     return found(estimate, node) if found else (1, None)
 
@@ -323,6 +326,10 @@ def _through(estimate: _Estimate, node: Call) -> Found:
 
 def _argument(estimate: _Estimate, node: Call) -> Found:
     return scaled(estimate.size(node.arguments[0]).most, TEXT_STEP), None
+
+
+def _argument_twice(estimate: _Estimate, node: Call) -> Found:
+    return scaled(estimate.size(node.arguments[0]).most, 2 * TEXT_STEP), None
 
 
 def _product(estimate: _Estimate, node: Call) -> Found:
@@ -461,9 +468,19 @@ def _pairs(factor: int) -> Function:
     return found
 
 
+# Both functions compare two IPv6 addresses. The second also masks one, and compares the prefix lengths.
+_IPV6_BYTES = 16
+_COMPARISON_COST = scaled(2 * _IPV6_BYTES, TEXT_STEP)
+_CONTAINMENT_COSTS = {
+    "containsIP": _COMPARISON_COST,
+    "containsCIDR": _COMPARISON_COST + scaled(_IPV6_BYTES, TEXT_STEP) + 1,
+}
+_PARSERS = ("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver")
+
 # Functions that have a higher cost for strings and bytes.
 _BY_KIND: Mapping[tuple[str, str], Function] = {
     **{(name, kind): _equal for name in ("_<_", "_<=_", "_>_", "_>=_") for kind in _TEXTS},
+    **{(name, "string"): _argument for name in _PARSERS},
     ("bytes", "string"): _encoded,
     ("string", "bytes"): _decoded,
 }
@@ -478,6 +495,7 @@ _FUNCTIONS: Mapping[str, Function] = {
     "contains": _product,
     "flatten": _flattened,
     "format": _formatted,
+    "ip.isCanonical": _argument_twice,
     "join": _joined,
     "lists.range": _ranged,
     "replace": _replaced,
