@@ -18,7 +18,6 @@ import hashlib
 import json
 import os
 import shutil
-import socket
 import sys
 import tarfile
 from collections.abc import Mapping, Sequence
@@ -187,7 +186,7 @@ def main(words: Sequence[str]) -> int:
         timeout = float(words[1]) if words else TIMEOUT
         if not install(Path(__file__).resolve().parent, timeout):
             return 1
-        print(f"{socket.gethostname()} works")
+        print("every service works")
     else:
         sys.exit(__doc__)
     return 0
