@@ -161,6 +161,21 @@ def test_a_service_and_the_packages_of_a_user_are_unpacked_and_run_with_their_li
     assert python.read_text() == "the user's"
 
 
+@pytest.mark.usefixtures("repository")
+def test_a_package_that_apt_lacks_does_not_hold_back_the_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    wanted = [Package(name, name, "helps", way=Way.UNPACK) for name in ("unknown", "tool")]
+    (tmp_path / "bin").mkdir()
+    monkeypatch.setattr(searchpath.sys, "executable", str(tmp_path / "bin/python"))
+    monkeypatch.setattr(newer, "programs", list)
+    monkeypatch.setattr(packages, "PACKAGES", wanted)
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    assert provide.provide(for_hosts=False) == 1
+    assert packages.which("tool") == str(tmp_path / "bin/tool")
+    assert "absent: unknown (helps)" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize(
     ("optional", "runtime", "code"), [(False, "", 1), (True, "", 0), (False, "containerd", 0)]
 )
