@@ -68,6 +68,19 @@ def duplicate(path: str, value: Any) -> Cause:
     return Cause("FieldValueDuplicate", f"Duplicate value: {show(value)}", path)
 
 
+def duplicate_indexes(items: Iterable[Any]) -> set[int]:
+    """The indexes of the items that equal an earlier one. The items are any JSON values."""
+    seen = set()
+    indexes = set()
+    for index, item in enumerate(items):
+        # An object is not hashable, but its JSON text is.
+        text = orjson.dumps(item, option=orjson.OPT_SORT_KEYS)
+        if text in seen:
+            indexes.add(index)
+        seen.add(text)
+    return indexes
+
+
 def not_found(path: str, value: Any, detail: str = "") -> Cause:
     rest = f": {detail}" if detail else ""
     return Cause("FieldValueNotFound", f"Not found: {show(value)}{rest}", path)

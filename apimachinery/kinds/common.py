@@ -167,9 +167,7 @@ def domain_path(path: str, value: str) -> Iterator[Cause]:
 
 
 _HTTP_PATH = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
-_HTTP_PATH_TEXT = (
-    f"Invalid path (e.g. '/path',  or '/path/to/resource', regex used for validation is '{_HTTP_PATH}')"
-)
+_HTTP_PATH_TEXT = f"Invalid path (regex used for validation is '{_HTTP_PATH}')"
 
 
 def amount(path: str, value: str) -> Iterator[Cause]:

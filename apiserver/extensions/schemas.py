@@ -228,6 +228,7 @@ def _keys(schema: Schema, path: str) -> Iterator[Cause]:
         why = f"must be object if parent array's {_MAP} is map"
         yield field.invalid(f"{path}.items.type", items.get("type") or "", why)
         return
+    duplicates = field.duplicate_indexes(keys)
     for at, key in enumerate(keys):
         member = (items.get("properties") or {}).get(key)
         if member is None:
@@ -235,7 +236,7 @@ def _keys(schema: Schema, path: str) -> Iterator[Cause]:
         elif member.get("type") in ("array", "object"):
             why = f"must be a scalar type if parent array's {_MAP} is map"
             yield field.invalid(f"{path}.items.properties[{key}].type", items["type"], why)
-        if key in keys[:at]:
+        if at in duplicates:
             yield field.invalid(f"{path}.{_KEYS}", list(keys), "must not contain duplicate entries")
 
 

@@ -94,7 +94,8 @@ def match_causes(match: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 
 def _resource_names(names: Sequence[str], path: str) -> Iterator[Cause]:
+    duplicates = field.duplicate_indexes(names)
     for at, name in enumerate(names):
         yield from common.path_segment(f"{path}[{at}]", name)
-        if name in names[:at]:
+        if at in duplicates:
             yield field.duplicate(f"{path}[{at}]", name)

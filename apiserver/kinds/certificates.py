@@ -65,10 +65,11 @@ def _request(request: Object, old: Mapping[str, Any]) -> Iterator[Cause]:
     usages = spec.get("usages") or []
     if not usages:
         yield field.required("spec.usages")
+    duplicates = field.duplicate_indexes(usages)
     for at, usage in enumerate(usages if usages != before.get("usages") else ()):
         if usage not in USAGES:
             yield field.not_supported(f"spec.usages[{at}]", usage, sorted(USAGES))
-        if usage in usages[:at]:
+        if at in duplicates:
             yield field.duplicate(f"spec.usages[{at}]", usage)
     signer = spec.get("signerName") or ""
     if signer == LEGACY_SIGNER != before.get("signerName"):

@@ -167,8 +167,9 @@ def _review_versions(versions: list[str], path: str) -> Iterator[Cause]:
         yield field.required(path)
     elif not set(versions) & set(REVIEWS):
         yield field.invalid(path, versions, f"must include at least one of {', '.join(REVIEWS)}")
+    duplicates = field.duplicate_indexes(versions)
     for at, version in enumerate(versions):
-        if version in versions[:at]:
+        if at in duplicates:
             yield field.invalid(f"{path}[{at}]", version, "duplicate version")
             continue
         for problem in meta.dns1035_label(version):

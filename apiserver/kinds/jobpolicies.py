@@ -6,6 +6,7 @@ They are those of pkg/apis/batch/validation.
 from __future__ import annotations
 
 import contextlib
+from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -14,6 +15,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import common
 
 MAX_RULES, MAX_EXIT_CODES, MAX_PATTERNS, MAX_FAILED = 20, 255, 20, 100_000
+MAX_INDEXES_BYTES = 64 * 1024
 ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
 NEEDS_INDEXES = "requires indexed completion mode"
 
@@ -60,9 +62,7 @@ def _replacement(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 
 def _managed_by(name: str, path: str) -> Iterator[Cause]:
-    domain, slash, rest = name.partition("/")
-    if not slash or not rest or meta.dns1123_subdomain(domain):
-        yield field.invalid(path, name, 'must be a domain-prefixed path (such as "acme.io/foo")')
+    yield from common.domain_path(path, name)
     if len(name) > 63:
         yield field.too_long(path, 63)
 
@@ -114,10 +114,11 @@ def _exit_codes(given: Mapping[str, Any], path: str, names: set[Any]) -> Iterato
         yield field.invalid(f"{path}.values", values, "at least one value is required")
     elif len(values) > MAX_EXIT_CODES:
         yield field.too_many(f"{path}.values", len(values), MAX_EXIT_CODES)
+    duplicates = field.duplicate_indexes(values)
     for at, value in enumerate(values):
         if value == 0 and given.get("operator") == "In":
             yield field.invalid(f"{path}.values[{at}]", value, "must not be 0 for the In operator")
-        if value in values[:at]:
+        if at in duplicates:
             yield field.duplicate(f"{path}.values[{at}]", value)
     if values != sorted(values):
         yield field.invalid(f"{path}.values", values, "must be ordered")
@@ -144,6 +145,8 @@ def _success_rule(rule: Mapping[str, Any], completions: int, path: str) -> Itera
         yield field.required(path, detail)
     listed = None
     if indexes is not None:
+        if len(indexes) > MAX_INDEXES_BYTES:
+            yield field.too_long(f"{path}.succeededIndexes", MAX_INDEXES_BYTES)
         try:
             listed = count_indexes(indexes, completions)
         except ValueError as error:
@@ -176,6 +179,9 @@ def count_indexes(text: str, completions: int) -> int:
 
 def _interval(text: str, completions: int) -> tuple[int, int]:
     first_text, dash, end_text = text.partition("-")
+    if "-" in end_text:
+        rule = "an index interval can have at most two parts separated by '-'"
+        raise ValueError(f"the fragment {field.quote(text)} violates the requirement that {rule}")
     first = _index(first_text, completions)
     end = _index(end_text, completions) if dash else first
     if dash and end <= first:
@@ -185,18 +191,30 @@ def _interval(text: str, completions: int) -> tuple[int, int]:
 
 def overlap(one: str, other: str, completions: int) -> int | None:
     """The first index that is in both texts, None if there is none. Invalid intervals are ignored."""
-    spans: list[list[tuple[int, int]]] = []
-    for text in (one, other):
-        spans.append([])
-        for part in text.split(","):
-            with contextlib.suppress(ValueError):
-                spans[-1].append(_interval(part, completions))
-    both = [max(a, x) for a, b in spans[0] for x, y in spans[1] if a <= y and x <= b]
-    return min(both, default=None)
+    left = _valid_intervals(one, completions)
+    right = _valid_intervals(other, completions)
+    while left and right:
+        left_first, left_last = left[0]
+        right_first, right_last = right[0]
+        if left_last < right_first:
+            left.popleft()
+        elif right_last < left_first:
+            right.popleft()
+        else:
+            return max(left_first, right_first)
+    return None
+
+
+def _valid_intervals(text: str, completions: int) -> deque[tuple[int, int]]:
+    intervals = []
+    for part in text.split(","):
+        with contextlib.suppress(ValueError):
+            intervals.append(_interval(part, completions))
+    return deque(sorted(intervals))
 
 
 def _index(text: str, completions: int) -> int:
-    if not text.isdigit():
+    if not (text.isascii() and text.isdigit()):
         raise ValueError(f'cannot convert string to integer for index: "{text}"')
     if int(text) >= completions:
         raise ValueError(f'too large index: "{text}"')

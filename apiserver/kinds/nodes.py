@@ -46,8 +46,9 @@ def _validate(node: Object) -> Iterator[Cause]:
     families = [found[1].version for cidr in cidrs if (found := ipchecks.parse_cidr(cidr))]
     if len(families) > len(set(families)):
         yield field.invalid("spec.podCIDRs", cidrs, "may specify no more than one CIDR for each IP family")
+    duplicates = field.duplicate_indexes(cidrs)
     for at, cidr in enumerate(cidrs):
-        if cidr in cidrs[:at]:
+        if at in duplicates:
             yield field.duplicate(f"spec.podCIDRs[{at}]", cidr)
 
 
@@ -88,8 +89,9 @@ def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
     before, after = spec_of(old), spec_of(new)
     yield from _resources(new)
     addresses = status_of(new).get("addresses") or []
+    duplicates = field.duplicate_indexes(addresses)
     for at, address in enumerate(addresses):
-        if address in addresses[:at]:
+        if at in duplicates:
             yield field.duplicate(f"status.addresses[{at}]", address)
     if before.get("podCIDRs") and before["podCIDRs"] != after.get("podCIDRs"):
         detail = 'node updates may not change podCIDR except from "" to valid'

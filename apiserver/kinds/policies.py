@@ -183,9 +183,10 @@ def _validate_binding(binding: Object) -> Iterator[Cause]:
     spec = spec_of(binding)
     yield from binding_causes(spec)
     path, actions = "spec.validationActions", spec.get("validationActions") or []
+    duplicates = field.duplicate_indexes(actions)
     for at, action in enumerate(actions):
         yield from checks.supported(f"{path}[{at}]", action, ACTIONS)
-        if action in actions[:at]:
+        if at in duplicates:
             yield field.duplicate(f"{path}[{at}]", action)
     if {"Deny", "Warn"} <= set(actions):
         detail = "must not contain both Deny and Warn (repeating the same validation failure information in "

@@ -158,10 +158,11 @@ def validate(spec: Spec, stored: Sequence[str] = ()) -> Iterator[Cause]:
         yield field.invalid("spec.clusterIPs", addresses, "first value must match `clusterIP`")
     elif addresses and not single:
         yield field.invalid("spec.clusterIPs", addresses, "must be empty when `clusterIP` is not specified")
+    duplicates = field.duplicate_indexes(families)
     for at, family in enumerate(families):
         if family not in FAMILIES:
             yield field.not_supported(f"spec.ipFamilies[{at}]", family, FAMILIES)
-        if family in families[:at]:
+        if at in duplicates:
             yield field.duplicate(f"spec.ipFamilies[{at}]", family)
     policy = spec.get("ipFamilyPolicy")
     if policy is not None and policy not in POLICIES:

@@ -65,8 +65,9 @@ def _topologies(terms: Sequence[Mapping[str, Any]]) -> Iterator[Cause]:
             key, values = expression.get("key") or "", expression.get("values") or []
             if not values:
                 yield field.required(f"{here}.values")
+            duplicates = field.duplicate_indexes(values)
             for place, value in enumerate(values):
-                if value in values[:place]:
+                if place in duplicates:
                     yield field.duplicate(f"{here}.values[{place}]", value)
             yield from common.qualified(f"{here}.key", key)
             if key in found:

@@ -141,10 +141,11 @@ def _validate_node(node: Object) -> Iterator[Cause]:
             yield field.invalid(f"{path}.nodeID", identity, f"must be {MAX_NODE_ID} characters or less")
         yield from common.non_negative(f"{path}.allocatable.count", dig(driver, "allocatable", "count"))
         keys = driver.get("topologyKeys") or []
+        duplicates = field.duplicate_indexes(keys)
         for index, key in enumerate(keys):
             if not key:
                 yield field.required(path, key)
-            if key in keys[:index]:
+            if index in duplicates:
                 yield field.duplicate(path, key)
             yield from common.qualified(path, key)
 

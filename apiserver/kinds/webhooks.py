@@ -121,8 +121,9 @@ def _review_versions(versions: Sequence[str], path: str, rules: _Rules) -> Itera
     if not versions:
         yield field.required(path, f"must specify one of {', '.join(REVIEWS)}")
         return
+    duplicates = field.duplicate_indexes(versions)
     for at, version in enumerate(versions):
-        if version in versions[:at]:
+        if at in duplicates:
             yield field.invalid(f"{path}[{at}]", version, "duplicate version")
         else:
             yield from checks.each(f"{path}[{at}]", version, meta.dns1035_label)

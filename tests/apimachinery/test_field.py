@@ -30,3 +30,17 @@ from apimachinery.errors import Cause
 )
 def test_messages(build: Callable[..., Cause], arguments: list[object], message: str) -> None:
     assert build("path", *arguments).message == message
+
+
+@pytest.mark.parametrize(
+    ("items", "indexes"),
+    [
+        ([], set()),
+        (["a", "b", "a", "a"], {2, 3}),
+        (["1", 1, None, ""], set()),
+        ([{"a": 1, "b": 2}, {"a": 1}, {"b": 2, "a": 1}], {2}),
+        ([*range(200_000), 0], {200_000}),
+    ],
+)
+def test_duplicate_indexes(items: list[object], indexes: set[int]) -> None:
+    assert field.duplicate_indexes(items) == indexes

@@ -195,12 +195,14 @@ def _ports(spec: Spec, path: str) -> Iterator[str]:
         for container, here in containers(spec, path)
         for at, port in enumerate(container.get("ports") or ())
     ]
-    for index, (here, port) in enumerate(listed):
+    earlier: dict[tuple[int, str], list[tuple[str, Spec]]] = {}
+    for here, port in listed:
         if port.get("hostIP") and not port.get("hostPort"):
             yield f"{here}: hostIP set without hostPort: {_shown(port)}"
-        for other_path, other in listed[:index]:
-            if all(port.get(name) == other.get(name) for name in ("containerPort", "protocol")):
-                yield from _clash(port, other, here, other_path)
+        same_port = earlier.setdefault((port.get("containerPort"), port.get("protocol")), [])
+        for other_path, other in same_port:
+            yield from _clash(port, other, here, other_path)
+        same_port.append((here, port))
     names: dict[str, str] = {}
     for here, port in listed:
         name = port.get("name", "")

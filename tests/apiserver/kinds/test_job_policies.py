@@ -89,6 +89,11 @@ def test_a_failure_policy_goes_with_never_and_failed() -> None:
         ({**INDEXED, "successPolicy": {"rules": [{"succeededIndexes": "5"}]}}, "too large index"),
         ({**INDEXED, "successPolicy": {"rules": [{"succeededIndexes": "a"}]}}, "cannot convert string"),
         ({**INDEXED, "successPolicy": {"rules": [{"succeededCount": -1}]}}, "greater than or equal to 0"),
+        ({**INDEXED, "successPolicy": {"rules": [{"succeededIndexes": "٣"}]}}, "cannot convert string"),
+        ({**INDEXED, "successPolicy": {"rules": [{"succeededIndexes": "0-1-2"}]}}, "at most two parts"),
+        ({**INDEXED, "successPolicy": {"rules": [{"succeededIndexes": "0," * 40_000}]}}, "Too long"),
+        ({"managedBy": "x.io/a b"}, 'Invalid value: "a b": Invalid path (regex used'),
+        ({"managedBy": "X.io/a"}, 'Invalid value: "X.io": a lowercase RFC 1123 subdomain'),
         ({"managedBy": "x.io/"}, "must be a domain-prefixed path"),
         ({"managedBy": "/a"}, "must be a domain-prefixed path"),
         ({"managedBy": "someone"}, "must be a domain-prefixed path"),
@@ -155,3 +160,9 @@ def test_upper_bounds(most: int, build: Callable[[int], Object]) -> None:
 )
 def test_the_first_common_index(one: str, other: str, first: int | None) -> None:
     assert overlap(one, other, 5) == overlap(other, one, 5) == first
+
+
+def test_indexes_that_alternate_are_compared_in_one_pass() -> None:
+    even, odd = (",".join(map(str, range(first, 100_000, 2))) for first in (0, 1))
+    assert overlap(even, odd, 100_000) is None
+    assert overlap(f"{even},99999", odd, 100_000) == 99_999
