@@ -86,9 +86,10 @@ SHARDS        := quick-control quick-tools quick-store quick-others
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
 END_HANGS := -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
-# Without MAKEFLAGS, the shards do not count among the two jobs of `test`.
+# Without the jobserver, the shards do not count among the two jobs of `test`. They keep other options, such as --dry-run.
+WITHOUT_JOBSERVER = $(filter-out -j% --jobserver-%,$(MFLAGS))
 test-quick: $(TESTS)
-	@MAKEFLAGS= $(MAKE) --no-print-directory --jobs=4 --keep-going $(SHARDS)
+	@MAKEFLAGS= $(MAKE) $(WITHOUT_JOBSERVER) --no-print-directory --jobs=4 --keep-going $(SHARDS)
 
 .PHONY: $(SHARDS)
 $(SHARDS): quick-%:
