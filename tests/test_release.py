@@ -22,6 +22,14 @@ def test_the_scheduled_workflow_gets_every_part() -> None:
     assert [part for part in PARTS if f"test-{part}" not in listed] == []
 
 
+@pytest.mark.needs("make")
+@pytest.mark.parametrize("target", ["test", "unit", "test-all"])
+def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
+    command = ["make", "--dry-run", target, "PYTEST=false"]
+    printed = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
+    assert "false --part quick" in printed
+
+
 @pytest.mark.needs("actionlint")
 def test_actionlint_accepts_the_workflows() -> None:
     done = subprocess.run(["actionlint"], cwd=ROOT, capture_output=True, text=True, timeout=60)
