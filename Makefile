@@ -87,9 +87,9 @@ SHARDS        := quick-control quick-tools quick-store quick-others
 END_HANGS := -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
 # Without the jobserver, the shards do not count among the two jobs of `test`. They keep other options, such as --dry-run.
-WITHOUT_JOBSERVER = $(filter-out -j% --jobserver-%,$(MFLAGS))
+WITHOUT_JOBSERVER := MAKEFLAGS=$$(sed 's/ --jobserver-[^ ]*//' <<< "$$MAKEFLAGS")
 test-quick: $(TESTS)
-	@MAKEFLAGS= $(MAKE) $(WITHOUT_JOBSERVER) --no-print-directory --jobs=4 --keep-going $(SHARDS)
+	@$(WITHOUT_JOBSERVER) $(MAKE) --no-print-directory --jobs=4 --keep-going $(SHARDS)
 
 .PHONY: $(SHARDS)
 $(SHARDS): quick-%:
