@@ -76,24 +76,9 @@ test: $(READY) ## Run the checks of CI: static checks, quick tests, one real clu
 core-in-background: $(TESTS)
 	@said=$$($(MAKE) --no-print-directory test-core 2>&1); code=$$?; printf '\nOn the cluster:\n%s\n' "$$said"; exit $$code
 
-# Four runs of pytest share the quick tests. The shards whose tests wait most are the smaller ones.
-# With pytest-xdist, each worker would import all tests.
-SHARD_control := $(addprefix tests/,apimachinery apiserver componentbase controllers kubeclient scheduler)
-SHARD_tools   := tests/deploy tests/hardway
-SHARD_store   := tests/etcdlite
-SHARD_others  := $(addprefix --ignore=,$(SHARD_control) $(SHARD_tools) $(SHARD_store))
-SHARDS        := quick-control quick-tools quick-store quick-others
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
-END_HANGS := -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
-
-# Without the jobserver, the shards do not count among the two jobs of `test`. They keep other options, such as --dry-run.
-WITHOUT_JOBSERVER := MAKEFLAGS=$$(sed 's/ --jobserver-[^ ]*//' <<< "$$MAKEFLAGS")
 test-quick: $(TESTS)
-	@$(WITHOUT_JOBSERVER) $(MAKE) --no-print-directory --jobs=4 --keep-going $(SHARDS)
-
-.PHONY: $(SHARDS)
-$(SHARDS): quick-%:
-	@set -o pipefail; $(PYTEST) --part quick $(END_HANGS) $(SHARD_$*) 2>&1 | sed -u 's/^/$*: /'
+	@$(PYTEST) $(THREE) --part quick -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
 test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e

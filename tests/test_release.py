@@ -27,7 +27,7 @@ def test_the_scheduled_workflow_gets_every_part() -> None:
 def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
     command = ["make", "--dry-run", target, "PYTEST=false"]
     printed = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
-    assert "false --part quick" in printed
+    assert re.search("^false .*--part quick", printed, re.MULTILINE)
 
 
 @pytest.mark.needs("actionlint")
