@@ -100,6 +100,14 @@ def part_of(item: pytest.Item) -> str:
     return "real" if part in ("quick", "slow") and needs.FETCHED.intersection(needs_of(item)) else part
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """A folder that is a part has no quick test, so the workers of a quick run need not import it."""
+    is_part = collection_path.name in FOLDERS and collection_path.parent == needs.ROOT / "tests"
+    if is_part and config.getoption("part") == "quick":
+        return True
+    return None  # False would overrule pytest's own reasons, such as --ignore
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     if (folder := folder_of(item)) in FOLDERS:
         item.add_marker(part_of(item))
