@@ -1,0 +1,1 @@
+"""Authenticators and authorizers, each without a server around it."""

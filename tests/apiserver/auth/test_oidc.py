@@ -1,0 +1,143 @@
+"""Tokens of other issuers: the user in their claims, and when the issuer's keys are fetched."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import jwt
+import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from apimachinery.objects import Object
+from apiserver.auth.oidc import AGAIN_SECONDS, JwtIssuer, Refused, user_of
+from apiserver.auth.pending import decided
+from apiserver.request.user import AUTHENTICATED, User
+from componentbase import virtualtime
+
+URL = "https://issuer.test/"
+DISCOVERY_URL, KEYS_URL = f"{URL}.well-known/openid-configuration", f"{URL}keys"
+KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("old", "new")}
+SUBJECT = {"username": {"claim": "sub", "prefix": ""}}
+EMAIL = {"username": {"claim": "email", "prefix": ""}}
+GROUPS = {"groups": {"claim": "roles", "prefix": "oidc:"}}
+EXTRA = {"extra": [{"key": "a.test/teams", "valueExpression": "claims.teams"}]}
+ALICE = User("alice", (AUTHENTICATED,))
+
+
+@pytest.mark.parametrize(
+    ("mappings", "claims", "expected"),
+    [
+        ({}, {"email_verified": False}, {}),
+        (EMAIL, {"email": "a@a.test"}, {"name": "a@a.test"}),
+        (EMAIL, {"email": "a@a.test", "email_verified": True}, {"name": "a@a.test"}),
+        (GROUPS, {}, {}),
+        (GROUPS, {"roles": "a,b"}, {"groups": ("oidc:a,b", AUTHENTICATED)}),
+        ({"groups": {"expression": "['b', '', 'a']"}}, {}, {"groups": ("b", "a", AUTHENTICATED)}),
+        ({"uid": {"expression": "claims.sub + '-1'"}}, {}, {"uid": "alice-1"}),
+        (EXTRA, {"teams": ["b", "", "a"]}, {"extra": {"a.test/teams": ["b", "a"]}}),
+        (EXTRA, {"teams": ""}, {}),
+        (EXTRA, {"teams": None}, {}),
+    ],
+)
+def test_claims_become_a_user(mappings: Object, claims: Object, expected: Object) -> None:
+    user = user_of({"sub": "alice", **claims}, {"claimMappings": SUBJECT | mappings})
+    assert user == replace(ALICE, **expected)
+
+
+@pytest.mark.parametrize(
+    ("mappings", "claims"),
+    [
+        (EMAIL, {}),
+        (EMAIL, {"email": ["a@a.test", "b@a.test"]}),
+        (EMAIL, {"email": "a@a.test", "email_verified": False}),
+        (EMAIL, {"email": "a@a.test", "email_verified": "true"}),
+        ({"username": {"expression": "''"}}, {}),
+        (GROUPS, {"roles": ["a", 1]}),
+        (GROUPS, {"roles": {"a": "b"}}),
+    ],
+)
+def test_claims_that_name_no_user(mappings: Object, claims: Object) -> None:
+    with pytest.raises(Refused):
+        user_of({"sub": "alice", **claims}, {"claimMappings": SUBJECT | mappings})
+
+
+def test_a_required_claim_may_be_empty_but_not_absent() -> None:
+    config = {"claimMappings": SUBJECT, "claimValidationRules": [{"claim": "team"}]}
+    assert user_of({"sub": "alice", "team": ""}, config) == ALICE
+    with pytest.raises(Refused, match="team"):
+        user_of({"sub": "alice"}, config)
+
+
+@pytest.mark.parametrize("field", ["claimValidationRules", "userValidationRules"])
+@pytest.mark.parametrize(("message", "reason"), [("not today", "not today"), ("", "'1 > 2' failed")])
+def test_the_rule_that_fails_gives_the_reason(field: str, message: str, reason: str) -> None:
+    rules = [{"expression": "true", "message": "other"}, {"expression": "1 > 2", "message": message}]
+    with pytest.raises(Refused, match=reason):
+        user_of({"sub": "alice"}, {"claimMappings": SUBJECT, field: rules})
+
+
+class Provider:
+    """An issuer that publishes the key "old", and a verifier of its tokens."""
+
+    def __init__(self, **settings: str) -> None:
+        self.published = ["old"]
+        self.issuer_in_discovery = URL
+        self.is_down = False
+        self.fetched: list[str] = []
+        issuer = {"url": URL, "audiences": ["a", "b"], **settings}
+        self.verifier = JwtIssuer({"issuer": issuer, "claimMappings": SUBJECT}, self.fetch)
+
+    async def fetch(self, url: str) -> bytes:
+        self.fetched.append(url)
+        if self.is_down:
+            raise ConnectionRefusedError
+        if url != KEYS_URL:
+            return json.dumps({"issuer": self.issuer_in_discovery, "jwks_uri": KEYS_URL}).encode()
+        keys = [
+            jwt.algorithms.ECAlgorithm.to_jwk(KEYS[name].public_key(), as_dict=True) | {"kid": name}
+            for name in self.published
+        ]
+        return json.dumps({"keys": keys}).encode()
+
+    async def accepts(self, key: str, key_id: str, **changes: object) -> bool:
+        claims = {"iss": URL, "aud": ["b", "c"], "sub": "alice", "exp": 2**33, **changes}
+        token = jwt.encode(claims, KEYS[key], "ES256", {"kid": key_id} if key_id else {})
+        return await decided(self.verifier.user, token) is not None
+
+
+@pytest.mark.parametrize(
+    ("key", "key_id", "accepted"),
+    [("new", "new", True), ("old", "", True), ("old", "new", False), ("old", "unknown", False)],
+)
+def test_the_key_id_chooses_the_key(key: str, key_id: str, accepted: bool) -> None:
+    provider = Provider()
+    provider.published = ["old", "new"]
+    assert virtualtime.run(provider.accepts(key, key_id)) is accepted
+    assert provider.fetched == [DISCOVERY_URL, KEYS_URL]
+
+
+def test_a_token_of_another_issuer_fetches_no_keys() -> None:
+    provider = Provider()
+    assert not virtualtime.run(provider.accepts("old", "old", iss=URL.rstrip("/")))
+    assert provider.fetched == []
+
+
+@pytest.mark.parametrize(("named", "accepted"), [(URL, True), ("https://inside.test", False)])
+def test_discovery_at_another_url_must_name_the_issuer(named: str, accepted: bool) -> None:
+    provider = Provider(discoveryURL="https://inside.test")
+    provider.issuer_in_discovery = named
+    assert virtualtime.run(provider.accepts("old", "old")) is accepted
+    assert provider.fetched[0] == "https://inside.test"
+
+
+@pytest.mark.parametrize(("is_down", "valid"), [(False, ["new"]), (True, ["old"])])
+def test_new_keys_replace_the_old_ones_unless_the_issuer_is_down(is_down: bool, valid: list[str]) -> None:
+    async def scenario() -> None:
+        provider = Provider()
+        assert await provider.accepts("old", "old")
+        provider.published, provider.is_down = ["new"], is_down
+        virtualtime.running_clock().advance(AGAIN_SECONDS + 1)
+        assert [key for key in ("new", "old") if await provider.accepts(key, key)] == valid
+
+    virtualtime.run(scenario())
