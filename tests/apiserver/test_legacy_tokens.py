@@ -81,6 +81,11 @@ def test_what_revokes_a_token(case: str) -> None:
     assert verifier(stored, account).user(given) is None
 
 
+def test_a_token_ends_with_its_account_although_its_secret_stays() -> None:
+    given = token()
+    assert verifier(secret(given), None).user(given) is None
+
+
 def test_the_day_of_the_last_use_becomes_a_label() -> None:
     async def body(api: Harness) -> None:
         path = "/api/v1/namespaces/default/secrets"

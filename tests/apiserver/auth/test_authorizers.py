@@ -55,6 +55,14 @@ def test_the_response_if_no_authorizer_has_an_opinion(results: list[Result], cod
     assert error.code == code and error.status["message"].endswith(ending)
 
 
+def test_a_refusal_names_the_subresource_and_the_cluster_scope() -> None:
+    error = refusal(Attributes(User("alice"), "get", resource="nodes", name="n", subresource="proxy"))
+    assert error.status["message"] == (
+        'nodes "n" is forbidden: User "alice" cannot get resource "nodes/proxy" in API group "" '
+        "at the cluster scope"
+    )
+
+
 def names_in(spec: Object, wanted: str) -> list[str]:
     pod = {"metadata": {"namespace": "ns", "name": "pod"}, "spec": spec}
     return sorted(name for resource, _, name in references.of_pod(pod) if resource == wanted)

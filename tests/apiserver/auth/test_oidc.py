@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from functools import partial
 
+import httpx
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -13,7 +15,7 @@ from apimachinery.objects import Object
 from apiserver.auth.oidc import AGAIN_SECONDS, JwtIssuer, Refused, user_of
 from apiserver.auth.pending import decided
 from apiserver.request.user import AUTHENTICATED, User
-from componentbase import virtualtime
+from componentbase import tlsutil, virtualtime
 
 URL = "https://issuer.test/"
 DISCOVERY_URL, KEYS_URL = f"{URL}.well-known/openid-configuration", f"{URL}keys"
@@ -141,3 +143,17 @@ def test_new_keys_replace_the_old_ones_unless_the_issuer_is_down(is_down: bool, 
         assert [key for key in ("new", "old") if await provider.accepts(key, key)] == valid
 
     virtualtime.run(scenario())
+
+
+@pytest.mark.parametrize(("code", "accepted"), [(200, True), (404, False)])
+def test_keys_count_only_with_status_200(code: int, accepted: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def respond(request: httpx.Request) -> httpx.Response:
+        return httpx.Response(code, stream=httpx.ByteStream(await provider.fetch(str(request.url))))
+
+    monkeypatch.setattr(
+        httpx, "AsyncClient", partial(httpx.AsyncClient, transport=httpx.MockTransport(respond))
+    )
+    monkeypatch.setattr(tlsutil, "client_context", lambda _: None)  # the system's CAs are slow to load
+    provider = Provider()
+    provider.verifier = JwtIssuer({"issuer": {"url": URL, "audiences": ["b"]}, "claimMappings": SUBJECT})
+    assert virtualtime.run(provider.accepts("old", "old")) is accepted

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from apimachinery.objects import Object
+from apiserver import options
+from apiserver.auth import flagconfig
 from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.pending import decided
 from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer
@@ -114,3 +116,16 @@ def test_a_token_must_be_for_an_audience_of_the_server(
     tokens = WebhookTokens(post, 120, "v1", **sent)
     assert (virtualtime.run(decided(tokens.user, "t")) is not None) is known
     assert post.call_args.args[0]["spec"] == {"token": "t", **sent}
+
+
+@pytest.mark.parametrize(("flags", "audiences"), [([], ["issuer"]), (["--api-audiences=a,b"], ["a", "b"])])
+def test_the_default_audience_is_the_issuer(
+    flags: list[str], audiences: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    post = AsyncMock(return_value={})
+    monkeypatch.setattr(flagconfig, "from_kubeconfig", Mock())
+    monkeypatch.setattr(flagconfig, "poster", lambda *_: post)
+    fixed = ["--etcd-servers=http://127.0.0.1:1", "--authentication-token-webhook-config-file=a"]
+    values = options.parse([*fixed, "--service-account-issuer=issuer", *flags])
+    virtualtime.run(decided(flagconfig.token_webhook(values, Mock()).user, "t"))
+    assert post.call_args.args[0]["spec"]["audiences"] == audiences
