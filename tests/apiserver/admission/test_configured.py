@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -191,6 +192,20 @@ def test_default_allow_is_only_for_a_failure(
     made = call("pods", POD)
     assert virtualtime.run(code_of(plugin, made)) == code
     assert made.annotations == {imagepolicy.AUDIT_PREFIX + key: value for key, value in audit.items()}
+
+
+@pytest.mark.parametrize(("milliseconds", "seconds"), [(0, 0.5 + 0.75), (2000, 2 + 3), (-1, 0)])
+def test_each_retry_waits_half_as_long_again(
+    image_policy: Configure, milliseconds: int, seconds: float
+) -> None:
+    plugin, _ = image_policy([Overloaded("busy"), Overloaded("busy"), ALLOWED], retryBackoff=milliseconds)
+
+    async def scenario() -> float:
+        started = time.monotonic()
+        await plugin.validate(call("pods", POD))
+        return time.monotonic() - started
+
+    assert virtualtime.run(scenario()) == pytest.approx(seconds, rel=0.2)  # Kubernetes adds this much jitter
 
 
 @pytest.mark.parametrize(("path", "image"), [("pods", "web"), ("pods/ephemeralcontainers", "debug")])

@@ -298,3 +298,18 @@ def test_a_change_in_an_equivalent_version_is_converted_back() -> None:
     asyncio.run(take(made, seen, seen.obj))
     assert made.obj is not None
     assert made.obj["spec"]["targetCPUUtilizationPercentage"] == 60
+
+
+def test_a_policy_for_another_resource_does_not_turn_off_the_others() -> None:
+    for_nodes = check(message="nodes") | {
+        "matchConstraints": {"resourceRules": [ANY | {"resources": ["nodes"]}]}
+    }
+    plugin = plugin_of(ValidatingAdmissionPolicy, [for_nodes, check(message="all")], {})
+    admit(plugin, call("pods", PLAIN), "request: all")
+
+
+def test_a_review_in_an_equivalent_version_names_the_requested_one() -> None:
+    seen: Any = asyncio.run(Matcher(context(), SCALER).match({"resourceRules": [V2]}))
+    request = review(seen, "", SCALER)["request"]
+    assert request["kind"]["version"] == request["resource"]["version"] == "v2"
+    assert request["requestKind"]["version"] == request["requestResource"]["version"] == "v1"

@@ -124,6 +124,12 @@ def test_when_a_count_replaces_the_record(recorded: str, count: Any, expected: s
     assert found == expected
 
 
+def test_a_charge_leaves_other_resources_alone_even_above_their_limit() -> None:
+    stored = quota("pods", "1")
+    stored["spec"]["hard"]["secrets"], stored["status"]["used"]["secrets"] = "2", "3"
+    assert charge(stored, call("pods", pod()), None, 0)["status"]["used"] == {"pods": "2", "secrets": "3"}
+
+
 def charged(stored: Object, made: Any, refusal: str, **cached: list[Object]) -> list[str]:
     """The amounts that are written to the quota."""
     written: list[str] = []

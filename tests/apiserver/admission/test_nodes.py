@@ -11,8 +11,10 @@ from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.objects import Object
 from apiserver.admission.noderestriction import AUDIENCE_VERB, NodeRestriction
 from apiserver.request.user import User
+from componentbase import features
 from tests.apiserver.admission.bench import admit, call, context, named, spec
 
+NODE = User("system:node:x", ("system:nodes",))
 OWN, OTHER = spec(nodeName="x"), spec(nodeName="y")
 OWNER = {"apiVersion": "v1", "kind": "Node", "name": "x", "uid": "u", "controller": True}
 SOURCES = [{}, *({"serviceAccountToken": {"audience": each}} for each in ("projected", "second"))]
@@ -90,9 +92,44 @@ def labelled(*keys: str) -> Object:
 )
 def test_requests_of_a_node(made: Any, refusal: str) -> None:
     plugin = NodeRestriction(context(f"{AUDIENCE_VERB} granted x", **CLUSTER))
-    admit(plugin, replace(made, user=User("system:node:x", ("system:nodes",))), refusal)
+    admit(plugin, replace(made, user=NODE), refusal)
 
 
 def test_a_node_needs_a_name() -> None:
     made = call("pods", None, spec(), user=User("system:node:", ("system:nodes",)))
     admit(NodeRestriction(context()), made, "could not determine node")
+
+
+@pytest.mark.parametrize(
+    ("gate", "made", "refusal"),
+    [
+        ("ServiceAccountNodeAudienceRestriction=false", token("unused"), "not found in pod spec"),
+        (
+            "AllowInsecureKubeletCertificateSigningRequests=true",
+            call("certificatesigningrequests", spec(signerName="kubernetes.io/kubelet-serving")),
+            "unable to parse csr",
+        ),
+    ],
+)
+def test_a_feature_gate_lifts_a_restriction(gate: str, made: Any, refusal: str) -> None:
+    plugin = NodeRestriction(context(**CLUSTER))
+    admit(plugin, replace(made, user=NODE), refusal)
+    with features.configured([gate]):
+        admit(plugin, replace(made, user=NODE))
+
+
+@pytest.mark.parametrize(
+    ("metadata", "status", "allowed"),
+    [
+        ({"resourceVersion": "2", "managedFields": [{"manager": "kubelet"}]}, {}, True),
+        ({}, {"conditions": [{"type": "Resizing"}]}, True),
+        ({"labels": {"a": "b"}}, {}, False),
+        ({}, {"phase": "Lost"}, False),
+    ],
+)
+def test_what_a_node_may_change_in_a_claim(metadata: Object, status: Object, allowed: bool) -> None:
+    old = named("ns/x", spec={"volumeMode": "Block"}, status={"phase": "Bound"})
+    new = named("ns/x", metadata, spec=old["spec"], status=old["status"] | status)
+    made = call("persistentvolumeclaims/status", new, old, user=NODE, sent=new)
+    made.kind.strategy.default(old)
+    admit(NodeRestriction(context()), made, "" if allowed else "not allowed to update fields")

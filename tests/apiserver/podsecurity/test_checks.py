@@ -47,6 +47,10 @@ def restricted(given: Object, version: str = "latest") -> str:
             'privileged (containers "a", "b" must not set securityContext.privileged=true)',
         ),
         (spec(hostNetwork=True, hostIPC=True), "host namespaces (hostNetwork=true, hostIPC=true)"),
+        (
+            spec(volumes=[{"name": "n", "nfs": {}}, {"name": "h", "hostPath": {}}]),
+            'hostPath volumes (volume "h")',
+        ),
         (spec(volumes=[{"name": "v", "hostPath": {"path": "/"}}]), 'hostPath volumes (volume "v")'),
         (
             {"containers": [{"name": "a", "ports": [{"containerPort": 1, "hostPort": 80}]}]},
