@@ -8,10 +8,8 @@ import pytest
 
 from apimachinery.kinds.pod.placement import REQUIRED
 from apimachinery.objects import Object
-from tests.apiserver.kinds.helpers import kind_of, made
-from tests.apiserver.kinds.podparts import (
-    pod,
-)
+from tests.apiserver.kinds.helpers import cells, kind_of, made
+from tests.apiserver.kinds.podparts import pod
 from tests.apiserver.kinds.writes import refused, with_metadata, write
 
 JOB, CRON_JOB = kind_of("batch", "jobs"), kind_of("batch", "cronjobs")
@@ -156,6 +154,7 @@ def uncounted(**uids: list[str]) -> Object:
         (job(completions=0), {}, complete(startTime=None), "startTime Required"),
         (job(suspend=True), failed(), failed(startTime=None), "startTime Required"),
         (job(suspend=True, completions=0), {}, complete(startTime=None), ""),
+        (job(), started(), started(startTime=LATER), "startTime Invalid"),
         (job(suspend=True), started(), {}, ""),
         (job(parallelism=1), {}, {"completedIndexes": "0"}, "completedIndexes Invalid"),
         (job(), {"completedIndexes": "0", "failedIndexes": ""}, {}, ""),
@@ -204,3 +203,17 @@ def cron_job(schedule: str = "@daily", **spec: Any) -> Object:
 )
 def test_time_zones_of_cron_jobs(old: Object | None, new: Object, expected: str) -> None:
     assert refused(new, old) == expected
+
+
+@pytest.mark.parametrize(
+    ("given", "status", "completions"),
+    [
+        (job(parallelism=1), "Running", "0/1"),
+        (job(parallelism=2) | {"status": started("Suspended")}, "Suspended", "0/1 of 2"),
+        (job(completions=0) | {"status": started("FailureTarget")}, "FailureTarget", "0/0"),
+        (with_metadata(job(), deletionTimestamp=END), "Terminating", "0/1"),
+    ],
+)
+def test_columns(given: Object, status: str, completions: str) -> None:
+    row = cells(JOB, given)
+    assert (row["Status"], row["Completions"]) == (status, completions)

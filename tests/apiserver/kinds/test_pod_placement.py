@@ -8,13 +8,7 @@ import pytest
 
 from apimachinery.kinds.pod.placement import PREFERRED, REQUIRED
 from apimachinery.objects import Object
-from tests.apiserver.kinds.podparts import (
-    affine,
-    container,
-    node_term,
-    pod,
-    pod_term,
-)
+from tests.apiserver.kinds.podparts import affine, container, node_term, pod, pod_term
 from tests.apiserver.kinds.writes import refused, with_metadata, write
 
 TERMS = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms"

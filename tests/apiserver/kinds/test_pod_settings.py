@@ -7,11 +7,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.kinds.podparts import (
-    container,
-    pod,
-    secured,
-)
+from tests.apiserver.kinds.podparts import container, pod, secured
 from tests.apiserver.kinds.writes import refused, with_metadata, write
 
 FILE = {"volumeName": "empty", "path": "p", "key": "K"}
@@ -69,6 +65,10 @@ PORT = {"containerPort": 1, "hostPort": 65535}
         ),
         ({"lifecycle": {"preStop": {"sleep": {"seconds": 0}}, "postStart": {"sleep": {"seconds": 30}}}}, ""),
         ({"lifecycle": {"preStop": {"sleep": {"seconds": -1}}}}, "lifecycle.preStop.sleep Invalid"),
+        ({"livenessProbe": {"tcpSocket": {"port": 65535}, "terminationGracePeriodSeconds": 1}}, ""),
+        ({"livenessProbe": {"tcpSocket": {"port": 65536}}}, "livenessProbe.tcpSocket.port Invalid"),
+        ({"livenessProbe": {"tcpSocket": {"port": "-a"}}}, "livenessProbe.tcpSocket.port Invalid"),
+        ({"livenessProbe": {"tcpSocket": {"port": "a-"}}}, "livenessProbe.tcpSocket.port Invalid"),
         (restarting(rules=20), ""),
         (restarting(codes=255), ""),
         (restarting(exitCodes=None), "restartPolicyRules[0].exitCodes Required"),

@@ -7,12 +7,8 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.kinds.podparts import (
-    container,
-    mounted,
-    pod,
-    volume,
-)
+from tests.apiserver.kinds.helpers import warned
+from tests.apiserver.kinds.podparts import POD, container, mounted, pod, volume
 from tests.apiserver.kinds.writes import refused, with_metadata
 
 ISCSI = {"targetPortal": "portal", "iqn": "iqn.2026-01.com.example:disk"}
@@ -224,3 +220,15 @@ def test_devices(devices: list[tuple[str, str]], mounts: list[tuple[str, str]], 
         volumeMounts=[{"name": name, "mountPath": path} for name, path in mounts],
     )
     assert refused(pod(user, volumes=[EPHEMERAL, claimed("c")]), below="spec.containers[0]") == expected
+
+
+@pytest.mark.parametrize(
+    ("sources", "warnings"),
+    [
+        ([token(600), bundle(name="a", path="p/q")], 1),
+        ([certificate(keyPath="p/q"), token(600)], 1),
+        ([token(600), bundle(name="a", path="pq")], 0),
+    ],
+)
+def test_a_file_below_another_file_gets_a_warning(sources: list[Object], warnings: int) -> None:
+    assert ["overlapping paths" in text for text in warned(POD, projected(*sources))] == [True] * warnings

@@ -1,4 +1,4 @@
-"""The numbers in rolling updates, in the status of workloads, and in HorizontalPodAutoscalers."""
+"""The numbers in the spec and the status of workloads, and in HorizontalPodAutoscalers."""
 
 from __future__ import annotations
 
@@ -7,10 +7,8 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.kinds.helpers import kind_of, made
-from tests.apiserver.kinds.podparts import (
-    pod,
-)
+from tests.apiserver.kinds.helpers import kind_of, made, warned
+from tests.apiserver.kinds.podparts import container, pod
 from tests.apiserver.kinds.writes import refused, write
 
 SCALER = kind_of("autoscaling", "horizontalpodautoscalers", "v2")
@@ -124,3 +122,29 @@ CPU = {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 1}
 )
 def test_metrics(kind: str, sources: Object, expected: str) -> None:
     assert refused(scaler(metrics=[{"type": kind, **sources}]), below="spec.metrics[0]") == expected
+
+
+@pytest.mark.parametrize(
+    ("host_port", "expected"),
+    [
+        (0, ""),
+        (80, ""),
+        (81, "hostPort Invalid"),
+    ],
+)
+def test_a_template_on_the_host_network_may_leave_out_the_host_port(host_port: int, expected: str) -> None:
+    given, port = workload("daemonsets"), {"containerPort": 80, "hostPort": host_port}
+    given["spec"]["template"]["spec"] = pod(container(ports=[port]), hostNetwork=True)["spec"]
+    assert refused(given, below="spec.template.spec.containers[0].ports[0]") == expected
+
+
+@pytest.mark.parametrize(
+    ("limit", "warnings"),
+    [
+        (-1, 1),
+        (0, 0),
+    ],
+)
+def test_a_negative_history_limit_gets_a_warning(limit: int, warnings: int) -> None:
+    found = warned(kind_of("apps", "statefulsets"), workload("statefulsets", revisionHistoryLimit=limit))
+    assert [text.partition(":")[0] for text in found] == ["spec.revisionHistoryLimit"] * warnings

@@ -55,7 +55,7 @@ def test_a_field_that_changes_with_the_type_is_not_dropped(change: Object, expec
     assert refused(balancer(type="ClusterIP", **change), balancer()) == expected
 
 
-@pytest.mark.parametrize(("seconds", "expected"), [(1, ""), (86400, ""), (86401, "Invalid")])
+@pytest.mark.parametrize(("seconds", "expected"), [(0, "Invalid"), (1, ""), (86400, ""), (86401, "Invalid")])
 def test_session_affinity_lasts_a_day_at_most(seconds: int, expected: str) -> None:
     given = balancer(
         sessionAffinity="ClientIP", sessionAffinityConfig={"clientIP": {"timeoutSeconds": seconds}}
@@ -138,3 +138,17 @@ def test_slices(given: Object, expected: str) -> None:
 def test_new_labels_are_a_new_generation_of_a_slice(member: str, generation: int) -> None:
     old = with_metadata(endpoint_slice(), generation=5)
     assert write(with_metadata(old, **{member: {"a": "b"}}), old)[0]["metadata"]["generation"] == generation
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ({CLASS: "a"}, f"{CLASS} Forbidden"),
+        ({POLICY: "Local"}, f"{POLICY} Invalid"),
+        ({"trafficDistribution": "PreferSameNode"}, ""),
+        ({"type": "LoadBalancer", POLICY: "Local", HEALTH: 30009}, ""),
+    ],
+)
+def test_fields_added_to_a_cluster_ip_service(spec: Object, expected: str) -> None:
+    plain = {"ports": ports(0)}
+    assert refused(made(SERVICE, spec=plain | spec), made(SERVICE, spec=plain)) == expected

@@ -1,4 +1,4 @@
-"""Data sources and resizes of claims, and updates of PersistentVolumes."""
+"""Data sources and resizes of claims, and updates of PersistentVolumes and CSIDrivers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from apimachinery.objects import Object
 from componentbase import features
 from tests.apiserver.kinds.helpers import kind_of, made
-from tests.apiserver.kinds.writes import refused, with_metadata
+from tests.apiserver.kinds.writes import refused, with_metadata, write
 
 VOLUME, CLAIM = kind_of("", "persistentvolumes"), kind_of("", "persistentvolumeclaims")
 MODES = {"accessModes": ["ReadWriteOncePod"]}
@@ -112,3 +112,27 @@ def on_nodes(label: str) -> Object:
 )
 def test_volumes(old: Object | None, new: Object, expected: str) -> None:
     assert refused(new, old) == expected
+
+
+def driver(**spec: Any) -> Object:
+    return made(kind_of("storage.k8s.io", "csidrivers"), spec=spec)
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        (driver(nodeAllocatableUpdatePeriodSeconds=10), ""),
+        (driver(tokenRequests=[{"expirationSeconds": 600}]), ""),
+        (driver(tokenRequests=[{"expirationSeconds": 2**32}]), ""),
+        (driver(tokenRequests=[{"expirationSeconds": 2**32 + 1}]), "expirationSeconds Invalid"),
+    ],
+)
+def test_periods_of_drivers(given: Object, expected: str) -> None:
+    assert refused(given, below="spec.tokenRequests[0]") == expected
+
+
+@pytest.mark.parametrize(("republish", "generation"), [(False, 5), (True, 6)])
+def test_a_new_spec_is_a_new_generation_of_a_driver(republish: bool, generation: int) -> None:
+    old = with_metadata(driver(), generation=5)
+    stored, _ = write(old | {"spec": {"requiresRepublish": republish}}, old)
+    assert stored["metadata"]["generation"] == generation
