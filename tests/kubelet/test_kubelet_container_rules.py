@@ -84,7 +84,7 @@ def test_the_grace_period_of_a_deletion_replaces_that_of_the_spec(deletion: int 
     [
         ({}, "", (pb.POD, pb.POD, pb.CONTAINER)),
         ({}, "c-0", (pb.POD, pb.POD, pb.TARGET)),
-        ({"shareProcessNamespace": True}, "", (pb.POD, pb.POD, pb.POD)),
+        ({"shareProcessNamespace": True}, "c-0", (pb.POD, pb.POD, pb.POD)),
         ({"hostNetwork": True}, "", (pb.NODE, pb.POD, pb.CONTAINER)),
         ({"hostIPC": True}, "", (pb.POD, pb.NODE, pb.CONTAINER)),
         ({"hostPID": True}, "", (pb.POD, pb.POD, pb.NODE)),
@@ -93,7 +93,8 @@ def test_the_grace_period_of_a_deletion_replaces_that_of_the_spec(deletion: int 
 def test_each_namespace_is_shared_on_its_own(spec: Any, target: str, expected: Any) -> None:
     options = security.namespaces(spec, target=target)
     assert (options.network, options.ipc, options.pid) == expected
-    assert (options.target_id, options.userns_options.mode) == (target, pb.NODE)
+    assert options.target_id == (target if options.pid == pb.TARGET else "")
+    assert options.userns_options.mode == pb.NODE
 
 
 def context_of(of_pod: Any, own: Any, image: pb.Image | None = None) -> pb.LinuxContainerSecurityContext:

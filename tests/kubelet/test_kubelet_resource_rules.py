@@ -150,3 +150,14 @@ def test_a_lowered_memory_limit_must_exceed_the_usage(
 ) -> None:
     error = resize.below_usage({name: limited(memory=new)}, {name: limited(memory=old)}, {name: 100})
     assert (bool(error), f"to set {subject} " in error) == (refused, refused)
+
+
+def test_a_new_limit_of_the_pod_reaches_a_container_that_has_none() -> None:
+    spec, actuated = pod(resources=limited(cpu="2"))["spec"], resize.Actuated({"c-0": {}}, limited(cpu="1"))
+    assert resize.compute_resizes(spec, view(seen()), actuated) == [resize.Resize("c-0", "c", {}, False)]
+
+
+def test_requests_that_a_resize_adds_are_allocated_before_they_are_in_force() -> None:
+    made = pod(*(container(name, resources={"requests": {"cpu": "1"}}) for name in "cd"))
+    totals = resize.pod_totals(made, view(seen("c"), seen("d", EXITED)), resize.Actuated({"c-0": {}}, {}))
+    assert totals == {"allocatedResources": {"cpu": "2"}, "resources": {"requests": {"cpu": "1"}}}

@@ -10,6 +10,7 @@ import pytest
 from apimachinery import objects as o
 from kubelet.pods.facts import Facts, Waiting
 from kubelet.pods.lifecycle import Admission, Failure, Refusal, WorkerState
+from kubelet.pods.lost import with_lost
 from kubelet.pods.observed import ROUND, ContainerView
 from kubelet.pods.resize import ResizeProgress
 from kubelet.pods.restarts import mark_for_restart
@@ -280,3 +281,26 @@ def test_only_the_first_matching_rule_of_a_container_restarts_all(
     assert (status["phase"], states(status)) == ("Running", expected)
     assert [each["name"] for each in container_statuses(status) if each["ready"]] == ready
     assert condition(status, "AllContainersRestarting")["status"] == restarting
+
+
+def test_a_container_that_is_only_created_waits_in_a_pod_that_has_started() -> None:
+    status = status_of(pod(), [seen("c", CREATED)])
+    assert (status["phase"], states(status)) == ("Pending", ["ContainerCreating"])
+    assert status["startTime"] == o.format_time(NOW)
+    assert not condition(status, "AllContainersRestarting")
+
+
+@pytest.mark.parametrize(
+    ("newest", "facts", "kept", "exit_codes"),
+    [
+        (seen("c", attempt=1), {}, [], [(1, 137), (0, 3)]),
+        (seen("c", EXITED, code=4, attempt=1), {}, [exited("c", 3)], [(1, 4), (0, 3)]),
+        (seen("c", EXITED, code=4, attempt=1), {"waiting": {"c": Waiting(BACKOFF)}}, [], [(1, 4)]),
+        (seen("c", CREATED, attempt=1), {}, [], [(0, 3)]),
+    ],
+)
+def test_removed_containers_are_recalled_from_the_status_with_their_restart_counts(
+    newest: ContainerView, facts: Any, kept: list[Any], exit_codes: Any
+) -> None:
+    recalled = with_lost(view(*kept), status_of(pod(), [exited("c", 3), newest], **facts))
+    assert [(each.attempt, each.exit_code) for each in recalled.containers] == exit_codes
