@@ -90,6 +90,7 @@ MAIL = x509.RFC822Name("a@b.c")
         (csr(signing.KUBELET_SERVING, usages=CLIENT_USAGES, sans=(DNS,)), "usages did not match"),
         (csr(signing.CLIENT, cn="jane", org="people"), ""),
         (csr(signing.CLIENT, cn="jane", org="people", usages=("server auth",)), "invalid usage"),
+        (csr(signing.CLIENT, usages=("digital signature",)), "missing required usage"),
         ({**csr(), "spec": {**csr()["spec"], "request": "bm9uZQ=="}}, "unable to parse"),
     ],
 )
@@ -128,6 +129,32 @@ def test_lifetimes(asked: int | None, given: float) -> None:
     authority = signer(dt.timedelta(seconds=700))
     pem = signing.sign(request, authority, 86400, NOW)
     assert x509.load_pem_x509_certificate(pem).not_valid_after_utc <= START + dt.timedelta(seconds=700)
+
+
+@pytest.mark.parametrize(("asked", "left"), [(8 * 3600 - 1, 8 * 3600 - 1), (8 * 3600, 8 * 3600 - 300)])
+def test_backdating_shortens_only_a_certificate_of_eight_hours_or_more(asked: int, left: int) -> None:
+    pem = signing.sign(csr(expirationSeconds=asked), signer(), 86400, NOW)
+    assert x509.load_pem_x509_certificate(pem).not_valid_after_utc.timestamp() == NOW + left
+
+
+@pytest.mark.parametrize("name", [DNS, IP])
+def test_one_kind_of_name_is_enough_for_a_serving_certificate(name: x509.GeneralName) -> None:
+    pem = signing.sign(csr(signing.KUBELET_SERVING, usages=SERVING_USAGES, sans=(name,)), signer(), 3600, NOW)
+    extensions = x509.load_pem_x509_certificate(pem).extensions
+    assert list(extensions.get_extension_for_class(x509.SubjectAlternativeName).value) == [name]
+
+
+@pytest.mark.parametrize(
+    ("only", "expected"), [("encipher only", (True, False)), ("decipher only", (False, True))]
+)
+def test_key_agreement_can_be_limited_to_one_direction(only: str, expected: tuple[bool, bool]) -> None:
+    pem = signing.sign(csr(signing.LEGACY, usages=("key agreement", only)), signer(), 3600, NOW)
+    usage = x509.load_pem_x509_certificate(pem).extensions.get_extension_for_class(x509.KeyUsage).value
+    assert (usage.encipher_only, usage.decipher_only) == expected
+
+
+def test_the_approver_ignores_a_node_that_asks_another_signer() -> None:
+    assert signing.recognized(csr(signing.CLIENT)) is None
 
 
 def test_clean_up() -> None:

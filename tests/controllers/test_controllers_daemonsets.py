@@ -349,3 +349,12 @@ def test_the_backoff_for_failed_pods_doubles() -> None:
 )
 def test_what_wakes_a_daemonset(resource: str, old: Object, patch: Object, woken: str) -> None:
     assert bench_of(WEB_SET).woken(resource, old, make.changed(old, **patch)) == woken
+
+
+@pytest.mark.parametrize(("image", "number", "raise_to"), [(5, 5, None), (1, 6, 6), (9, 6, None)])
+def test_a_new_or_restored_template_follows_the_highest_revision(
+    image: int, number: int, raise_to: int | None
+) -> None:
+    revisions = [history.build_revision(ds(image=each), DAEMONSETS, each) for each in (4, 5, 1)]
+    found = history.compute_history(ds(image=image), DAEMONSETS, revisions, in_use=[])
+    assert (found.number, found.raise_to) == (number, raise_to)

@@ -431,6 +431,18 @@ def test_a_claim_whose_owner_differs_from_its_pod(
     assert not pvc.has_stale_claim(statefulset(volumeClaimTemplates=[CLAIM]), 0, pod, claims)
 
 
+def test_a_claim_of_an_earlier_set_of_the_same_name_is_left_alone() -> None:
+    earlier = {"kind": "StatefulSet", "name": "db", "uid": "earlier"}
+    claims = {"data-db-0": {"metadata": {"ownerReferences": [earlier]}}}
+    assert pvc.compute_owner_updates(SHRUNK, member(SHRUNK, 0), claims) == []
+
+
+def test_of_two_claims_the_terminating_one_is_named() -> None:
+    sts = statefulset(volumeClaimTemplates=[CLAIM, make.changed(CLAIM, metadata={"name": "logs"})])
+    data, logs = pvc.find_missing(sts, 0, {})
+    assert pvc.find_terminating(sts, 0, {"data-db-0": data, "logs-db-0": make.deleted(logs)}) == "logs-db-0"
+
+
 def test_a_missing_claim() -> None:
     (made,) = pvc.find_missing(SHRUNK, 0, {})
     assert "ownerReferences" not in made["metadata"]
