@@ -54,20 +54,21 @@ class DropCondition(Operator):
 
     def mutate(self, node: NodeOrLeaf, index: int) -> NodeOrLeaf:
         code, value = node.get_code(include_prefix=False), _neutral(node)
-        lines = "\n" * code.count("\n")
-        new = f"(({code}), {value})[1]" if ":=" in code else f"({value}{lines})"
+        # The condition stays as dead code, since a live closure takes only code with the same free variables.
+        skipped = f"(True or ({code}))" if value else f"(False and ({code}))"
+        new = f"(({code}), {value})[1]" if ":=" in code else skipped
         return parso.parse(node.get_first_leaf().prefix + new)
 
     @classmethod
     def examples(cls) -> list[Example]:
         return [
-            Example("a and b", "a and (True)", occurrence=1),
-            Example("(a or {}) or b", "(a or {}) or (False)", occurrence=1),
-            Example("if a or b:\n return\n", "if (False) or b:\n return\n"),
-            Example("if a:\n return\n", "if (False):\n return\n"),
+            Example("a and b", "a and (True or (b))", occurrence=1),
+            Example("(a or {}) or b", "(a or {}) or (False and (b))", occurrence=1),
+            Example("if a or b:\n return\n", "if (False and (a)) or b:\n return\n"),
+            Example("if a:\n return\n", "if (False and (a)):\n return\n"),
             Example("if a := b:\n c()\n", "if ((a := b), True)[1]:\n c()\n"),
-            Example("[a for a in b if a]", "[a for a in b if (True)]"),
-            Example("a if b else c", "a if (True) else c"),
+            Example("[a for a in b if a]", "[a for a in b if (True or (a))]"),
+            Example("a if b else c", "a if (True or (b)) else c"),
         ]
 
 

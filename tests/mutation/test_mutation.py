@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -50,6 +51,17 @@ def test_a_journal_drops_a_record_that_was_cut_off(tmp_path: Path) -> None:
     (path := tmp_path / "journal").write_text('["a", 1]\n["b", ')
     Journal(path).add("c", 3)
     assert Journal(path) == {"a": 1, "c": 3}
+
+
+def unless(is_off: bool) -> Callable[[int], int]:
+    return lambda number: 0 if is_off else number
+
+
+def test_a_closure_gets_a_mutant_that_drops_the_only_use_of_a_variable() -> None:
+    (mutant,) = (each for each in mutants.find("", Path(__file__).read_text()) if each.function == "unless")
+    closure = unless(is_off=False)
+    closure.__code__ = mutants.replacements(mutant, [closure])[closure]
+    assert closure(7) == 0
 
 
 def below(used: int, limit: int) -> bool:
