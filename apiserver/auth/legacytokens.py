@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any
 
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.objects import Object, is_terminating
 from apimachinery.scheme import Kind
 from apiserver.auth.tokens import Keyring, algorithm
 from apiserver.registry.call import Call
@@ -68,6 +68,8 @@ class LegacyTokens:
         account = self._find("serviceaccounts", namespace, name)
         secret = self._find("secrets", namespace, secret_name)
         if account is None or secret is None or account["metadata"]["uid"] != uid:
+            return None
+        if is_terminating(account) or is_terminating(secret):
             return None
         if claims.get("sub") != f"system:serviceaccount:{namespace}:{name}":
             return None

@@ -86,6 +86,14 @@ def test_a_token_ends_with_its_account_although_its_secret_stays() -> None:
     assert verifier(secret(given), None).user(given) is None
 
 
+@pytest.mark.parametrize("deleted", ["secret", "account"])
+def test_a_finalizer_does_not_keep_a_token_valid(deleted: str) -> None:
+    given = token()
+    objects = {"secret": secret(given), "account": copy.deepcopy(ACCOUNT)}
+    objects[deleted]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    assert verifier(objects["secret"], objects["account"]).user(given) is None
+
+
 def test_the_day_of_the_last_use_becomes_a_label() -> None:
     async def body(api: Harness) -> None:
         path = "/api/v1/namespaces/default/secrets"
