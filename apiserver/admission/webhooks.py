@@ -218,6 +218,8 @@ def decision(hook: Object, document: Object, uid: str, call: Call, version: str 
         )
     if strict and response.get("uid") != uid:
         raise CallFailed(f'expected response.uid="{uid}", got "{response.get("uid")}"')
+    if not isinstance(response.get("allowed"), bool | None):
+        raise CallFailed("response.allowed must be a boolean")
     call.warnings += [str(text) for text in response.get("warnings") or () if text not in call.warnings]
     if not response.get("allowed"):
         return Decision(denied(hook["name"], response.get("status") or {}))

@@ -9,7 +9,9 @@ from dataclasses import dataclass
 
 import orjson
 
+from apimachinery.errors import StatusError
 from apimachinery.objects import Object
+from apimachinery.schema.decode import decode
 from apiserver.auth import expressions
 from apiserver.auth.authorize import Attributes, Decision, Failure
 from apiserver.auth.reviewcache import FAILURE_TTL, ReviewCache
@@ -70,14 +72,12 @@ class WebhookAuthorizer:
             "spec": spec,
         }
         try:
-            status = (await self._post(review)).get("status") or {}
-            if status.get("allowed") and status.get("denied"):
-                raise Unusable("webhook subject access review returned both allow and deny response")
+            status = status_of(await self._post(review), "io.k8s.api.authorization.v1.SubjectAccessReview")
         except Unusable as error:
             logger.warning("authorization webhook %s: %s", self._settings.name, error)
             return self._failure(str(error)), min(self._settings.refused_seconds, FAILURE_TTL)
         ttl = self._settings.allowed_seconds if status.get("allowed") else self._settings.refused_seconds
-        return (_decision(status), str(status.get("reason") or "")), ttl
+        return _decision(status), ttl
 
     def _failure(self, why: str) -> tuple[Decision, str]:
         return (Decision.DENY if self._settings.denies else Decision.NO_OPINION), Failure(why)
@@ -101,10 +101,23 @@ def _conditions_match(conditions: tuple[str, ...], request: Object) -> bool:
     return True
 
 
-def _decision(status: Object) -> Decision:
+def status_of(response: Object, definition: str) -> Object:
+    """The status in a webhook's review. Raises Unusable for a wrong type, such as "false" in quotes."""
+    try:
+        review, _ = decode(definition, {"status": response.get("status")}, strict="Ignore")
+    except StatusError as error:
+        raise Unusable(str(error)) from error
+    return review.get("status") or {}
+
+
+def _decision(status: Object) -> tuple[Decision, str]:
+    if status.get("allowed") and status.get("denied"):
+        # The failure policy does not apply: no later authorizer may allow what this one has denied.
+        return Decision.DENY, Failure("webhook subject access review returned both allow and deny response")
+    reason = status.get("reason") or ""
     if status.get("denied"):
-        return Decision.DENY
-    return Decision.ALLOW if status.get("allowed") else Decision.NO_OPINION
+        return Decision.DENY, reason
+    return (Decision.ALLOW if status.get("allowed") else Decision.NO_OPINION), reason
 
 
 def specification(wanted: Attributes) -> Object:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 from apimachinery.objects import Object
 from apiserver.auth.reviewcache import FAILURE_TTL, ReviewCache
-from apiserver.auth.webhookauthorizer import Post, Unusable
+from apiserver.auth.webhookauthorizer import Post, Unusable, status_of
 from apiserver.request.user import User, authenticated
 
 logger = logging.getLogger("apiserver.auth")
@@ -48,7 +48,7 @@ class WebhookTokens:
             "spec": spec,
         }
         try:
-            status = (await self._post(review)).get("status") or {}
+            status = status_of(await self._post(review), "io.k8s.api.authentication.v1.TokenReview")
         except Unusable as error:
             logger.warning("the webhook for tokens: %s", error)
             return None, min(self._seconds, FAILURE_TTL)

@@ -251,6 +251,8 @@ class Hooked(webhooks.MutatingAdmissionWebhook):
         ([{"sends": {"response": 1}}], {}, "a", "response was absent"),
         ([{"sends": {"kind": "Other"}}], {}, "a", "expected webhook response"),
         ([{"says": {"uid": ""}} | IGNORE, {"says": {"uid": ""}}], {}, "ab", "expected response.uid"),
+        ([{"says": {"allowed": "false"}}], {}, "a", "must be a boolean"),
+        ([{"says": {"allowed": None}} | IGNORE], {}, "a", "denied the request"),
         ([{"says": PATCH | {"patchType": None}}], {}, "a", "only JSONPatch"),
         ([BETA | {"says": PATCH | {"patchType": None, "uid": ""}}], {}, "a", ""),
         ([BETA | {"says": PATCH | {"patchType": "Merge"}}], {}, "a", "only JSONPatch"),

@@ -129,3 +129,17 @@ def test_the_default_audience_is_the_issuer(
     values = options.parse([*fixed, "--service-account-issuer=issuer", *flags])
     virtualtime.run(decided(flagconfig.token_webhook(values, Mock()).user, "t"))
     assert post.call_args.args[0]["spec"]["audiences"] == audiences
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        KNOWN | {"authenticated": "false"},
+        KNOWN | {"user": {"username": "alice", "groups": "ops"}},
+        KNOWN | {"user": "alice"},
+        "Success",
+    ],
+)
+def test_a_response_with_a_wrong_type_authenticates_nobody(status: object) -> None:
+    tokens = WebhookTokens(AsyncMock(return_value={"status": status}), 120, "v1")
+    assert virtualtime.run(decided(tokens.user, "t")) is None
