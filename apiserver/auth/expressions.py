@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import Any
 
 from componentbase.cel.runtime import Failed, Program, Unusable, environment_of, plain
-from componentbase.cel.syntax import Call, Literal, Name, Node, Select
+from componentbase.cel.syntax import Call, Entry, Literal, Name, Node, Select
 from componentbase.cel.types import BOOL, DYN, STRING, Type, list_of, map_of
 
 RESOURCE_ATTRIBUTES = ("namespace", "verb", "group", "version", "resource", "subresource", "name")
@@ -81,6 +81,8 @@ def _nodes_in(part: object) -> Iterator[Node]:
         yield part
         for field in dataclasses.fields(part):
             yield from _nodes_in(getattr(part, field.name))
+    elif isinstance(part, Entry):
+        yield from _nodes_in([part.key, part.value])
     elif isinstance(part, list | tuple):
         for item in part:
             yield from _nodes_in(item)

@@ -17,7 +17,7 @@ from apiserver.auth.jwksmetrics import KeySetMetrics
 from apiserver.auth.pending import Pending
 from apiserver.options import SIGNING_ALGORITHMS
 from apiserver.registry import webhookresponses
-from apiserver.request.user import User, authenticated
+from apiserver.request.user import EXTRA_CREDENTIAL, User, authenticated
 from componentbase import tlsutil
 
 logger = logging.getLogger("apiserver.auth")
@@ -26,6 +26,7 @@ Fetch = Callable[[str], Awaitable[bytes]]
 
 AGAIN_SECONDS = 10.0  # delay between two attempts to fetch keys
 FETCH_SECONDS = 10.0
+NOT_BEFORE_LEEWAY = 60.0  # seconds by which the clock of an issuer may be ahead
 MAX_DOCUMENT = 1 << 20  # bytes
 
 
@@ -52,6 +53,7 @@ class JwtIssuer:
         self._fetch = fetch or fetcher(issuer.get("certificateAuthority") or "")
         self._keys: dict[str, Any] = {}
         self._looked = float("-inf")
+        self._fetching = asyncio.Lock()
         self.metrics = KeySetMetrics(self._url)
 
     def user(self, token: str) -> User | None:
@@ -66,30 +68,57 @@ class JwtIssuer:
             named = str(jwt.get_unverified_header(token).get("kid") or "")
         except jwt.InvalidTokenError:
             return None
-        key = self._keys.get(named) if named else next(iter(self._keys.values()), None)
-        if key is None:
-            if time.monotonic() - self._looked < AGAIN_SECONDS:
-                return None
-            raise Pending(self._look)
+        # A token without a key ID may be signed with any key.
+        keys = [key for key_id, key in self._keys.items() if named in ("", key_id)]
+        if not keys:
+            if self._may_fetch():
+                raise Pending(self._wait_for_keys)
+            return None
         try:
-            claims = jwt.decode(
-                token,
-                key,
-                self._algorithms,
-                audience=self._config["issuer"]["audiences"],
-                issuer=self._url,
-                options={"require": ["exp", "iss"]},
-            )
-            return user_of(claims, self._config)
+            return user_of(self._verified_claims(token, keys), self._config)
         except (jwt.InvalidTokenError, Refused, expressions.Failed) as error:
             logger.info("a token of %s is refused: %s", self._url, error)
             return None
 
-    async def _look(self) -> None:
+    def _verified_claims(self, token: str, keys: Sequence[Any]) -> Object:
+        """Raises Refused and InvalidTokenError."""
+        import jwt
+
+        for key in keys:
+            try:
+                claims = jwt.decode(
+                    token,
+                    key,
+                    self._algorithms,
+                    audience=self._config["issuer"]["audiences"],
+                    issuer=self._url,
+                    leeway=NOT_BEFORE_LEEWAY,
+                    options={"require": ["exp", "iss"], "verify_iat": False},
+                )
+            except (jwt.InvalidSignatureError, jwt.InvalidKeyError, TypeError):
+                continue  # PyJWT raises the last two for a key of another algorithm
+            # PyJWT gives the leeway to `exp` too. Kubernetes does not.
+            if int(claims["exp"]) <= time.time():
+                raise Refused("the token has expired")
+            return claims
+        raise Refused("no key of the issuer verifies the signature")
+
+    def _may_fetch(self) -> bool:
+        return time.monotonic() - self._looked >= AGAIN_SECONDS
+
+    async def _wait_for_keys(self) -> None:
+        """Requests that arrive during a fetch use its result."""
+        async with self._fetching:
+            if self._may_fetch():
+                try:
+                    await self._fetch_keys()
+                finally:
+                    self._looked = time.monotonic()
+
+    async def _fetch_keys(self) -> None:
         import httpx
         import jwt
 
-        self._looked = time.monotonic()
         try:
             found = webhookresponses.parse(await self._fetch(self._discovery))
             if found.get("issuer") != self._url:
@@ -128,19 +157,21 @@ def user_of(claims: Object, config: Mapping[str, Any]) -> User:
     for rule in config.get("claimValidationRules") or ():
         _check_claim(rule, claims)
     mappings = config["claimMappings"]
-    names = _mapped(mappings["username"], claims)
-    if len(names) != 1 or not names[0]:
+    name = _mapped_text(mappings["username"], claims)
+    if not name:
         raise Refused("the token names no user")
     if mappings["username"].get("claim") == "email" and claims.get("email_verified", True) is not True:
         raise Refused("email not verified")
-    uids = _mapped(mappings.get("uid") or {}, claims)
+    uid = _mapped_text(mappings.get("uid") or {}, claims)
     extra = {
         each["key"]: found
         for each in mappings.get("extra") or ()
         if (found := _texts(expressions.evaluate(each["valueExpression"], "claims", claims)))
     }
-    groups = tuple(filter(None, _mapped(mappings.get("groups") or {}, claims)))
-    user = User(names[0], groups, uids[0] if uids else "", extra)
+    if claims.get("jti") and isinstance(claims["jti"], str):
+        extra[EXTRA_CREDENTIAL] = [f"JTI={claims['jti']}"]
+    groups = tuple(_mapped_texts(mappings.get("groups") or {}, claims))
+    user = User(name, groups, uid, extra)
     shown = {"username": user.name, "uid": user.uid, "groups": list(groups), "extra": extra}
     for rule in config.get("userValidationRules") or ():
         if expressions.evaluate(rule["expression"], "user", shown) is not True:
@@ -156,12 +187,28 @@ def _check_claim(rule: Mapping[str, Any], claims: Object) -> None:
         raise Refused(rule.get("message") or f"validation expression '{rule['expression']}' failed")
 
 
-def _mapped(source: Mapping[str, Any], claims: Object) -> list[str]:
-    """The values that a mapping selects from the claims."""
-    if source.get("expression"):
-        return _texts(expressions.evaluate(source["expression"], "claims", claims))
-    prefix = source.get("prefix") or ""
-    return [f"{prefix}{text}" for text in _texts(claims.get(source.get("claim") or ""))]
+def _selected(mapping: Mapping[str, Any], claims: Object) -> Any:
+    """The value that a mapping selects from the claims. It is "" for an empty mapping."""
+    if mapping.get("expression"):
+        return expressions.evaluate(mapping["expression"], "claims", claims)
+    return claims.get(mapping["claim"]) if mapping.get("claim") else ""
+
+
+def _with_prefix(mapping: Mapping[str, Any], text: str) -> str:
+    if not text or mapping.get("expression"):
+        return text
+    return (mapping.get("prefix") or "") + text
+
+
+def _mapped_text(mapping: Mapping[str, Any], claims: Object) -> str:
+    value = _selected(mapping, claims)
+    if not isinstance(value, str):
+        raise Refused(f"{mapping.get('claim') or mapping['expression']} is absent, or is not a string")
+    return _with_prefix(mapping, value)
+
+
+def _mapped_texts(mapping: Mapping[str, Any], claims: Object) -> list[str]:
+    return [_with_prefix(mapping, text) for text in _texts(_selected(mapping, claims))]
 
 
 def _texts(value: Any) -> list[str]:

@@ -133,6 +133,8 @@ def test_claim_mappings(changes: Object, faulty: list[str]) -> None:
     [
         ("claims.?email.orValue('')", "true", "''", False),
         ("claims.email.split('@')[0]", "true", "''", False),
+        ("[claims.email][0]", "true", "''", False),
+        ("{'a': claims.email}.a", "true", "''", False),
         ("claims.?sub.orValue('email')", "true", "''", True),
         ("claims.profile.email", "true", "''", True),
         ("claims.sub", "claims.email != ''", "claims.email", True),

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import time
 from dataclasses import replace
 from functools import partial
 
 import httpx
 import jwt
 import pytest
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from apimachinery.objects import Object
 from apiserver.auth.oidc import AGAIN_SECONDS, JwtIssuer, Refused, user_of
 from apiserver.auth.pending import decided
-from apiserver.request.user import AUTHENTICATED, User
+from apiserver.request.user import AUTHENTICATED, EXTRA_CREDENTIAL, User
 from componentbase import tlsutil, virtualtime
 
 URL = "https://issuer.test/"
@@ -38,6 +40,9 @@ ALICE = User("alice", (AUTHENTICATED,))
         ({"groups": {"expression": "['b', '', 'a']"}}, {}, {"groups": ("b", "a", AUTHENTICATED)}),
         ({"uid": {"expression": "claims.sub + '-1'"}}, {}, {"uid": "alice-1"}),
         (EXTRA, {"teams": ["b", "", "a"]}, {"extra": {"a.test/teams": ["b", "a"]}}),
+        ({}, {"jti": "7"}, {"extra": {EXTRA_CREDENTIAL: ["JTI=7"]}}),
+        ({}, {"jti": 7}, {}),
+        ({"uid": {"claim": "id"}}, {"id": ""}, {}),
         (EXTRA, {"teams": ""}, {}),
         (EXTRA, {"teams": None}, {}),
     ],
@@ -51,6 +56,10 @@ def test_claims_become_a_user(mappings: Object, claims: Object, expected: Object
     ("mappings", "claims"),
     [
         (EMAIL, {}),
+        (EMAIL, {"email": ["a@a.test"]}),
+        ({"username": {"claim": "name", "prefix": "oidc:"}}, {"name": ""}),
+        ({"uid": {"claim": "id"}}, {}),
+        ({"uid": {"expression": "[claims.sub]"}}, {}),
         (EMAIL, {"email": ["a@a.test", "b@a.test"]}),
         (EMAIL, {"email": "a@a.test", "email_verified": False}),
         (EMAIL, {"email": "a@a.test", "email_verified": "true"}),
@@ -92,6 +101,7 @@ class Provider:
 
     async def fetch(self, url: str) -> bytes:
         self.fetched.append(url)
+        await asyncio.sleep(1)
         if self.is_down:
             raise ConnectionRefusedError
         if url != KEYS_URL:
@@ -110,7 +120,13 @@ class Provider:
 
 @pytest.mark.parametrize(
     ("key", "key_id", "accepted"),
-    [("new", "new", True), ("old", "", True), ("old", "new", False), ("old", "unknown", False)],
+    [
+        ("new", "new", True),
+        ("old", "", True),
+        ("new", "", True),
+        ("old", "new", False),
+        ("old", "unknown", False),
+    ],
 )
 def test_the_key_id_chooses_the_key(key: str, key_id: str, accepted: bool) -> None:
     provider = Provider()
@@ -157,3 +173,32 @@ def test_keys_count_only_with_status_200(code: int, accepted: bool, monkeypatch:
     provider = Provider()
     provider.verifier = JwtIssuer({"issuer": {"url": URL, "audiences": ["b"]}, "claimMappings": SUBJECT})
     assert virtualtime.run(provider.accepts("old", "old")) is accepted
+
+
+@pytest.mark.parametrize(
+    ("is_down", "fetched"), [(False, [DISCOVERY_URL, KEYS_URL]), (True, [DISCOVERY_URL])]
+)
+def test_concurrent_requests_share_one_fetch(is_down: bool, fetched: list[str]) -> None:
+    provider = Provider()
+    provider.is_down = is_down
+
+    async def scenario() -> list[bool]:
+        return await asyncio.gather(*(provider.accepts("old", "old") for _ in range(3)))
+
+    assert virtualtime.run(scenario()) == [not is_down] * 3
+    assert provider.fetched == fetched
+
+
+@pytest.mark.parametrize(
+    ("claim", "seconds_ahead", "accepted"),
+    [("iat", 3600, True), ("nbf", 50, True), ("nbf", 600, False), ("exp", -5, False)],
+)
+def test_the_clock_of_the_issuer_may_be_ahead(claim: str, seconds_ahead: int, accepted: bool) -> None:
+    now = int(time.time())
+    attempt = Provider().accepts("old", "old", **{claim: now + seconds_ahead})
+    assert virtualtime.run(attempt, virtualtime.VirtualClock(now)) is accepted
+
+
+def test_a_token_whose_algorithm_does_not_fit_its_key_is_refused() -> None:
+    token = jwt.encode({"iss": URL}, rsa.generate_private_key(65537, 2048), "RS256", {"kid": "old"})
+    assert virtualtime.run(decided(Provider().verifier.user, token)) is None
