@@ -77,10 +77,8 @@ core-in-background: $(TESTS)
 	@said=$$($(MAKE) --no-print-directory test-core 2>&1); code=$$?; printf '\nOn the cluster:\n%s\n' "$$said"; exit $$code
 
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
-END_HANGS := -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
-# By default, the files with the fewest tests run last. The longest tests are among those, and would leave a core idle.
 test-quick: $(TESTS)
-	@$(PYTEST) $(THREE) --no-loadscope-reorder --part quick $(END_HANGS)
+	@$(PYTEST) $(THREE) --part quick -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
 test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
