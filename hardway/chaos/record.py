@@ -69,6 +69,8 @@ class CheckResult:
     check: str
     meaning: str
     violations: tuple[str, ...] = ()
+    judged: int | None = None  # the number of cases, if the check counts them
+    excused: int = 0  # further cases, in which Kubernetes promises nothing
 
     @property
     def holds(self) -> bool:
@@ -80,6 +82,7 @@ class Simulated:
     """What only the record of a simulated run has."""
 
     options: tuple[str, ...] = ()  # those that a replay needs, beside the seed
+    settings: tuple[str, ...] = ()  # what the seed has chosen for the cluster
     history_hash: str = ""
     seconds: float = 0.0  # of simulated time
     actions: list[tuple[float, str]] = field(default_factory=list)  # what the user did, and when

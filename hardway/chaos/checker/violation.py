@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from hardway.chaos.checker.history import Call
 from hardway.chaos.checker.model import Changes, Delete, Get, KeyValue, Op, OpResult, Put, Request, Response
@@ -15,6 +15,12 @@ class Violation:
     rule: str
     what: str
     calls: tuple[Call, ...] = ()
+    objects: tuple[str, ...] = field(default=(), compare=False)
+    """The API objects concerned, such as `Pod default/web`. The main one comes first."""
+    revision: int = field(default=0, compare=False)
+    """The write that broke the rule, if one did."""
+    at: float = field(default=0.0, compare=False)
+    """The monotonic time at which a running check found it."""
 
     def __str__(self) -> str:
         return "\n".join([f"{self.rule}: {self.what}", *(f"    {format_call(call)}" for call in self.calls)])

@@ -94,9 +94,9 @@ class _Simulation:
                 self._judges.note_action(action)
                 group.create_task(perform(self._client, action), name="action")
 
-    def _elapsed(self) -> str:
+    def _elapsed(self, at: float = 0.0) -> str:
         start = self._execution.run.start
-        return f"{time.monotonic() - start:6.1f} s" if start else "  set-up"
+        return f"{(at or time.monotonic()) - start:6.1f} s" if start else "  set-up"
 
     def _announce(self, text: str) -> None:
         self._say(f"{self._elapsed()}  {text}")
@@ -130,7 +130,8 @@ class _Simulation:
         """The violated rules in the order of their violations. Only a run without any has checked all."""
         by_rule: dict[str, list[str]] = {}
         for violation in self._judges.violations:
-            by_rule.setdefault(violation.rule, []).append(f"at {self._elapsed().strip()}: {violation.what}")
+            when = self._elapsed(violation.at).strip()
+            by_rule.setdefault(violation.rule, []).append(f"at {when}: {violation.what}")
         run = self._execution.run
         if by_rule or run.broken or run.lacking:
             return [CheckResult(rule, RULES[rule], tuple(found)) for rule, found in by_rule.items()]

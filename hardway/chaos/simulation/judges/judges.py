@@ -8,6 +8,7 @@ import time
 import traceback
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from apimachinery import objects as o
@@ -155,7 +156,7 @@ class Judges:
     def report(self, *violations: Violation) -> None:
         for violation in violations:
             if violation not in self.violations and len(self.violations) < MAX_VIOLATIONS:
-                self.violations.append(violation)
+                self.violations.append(replace(violation, at=time.monotonic()))
 
     def on_list(self, objects: list[Object], revision: int) -> None:
         self._look_at_nodes()
