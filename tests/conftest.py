@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, settings
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests import blocking, collecting, durations, egress, needs
+from tests.support import blocking, collecting, durations, egress, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -59,6 +59,8 @@ A quick or slow test that needs a program of `make programs` is in the part `rea
 """
 FOLDERS = {"e2e": ("root", "kubectl"), "real": (), "released": ("git-history",)}
 """The folders that are a part, and what all their tests need."""
+MIXED_FOLDERS = ("real/control/", "real/parity/", "real/slips/")
+"""These comparisons also run without the real daemons, so only the marks of a test say its part."""
 
 # No example has a deadline, and every run has the same examples. `make test-random` draws new ones.
 settings.register_profile(
@@ -82,12 +84,14 @@ def pytest_configure(config: pytest.Config) -> None:
         config.addinivalue_line("markers", f"{name}: {meaning}")
     config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
     config.addinivalue_line("markers", "own_cluster: the file breaks its cluster, so it gets a new one")
-    config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/needs.py)")
+    config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/support/needs.py)")
 
 
-def folder_of(item: pytest.Item) -> str:
-    """The folder directly below `tests` that has the test, at any depth."""
-    return next(iter(str(item.path).removeprefix(f"{needs.ROOT}/tests/").split("/")[:-1]), "")
+def part_by_folder(file: Path) -> str | None:
+    """The part that the tests of a file are in because of its place."""
+    path = str(file).removeprefix(f"{needs.ROOT}/tests/")
+    folder = path.partition("/")[0]
+    return folder if folder in FOLDERS and not path.startswith(MIXED_FOLDERS) else None
 
 
 def needs_of(item: pytest.Item) -> list[str]:
@@ -95,21 +99,21 @@ def needs_of(item: pytest.Item) -> list[str]:
 
 
 def part_of(item: pytest.Item) -> str:
-    default = folder_of(item) if folder_of(item) in FOLDERS else "quick"
+    default = part_by_folder(item.path) or "quick"
     part = next((mark.name for mark in item.iter_markers() if mark.name in PARTS), default)
     return "real" if part in ("quick", "slow") and needs.FETCHED.intersection(needs_of(item)) else part
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """A folder that is a part has no quick test, so the workers of a quick run need not import it."""
-    is_part = collection_path.name in FOLDERS and collection_path.parent == needs.ROOT / "tests"
+    is_part = collection_path.suffix == ".py" and part_by_folder(collection_path) is not None
     if is_part and config.getoption("part") == "quick":
         return True
     return None  # False would overrule pytest's own reasons, such as --ignore
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if (folder := folder_of(item)) in FOLDERS:
+    if folder := part_by_folder(item.path):
         item.add_marker(part_of(item))
         item.add_marker(pytest.mark.needs(*FOLDERS[folder]))
         if item.get_closest_marker("timeout") is None:

@@ -25,7 +25,7 @@ from bench.harness.load import Row, heading, percentile, show
 from bench.harness.processes import cpu_seconds, descendants, pss
 from hardway.testing import Cluster, explore, start
 from hardway.testing.controlplane.files import RunDirectory
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 ROUNDS = 3
 NAMESPACES = 20

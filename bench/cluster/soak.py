@@ -20,7 +20,7 @@ import uvloop
 
 from bench.cluster.soakload import Load
 from bench.harness import plane
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 NODES = 5
 EVENT_TTL = "5m"

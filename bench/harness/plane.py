@@ -22,7 +22,7 @@ from etcdlite.client.endpoints import Endpoint, read_credentials
 from etcdlite.pb import rpc_pb2 as rpc
 from kubeclient.rest import ConnectionFailed, RestClient
 from pki.layout import ClusterNames, Inventory, generate
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
 START_SECONDS = 60.0

@@ -19,7 +19,7 @@ from bench.harness import plane
 from bench.scheduling import binding, control
 from componentbase import tracingflags
 from kubeclient.rest import RestClient
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 PODS = 300
 LAST_EXPORT = 2.0  # seconds until the last spans have left

@@ -8,6 +8,7 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apimachinery.schema.table import SCHEMA
+from tests.apimachinery.unions import REFUSED
 
 NOISY, CLEAN = {"type": "string", "nullable": False, "unknown": 1}, {"type": "string"}
 DECODED: list[tuple[Object, Object]] = [
@@ -19,13 +20,6 @@ DECODED: list[tuple[Object, Object]] = [
     ({"additionalProperties": NOISY}, {"additionalProperties": CLEAN}),
     ({"additionalProperties": False}, {"additionalProperties": False}),
     ({"dependencies": {"a": NOISY, "b": ["c"]}}, {"dependencies": {"a": CLEAN, "b": ["c"]}}),
-]
-REFUSED: list[tuple[Object, str]] = [
-    ({"additionalProperties": "true"}, "boolean or JSON schema expected"),
-    ({"additionalProperties": [{}]}, "boolean or JSON schema expected"),
-    ({"additionalItems": 0}, "boolean or JSON schema expected"),
-    ({"items": [1]}, "cannot unmarshal number"),
-    ({"items": {"description": 5}}, "cannot unmarshal number"),
 ]
 
 

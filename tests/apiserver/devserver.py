@@ -24,8 +24,8 @@ import httpx
 
 from componentbase import tlsutil
 from pki.layout import ClusterNames, Inventory, generate
-from tests.ports import free_port
 from tests.programs.identity import assert_real_process
+from tests.support.ports import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
 START_SECONDS = 30.0

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from deploy.system import packages
 from tests.apiserver.devserver import ROOT
-from tests.apiserver.test_storage import member
+from tests.apiserver.etcdmember import member
 
 
 def main(arguments: list[str]) -> int:

@@ -6,11 +6,6 @@ import base64
 import copy
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding
-from cryptography.x509.oid import NameOID
 
 from apiserver.auth import policy, policyhelpers, rbac
 from apiserver.auth.authorize import Attributes
@@ -20,6 +15,7 @@ from apiserver.auth.rules import Rule, from_dict
 from apiserver.request.info import parse
 from apiserver.request.user import User
 from apiserver.rest import reviewrules
+from tests.apiserver.csrs import signing_request
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
 
 BOB = User("bob", ("system:authenticated",))
@@ -318,13 +314,6 @@ def test_the_requester_of_a_certificate_is_written_by_the_server() -> None:
         assert made["spec"]["groups"] == ["system:masters", "x", "system:authenticated"]
 
     run(test)
-
-
-def signing_request() -> bytes:
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "alice")])
-    builder = x509.CertificateSigningRequestBuilder().subject_name(name)
-    signed = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
-    return signed.public_bytes(Encoding.PEM)
 
 
 def test_a_node_writes_only_what_is_its_own() -> None:

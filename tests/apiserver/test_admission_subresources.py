@@ -9,12 +9,11 @@ from typing import Any
 
 import orjson
 import pytest
-from cryptography.hazmat.primitives.asymmetric import ec
 
 from apimachinery.objects import Object
-from pki.ca import key_pem
 from tests.apiserver.harness import PODS, Harness, harness, pod
-from tests.apiserver.test_admission_webhooks import register, webhook
+from tests.apiserver.signingkey import signing
+from tests.apiserver.webhooks import register, webhook
 
 ACCOUNTS = "/api/v1/namespaces/default/serviceaccounts"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -40,12 +39,6 @@ SCALE = {
 }
 MERGE = {"content-type": "application/merge-patch+json"}
 EVERYTHING = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["*/*"]}
-
-
-def signing(directory: Path) -> list[str]:
-    key = directory / "accounts.pem"
-    key.write_bytes(key_pem(ec.generate_private_key(ec.SECP256R1())))
-    return [f"--service-account-signing-key-file={key}", "--service-account-issuer=https://accounts.test"]
 
 
 async def prepared(api: Harness) -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from apimachinery.objects import Object
 from tests.apiserver.harness import CONFIG_MAPS, PODS, Harness, config_map, run
+from tests.apiserver.managedfields import owned
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 APPLY = {"content-type": "application/apply-patch+yaml"}
@@ -34,14 +35,6 @@ async def applied(api: Harness, path: str, config: Object, manager: str, query: 
     assert response.status_code < 300, response.text
     out: Object = response.json()
     return out
-
-
-def owned(obj: Object) -> dict[tuple[str, str, str], Any]:
-    """(manager, operation, subresource) -> fieldsV1."""
-    return {
-        (entry["manager"], entry["operation"], entry.get("subresource", "")): entry["fieldsV1"]
-        for entry in obj["metadata"].get("managedFields") or ()
-    }
 
 
 def test_apply_creates_then_changes_then_does_nothing() -> None:

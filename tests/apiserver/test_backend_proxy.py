@@ -14,7 +14,7 @@ from apiserver.registry import backends
 from apiserver.rest.kubelet import split_name
 from apiserver.rest.linkrewriting import Front, rewritten
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, harness, pod
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 BASE = "/api/v1/namespaces/default"
 Requests = list[bytes]

@@ -18,7 +18,7 @@ from apiserver.kinds import SCHEME
 from apiserver.request import protobuf
 from apiserver.request.negotiate import PARTIAL, TABLE, MediaType
 from apiserver.rest.frames import Framer
-from tests.apiserver.extensions.test_crds import WIDGETS, define
+from tests.apiserver.extensions.crds import WIDGETS, define
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
 JSON, YAML, BINARY = "application/json", "application/yaml", protobuf.MEDIA_TYPE

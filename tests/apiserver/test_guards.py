@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import datetime
 from pathlib import Path
-from typing import Any
 
 import pytest
 from cryptography import x509
@@ -16,29 +15,10 @@ from apimachinery.objects import Object
 from apiserver.auth.authenticate import UID, user_of_certificate
 from apiserver.rest.impersonation import Wanted, acting
 from pki.ca import Authority
+from tests.apiserver.csrs import signing_request
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
-from tests.apiserver.test_access import signing_request
-from tests.apiserver.test_admission_subresources import signing
-
-NODE = "system:node:n1;system:nodes"
-MERGE = {"content-type": "application/merge-patch+json"}
-RBAC = "/apis/rbac.authorization.k8s.io/v1"
-REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-MIRROR = "kubernetes.io/config.mirror"
-
-
-async def grant(api: Harness, user: str, *rules: Object) -> None:
-    """Give a user these rules for the whole cluster."""
-    await api.ok("POST", f"{RBAC}/clusterroles", {"metadata": {"name": user}, "rules": list(rules)})
-    subject = {"kind": "User", "name": user, "apiGroup": "rbac.authorization.k8s.io"}
-    ref = {"kind": "ClusterRole", "name": user, "apiGroup": "rbac.authorization.k8s.io"}
-    binding = {"metadata": {"name": user}, "subjects": [subject], "roleRef": ref}
-    await api.ok("POST", f"{RBAC}/clusterrolebindings", binding)
-    await api.server.registry.reader.reach("")
-
-
-def rule(group: str, resource: str, *verbs: str) -> Object:
-    return {"apiGroups": [group], "resources": [resource], "verbs": list(verbs)}
+from tests.apiserver.permissions import MERGE, MIRROR, NODE, RBAC, REQUESTS, grant, mirror, rule
+from tests.apiserver.signingkey import signing
 
 
 def test_a_put_that_creates_needs_the_verb_create() -> None:
@@ -109,15 +89,6 @@ def test_deciding_and_signing_are_apart() -> None:
         assert made["status"] == {"conditions": [condition], "certificate": certificate}
 
     run(test)
-
-
-def mirror(uid: str, **spec: Any) -> Object:
-    out = pod("m", node="n1")
-    del out["spec"]["serviceAccountName"]
-    out["spec"] |= spec
-    owner = {"apiVersion": "v1", "kind": "Node", "name": "n1", "uid": uid, "controller": True}
-    out["metadata"] |= {"annotations": {MIRROR: "x"}, "ownerReferences": [owner]}
-    return out
 
 
 SECRET = {"name": "s"}

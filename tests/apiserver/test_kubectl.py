@@ -14,7 +14,7 @@ import pytest
 
 from componentbase import tlsutil
 from tests.apiserver.devserver import Running, running
-from tests.apiserver.test_apply import owned
+from tests.apiserver.managedfields import owned
 
 pytestmark = pytest.mark.needs("etcd", "kubectl")
 

@@ -16,8 +16,8 @@ from apiserver.auth import tokens
 from apiserver.storage import codec
 from apiserver.storage.interface import PREFIX, Batch, Page
 from pki.ca import key_pem
-from tests.apiserver import test_admission_policies as policies
-from tests.apiserver.extensions import test_crds as crds
+from tests.apiserver import policies
+from tests.apiserver.extensions import crds
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, config_map, harness, pod
 from tests.apiserver.memory import MemoryStore
 

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from apimachinery.objects import Object
 from apiserver.auth import legacytokens, tokens
 from apiserver.auth.legacytokens import CLAIMS, INVALID_SINCE, ISSUER, LAST_USED, LegacyTokens
-from tests.apiserver.aggregation.test_apiservices import eventually
+from tests.apiserver.aggregation.apiservices import eventually
 from tests.apiserver.harness import Harness, run
 
 KEY = ec.generate_private_key(ec.SECP256R1())

@@ -15,8 +15,8 @@ from apiserver.rest import metrics
 from componentbase import series
 from kubeclient.transport import Target
 from tests.apiserver.harness import CONFIG_MAPS, PODS, Harness, config_map, run
-from tests.ports import free_port
-from tests.scraping import scraped_sum
+from tests.support.ports import free_port
+from tests.support.scraping import scraped_sum
 
 
 def counted(resource: str, verb: str, code: str) -> int:

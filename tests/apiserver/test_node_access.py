@@ -18,8 +18,8 @@ from apiserver.auth import references
 from apiserver.auth.nodegraph import Graph
 from apiserver.storage.watchcache import Entry, ResourceCache
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, pod, run
-from tests.apiserver.test_admission_subresources import signing
-from tests.apiserver.test_guards import MERGE, NODE, REQUESTS, grant, mirror, rule
+from tests.apiserver.permissions import MERGE, NODE, REQUESTS, grant, mirror, rule
+from tests.apiserver.signingkey import signing
 
 NODES, VOLUMES = "/api/v1/nodes", "/api/v1/persistentvolumes"
 SLICES = "/apis/resource.k8s.io/v1/resourceslices"

@@ -15,10 +15,10 @@ import orjson
 
 from apimachinery.objects import Object
 from componentbase import tlsutil
-from tests.apiserver.extensions.test_conversion import NAME, V1, V2, Webhook, endpoint, new_crd
-from tests.apiserver.extensions.test_crds import CRDS, condition
+from tests.apiserver.extensions.conversionwebhook import NAME, V1, V2, Webhook, endpoint, new_crd
+from tests.apiserver.extensions.crds import CRDS, condition
 from tests.apiserver.harness import harness
-from tests.apiserver.test_admission_webhooks import HOOKS, credentials
+from tests.apiserver.webhooks import HOOKS, credentials
 
 
 def default(request: Object) -> Object:

@@ -14,9 +14,9 @@ from apimachinery.objects import Object
 from apiserver.admission.policystatuses import PolicyStatuses
 from apiserver.admission.typechecks import expression_warnings, matched, param_kind
 from apiserver.kinds import SCHEME
-from tests.apiserver.extensions.test_crds import define
+from tests.apiserver.extensions.crds import define
 from tests.apiserver.harness import Harness, run
-from tests.apiserver.test_admission_policies import POLICIES, policy
+from tests.apiserver.policies import POLICIES, policy
 
 MERGE = {"content-type": "application/merge-patch+json"}
 

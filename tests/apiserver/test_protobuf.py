@@ -8,7 +8,7 @@ from apimachinery.objects import Object
 from apimachinery.protobuf import decode, wire
 from apiserver import kinds
 from apiserver.request import protobuf
-from tests.apiserver.extensions.test_crds import WIDGETS, define
+from tests.apiserver.extensions.crds import WIDGETS, define
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
 
 SENT = {"content-type": protobuf.MEDIA_TYPE}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from apimachinery.objects import Object
 from tests.apiserver.harness import Harness, run
-from tests.apiserver.test_guards import RBAC, grant, rule
+from tests.apiserver.permissions import RBAC, grant, rule
 
 LOCAL = f"{RBAC}/namespaces/default"
 GROUP = "rbac.authorization.k8s.io"

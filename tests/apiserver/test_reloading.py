@@ -21,18 +21,14 @@ from pki.ca import Authority
 from pki.certs import Profile, Usage
 from pki.selfsigned import serving_pair
 from tests.apiserver.harness import CONFIG_MAPS, Harness, run
-from tests.ports import free_port
+from tests.apiserver.reloading import change
+from tests.support.ports import free_port
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 
 
 def document(kind: str, **fields: Any) -> bytes:
     return json.dumps({"apiVersion": "apiserver.config.k8s.io/v1", "kind": kind, **fields}).encode()
-
-
-async def change(api: Harness, file: Path, content: bytes) -> None:
-    await asyncio.to_thread(file.write_bytes, content)
-    await api.server.reloader.apply_changes()
 
 
 def test_the_listener_renews_its_certificate_and_answers_plain_http(

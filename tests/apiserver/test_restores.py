@@ -4,32 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
 
-from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
 from apiserver.storage import cacher
 from apiserver.storage.interface import PREFIX, Change, Page, Stored
 from apiserver.storage.restores import Restored, RestoreDetector, _shows_change
 from componentbase import virtualtime
-from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness
+from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map
 from tests.apiserver.memory import MemoryStore
+from tests.apiserver.restores import CRDS, definition, names, run
 
-CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 BINDINGS = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
-
-
-def run(test: Callable[[Harness, MemoryStore], Awaitable[None]]) -> None:
-    async def main() -> None:
-        store = MemoryStore()
-        async with harness(store=store, http="") as api:
-            await asyncio.sleep(1)  # for the writes of the server's own controllers
-            await test(api, store)
-
-    virtualtime.run(main())
 
 
 async def watch(api: Harness, revision: int) -> list[object]:
@@ -37,22 +25,6 @@ async def watch(api: Harness, revision: int) -> list[object]:
     response = await api.call("GET", f"{CONFIG_MAPS}?watch=1&timeoutSeconds=20&resourceVersion={revision}")
     objects = [json.loads(line)["object"] for line in response.text.splitlines()]
     return [obj.get("code") or obj["metadata"]["name"] for obj in objects]
-
-
-async def names(api: Harness, path: str = CONFIG_MAPS) -> list[str]:
-    return [item["metadata"]["name"] for item in (await api.ok("GET", path))["items"]]
-
-
-def definition(kind: str) -> Object:
-    version = {
-        "name": "v1",
-        "served": True,
-        "storage": True,
-        "schema": {"openAPIV3Schema": {"type": "object"}},
-    }
-    plural = f"{kind.lower()}s"
-    spec = {"group": "example.com", "scope": "Cluster", "names": {"kind": kind, "plural": plural}}
-    return {"metadata": {"name": f"{plural}.example.com"}, "spec": {**spec, "versions": [version]}}
 
 
 @pytest.mark.parametrize(

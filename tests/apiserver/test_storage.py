@@ -6,10 +6,8 @@ import asyncio
 import base64
 import contextlib
 import gc
-import subprocess
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -31,45 +29,15 @@ from apiserver.storage.interface import (
 )
 from apiserver.storage.watchcache import Entry, ResourceCache
 from etcdlite.client import EtcdClient, OutcomeUnknown
-from tests.apiserver.devserver import ROOT, stop
+from tests.apiserver.etcdmember import member
 from tests.apiserver.harness import harness
 from tests.apiserver.memory import MemoryStore
-from tests.needs import require
-from tests.ports import free_port
-from tests.programs.identity import assert_real_process
+from tests.support.needs import require
 
 Test = Callable[[Store], Awaitable[None]]
 Runner = Callable[[Test], None]
 KEY = "/registry/configmaps/default/a"
 SECRET = base64.b64encode(bytes(range(32))).decode()
-
-
-@contextlib.contextmanager
-def member(program: list[str], directory: Path) -> Iterator[str]:
-    """One member of etcd or etcdlite on loopback."""
-    url, peer = f"http://127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
-    command = [
-        *program,
-        f"--data-dir={directory}",
-        f"--listen-client-urls={url}",
-        f"--advertise-client-urls={url}",
-    ]
-    command += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
-    command += [f"--initial-cluster=default={peer}"]
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=ROOT)
-    try:
-        asyncio.run(_serving(url))
-        if program[0] != sys.executable:
-            assert_real_process("etcd", process.pid)
-        yield url
-    finally:
-        stop(process)
-
-
-async def _serving(url: str) -> None:
-    """Wait until the member responds. On a busy machine, its start takes long."""
-    async with EtcdClient([url], timeout=120) as client:
-        await client.range(b"a")
 
 
 @pytest.fixture(scope="module")

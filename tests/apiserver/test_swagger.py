@@ -10,7 +10,7 @@ import pytest
 
 from apiserver.extensions.serving import OBJECT_META
 from apiserver.rest import swagger
-from tests.apiserver.extensions.test_crds import define
+from tests.apiserver.extensions.crds import define
 from tests.apiserver.harness import Harness, run
 
 REF = {"$ref": "#/definitions/a.B"}

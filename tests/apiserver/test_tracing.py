@@ -8,7 +8,7 @@ import pytest
 
 from componentbase.tracing.objects import TRACEPARENT
 from tests.apiserver.harness import Harness, run
-from tests.traces import traced
+from tests.support.traces import traced
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 LABELS = {"app": "web"}

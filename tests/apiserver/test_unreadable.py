@@ -18,10 +18,10 @@ from apiserver.storage.interface import PREFIX
 from etcdlite.client import EtcdClient
 from etcdlite.pb import rpc_pb2
 from etcdlite.server import errors as store_errors
+from tests.apiserver.etcdmember import member
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
 from tests.apiserver.memory import MemoryStore
-from tests.apiserver.test_fanout import connected
-from tests.apiserver.test_storage import member
+from tests.apiserver.watchers import connected
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 

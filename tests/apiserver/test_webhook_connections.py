@@ -19,7 +19,7 @@ from apiserver.registry.webhookresponses import Unusable
 from componentbase import tlsutil
 from kubeclient.transport import Target, target_of
 from pki import kubeconfig
-from tests.apiserver.test_admission_webhooks import credentials
+from tests.apiserver.webhooks import credentials
 
 
 @dataclass

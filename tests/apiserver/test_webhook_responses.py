@@ -16,7 +16,7 @@ from apiserver.registry import webhookresponses
 from apiserver.registry.backends import Backends
 from apiserver.registry.webhookclient import CallFailed, WebhookClient
 from tests.apiserver.harness import Harness, run
-from tests.apiserver.test_admission_webhooks import credentials
+from tests.apiserver.webhooks import credentials
 
 CHUNK = b"x" * 1000
 HEAD = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n"

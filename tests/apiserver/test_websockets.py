@@ -17,10 +17,10 @@ from apiserver.rest.websockets import BEARER, take_token
 from componentbase.http.client import dial, read_refusal
 from componentbase.http.server import serve
 from componentbase.streams.websocket import WebSocket, client_headers
+from tests.apiserver.fakekubelet import with_node
 from tests.apiserver.harness import CONFIG_MAPS, PODS, ByHeader, Harness, config_map, harness
-from tests.apiserver.test_kubelet_proxy import with_node
 from tests.kubeclient.loops import eventually
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 

@@ -18,8 +18,8 @@ from deploy.bare import installed
 from deploy.plan.state import State
 from hardway.drills import catalogue, engine, needs
 from hardway.drills.executor import Executor
-from tests import pages
 from tests.bare.hosts import Hosts
+from tests.support import pages
 
 pytestmark = [
     pytest.mark.bare,

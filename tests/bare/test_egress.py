@@ -10,8 +10,8 @@ import pytest
 from deploy.plan.state import State
 from tests.bare.hosts import Hosts
 from tests.e2e.registry import PASSWORD, USER
-from tests.internet import HUB, WEB
-from tests.world import DNS, LINK_LOCAL, MACHINE, World, world
+from tests.support.internet import HUB, WEB
+from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [pytest.mark.bare, pytest.mark.needs("root", "slirp4netns"), pytest.mark.timeout(600)]
 

@@ -13,8 +13,8 @@ from deploy import ROOT
 from deploy.bare import layout
 from deploy.bare.access import BareHost
 from hardway.smoke import checks, clients, manifests
-from tests import pages
 from tests.bare.hosts import Hosts, raised
+from tests.support import pages
 
 pytestmark = [
     pytest.mark.bare,

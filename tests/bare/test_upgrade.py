@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from deploy import ROOT
-from tests import pages
 from tests.bare.hosts import Hosts, raised
+from tests.support import pages
 
 pytestmark = [
     pytest.mark.bare,

@@ -16,7 +16,7 @@ from cloudcontroller.lab.cloud import LabCloud, load_cloud
 from cloudcontroller.lab.health import Check, Health
 from cloudcontroller.lab.router import Router, listener_rules, route_words
 from componentbase import virtualtime
-from tests.netns import namespace
+from tests.support.netns import namespace
 
 needs_root = pytest.mark.needs("root", "ip")
 FILE = """

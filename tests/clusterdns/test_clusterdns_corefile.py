@@ -13,10 +13,10 @@ import pytest
 from clusterdns import app, coredns, corefile
 from clusterdns.config import Caching, Forward
 from componentbase.clock import RealClock
-from tests.clusterdns.test_clusterdns_app import SERVICES, kubeconfig, service, until
+from tests.clusterdns.running import SERVICES, kubeconfig, service, until
 from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import on_loop
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 KUBERNETES = "kubernetes lab.test in-addr.arpa ip6.arpa { pods insecure }"
 

@@ -20,9 +20,9 @@ from clusterdns.plugins import Chain
 from clusterdns.resolver import Received, Resolver
 from clusterdns.server import serve
 from componentbase import virtualtime
-from tests.clusterdns.test_clusterdns_records import VIEW, Fixed, endpoint, service, slice_of
+from tests.clusterdns.objects import VIEW, Fixed, endpoint, service, slice_of
 from tests.kubeclient.loops import eventually, on_loop
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 MANY = Fixed(
     [service("crowd", clusterIP="None")],

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from tests.componentbase.test_http import app, on_loop, serving, wait_closed
+from tests.componentbase.httpapp import app, on_loop, serving, wait_closed
 
 
 def test_each_response_has_the_time_of_its_request(monkeypatch: pytest.MonkeyPatch) -> None:

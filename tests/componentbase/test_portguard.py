@@ -11,7 +11,7 @@ import pytest
 
 from componentbase import portguard
 from componentbase.portguard import FOREIGN_HOST, FOREIGN_PAGE, NOT_THE_OWNER
-from tests import guards
+from tests.support import guards
 
 # A program that has the name of the cluster's network stack, connects, and waits.
 STACK = """

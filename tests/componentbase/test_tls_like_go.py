@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import ssl
 import subprocess
@@ -14,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from componentbase import log, peerverify, tlserrors, tlsutil
+from tests.componentbase.handshakes import accepted
 
 NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
 # Name -> extensions, good for a server, good for a client.
@@ -50,19 +50,6 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
         signer = ("-CA", issuer, "-CAkey", f"{issuer}.key", "-CAcreateserial")
         openssl("x509", "-req", "-in", "request", *signer, "-extfile", "extension", "-out", name)
     return folder
-
-
-def accepted(client: ssl.SSLContext, server: ssl.SSLContext, host: str = "hook.example") -> bool:
-    """True if a handshake in memory succeeds."""
-    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
-    ends = client.wrap_bio(down, up, False, host), server.wrap_bio(up, down, server_side=True)
-    try:
-        for end in ends * 3:
-            with contextlib.suppress(ssl.SSLWantReadError):
-                end.do_handshake()
-    except ssl.SSLCertVerificationError:
-        return False
-    return all(end.version() for end in ends)
 
 
 CHAINS = [

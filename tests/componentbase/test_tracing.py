@@ -13,7 +13,7 @@ import pytest
 
 from componentbase import tracing, tracingflags
 from componentbase.tracing import objects
-from tests.traces import traced
+from tests.support.traces import traced
 
 TRACE, SPAN = "ab" * 16, "cd" * 8
 PARENT = f"00-{TRACE}-{SPAN}-01"

@@ -5,7 +5,8 @@ deletion of scheduled pods, finalizers, propagation policies, owner references i
 Not real: no schema, defaults or admission.
 
 The real server in memory takes about 70 ms of CPU time to start, and ten times as long to create a pod.
-So the unit tests use this one. faults/stage.py and tests/control run the controllers against the real one.
+So the unit tests use this one.
+faults/stage.py and tests/real/control run the controllers against the real one.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from pathlib import Path
 from apiserver.auth import controllerpolicy, policy
 from controllers.accounttokens import TokensController
 from controllers.registry import CONTROLLERS
-from tests import adding
+from tests.support import adding
 
 
 def test_one_file_and_one_line(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from kubeclient import resources as r
 from kubeclient.rest import RestClient
 from tests.apiserver import devserver
 from tests.controllers.processes import Manager, until
-from tests.deploy.test_addons import VALUES
+from tests.deploy.addonvalues import VALUES
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -15,18 +15,9 @@ from controllers import bootstraptokens as bt
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.bench import Bench
+from tests.controllers.bootstraptokens import KUBECONFIG, VALUE, token
 from tests.controllers.conftest import run
 from tests.controllers.world import World
-
-KUBECONFIG = "apiVersion: v1\nkind: Config\n"
-VALUE = "0123456789abcdef"
-
-
-def token(name: str = "abcdef", **data: str) -> Object:
-    full = {"token-id": name, "token-secret": VALUE, "usage-bootstrap-signing": "true"}
-    full |= {part.replace("_", "-"): value for part, value in data.items()}
-    encoded = {part: base64.b64encode(value.encode()).decode() for part, value in full.items()}
-    return {"metadata": make.meta(f"bootstrap-token-{name}", "kube-system"), "type": bt.TYPE, "data": encoded}
 
 
 @pytest.mark.filterwarnings("ignore::jwt.warnings.InsecureKeyLengthWarning")  # 16 characters, by their format

@@ -11,9 +11,8 @@ from typing import Any
 import jwt
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+from cryptography.hazmat.primitives import serialization
+from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -26,48 +25,18 @@ from kubeclient.resources import CERTIFICATESIGNINGREQUESTS, SECRETS, SERVICEACC
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.signer import Signer
 from tests.controllers import make
+from tests.controllers.certificates import CLIENT_USAGES, KEY, csr
 from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
 
-KEY = ec.generate_private_key(ec.SECP256R1())
 NOW = o.parse_time(make.START)
 START = dt.datetime.fromtimestamp(NOW, dt.UTC)
-CLIENT_USAGES = ("digital signature", "client auth")
 SERVING_USAGES = ("digital signature", "server auth", "key encipherment")
 
 
 def signer(lifetime: dt.timedelta = dt.timedelta(days=3650)) -> Signer:
     return Signer(Authority.create("ca", KEY, now=START, lifetime=lifetime).certificate, KEY)
-
-
-def csr(
-    signer: str = signing.KUBELET_CLIENT,
-    *,
-    cn: str = "system:node:n1",
-    org: str = "system:nodes",
-    sans: tuple[x509.GeneralName, ...] = (),
-    usages: tuple[str, ...] = CLIENT_USAGES,
-    conditions: tuple[str, ...] = (),
-    **spec: Any,
-) -> Object:
-    name = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, org), x509.NameAttribute(NameOID.COMMON_NAME, cn)]
-    builder = x509.CertificateSigningRequestBuilder().subject_name(x509.Name(name))
-    if sans:
-        builder = builder.add_extension(x509.SubjectAlternativeName(sans), critical=False)
-    pem = builder.sign(KEY, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
-    listed = [{"type": kind, "status": "True", "lastUpdateTime": make.START} for kind in conditions]
-    return {
-        "metadata": make.meta("csr", ""),
-        "spec": {
-            "request": base64.b64encode(pem).decode(),
-            "signerName": signer,
-            "usages": list(usages),
-            "username": "system:node:n1",
-            **spec,
-        },
-        "status": {"conditions": listed} if listed else {},
-    }
 
 
 DNS, IP = x509.DNSName("n1"), x509.IPAddress(ipaddress.ip_address("10.0.0.1"))

@@ -24,6 +24,7 @@ from kubeclient import resources as r
 from kubeclient.http1.message import Request, Response
 from tests.controllers import make
 from tests.controllers.conftest import run
+from tests.controllers.heartbeats import fresh, heartbeat
 from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World, running_status
 
@@ -35,12 +36,6 @@ def daemonset(**spec: Any) -> Object:
         "spec": {"selector": {"matchLabels": {"app": "web"}}, "template": template, **spec},
         "status": {},
     }
-
-
-def fresh(api: MemoryApi, gvr: r.GVR, name: str, namespace: str = "") -> Object:
-    found = api.get(gvr, name, namespace)
-    assert found is not None
-    return found
 
 
 def ds_done(api: MemoryApi, image: str, nodes: int) -> bool:
@@ -268,13 +263,6 @@ def test_pod_cidrs_are_kept_by_a_new_manager_and_free_after_deletion() -> None:
         assert o.pod_cidrs(fresh(world.api, r.NODES, "n2")) == ["10.200.1.0/24"]
 
     run(scenario())
-
-
-def heartbeat(world: World, name: str) -> None:
-    found = fresh(world.api, r.NODES, name)
-    stamp = world.now()
-    condition = {"type": "Ready", "status": "True", "lastHeartbeatTime": stamp, "lastTransitionTime": stamp}
-    world.api.put(r.NODES, {**found, "status": {**found["status"], "conditions": [condition]}})
 
 
 def test_a_silent_node_is_tainted_and_its_pods_leave_after_their_toleration() -> None:

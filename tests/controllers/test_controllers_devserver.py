@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from apimachinery import objects as o
-from apimachinery.objects import Object
 from kubeclient import resources as r
 from kubeclient.rest import RestClient
 from tests.apiserver import devserver
 from tests.controllers import make
 from tests.controllers.hollow import HollowNodes
+from tests.controllers.manifests import manifest
 from tests.controllers.processes import Manager, controller_manager, until
 
 pytestmark = pytest.mark.needs("etcd")
@@ -34,12 +34,6 @@ async def rolled_out(client: RestClient, image: str, size: int) -> bool:
     images = {p["spec"]["containers"][0]["image"] for p in listed if not o.is_terminating(p)}
     observed = o.status(found).get("observedGeneration") == o.generation(found)
     return observed and counts == {size} and images == {image}
-
-
-def manifest(obj: Object, gvr: r.GVR) -> Object:
-    metadata = {part: obj["metadata"][part] for part in ("name", "namespace") if part in obj["metadata"]}
-    body = {part: value for part, value in obj.items() if part != "status"}
-    return {"apiVersion": gvr.api_version, "kind": gvr.kind, **body, "metadata": metadata}
 
 
 async def scenario(server: devserver.Running, manager: Manager) -> None:

@@ -20,27 +20,11 @@ from controllers.job.tracking import FINALIZER, compute_counts
 from kubeclient.resources import JOBS, PODS
 from tests.controllers import make
 from tests.controllers.conftest import run
+from tests.controllers.jobs import job, new
 from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World, running_status
 
 NOW = o.parse_time(make.START) + 1000
-
-
-def job(**spec: Any) -> Object:
-    return {
-        "metadata": make.meta("sum", generation=1),
-        "spec": {
-            "parallelism": 1,
-            "completions": 1,
-            "backoffLimit": 6,
-            "completionMode": "NonIndexed",
-            "podReplacementPolicy": "TerminatingOrFailed",
-            "selector": {"matchLabels": {"app": "web"}},
-            "template": {**make.TEMPLATE, "spec": {**make.TEMPLATE["spec"], "restartPolicy": "Never"}},
-            **spec,
-        },
-        "status": {"startTime": make.START},
-    }
 
 
 def indexed(completions: int, **spec: Any) -> Object:
@@ -422,10 +406,6 @@ def status_of(api: MemoryApi) -> Object:
 def has(api: MemoryApi, kind: str) -> bool:
     found = o.find_condition(status_of(api).get("conditions") or (), kind)
     return found is not None and found["status"] == "True"
-
-
-def new(**spec: Any) -> Object:
-    return {**job(**spec), "status": {}}
 
 
 def test_a_job_completes_and_counts_every_pod_once() -> None:

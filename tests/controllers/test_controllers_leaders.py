@@ -19,8 +19,8 @@ from kubeclient.rest import RestClient
 from tests.apiserver import devserver
 from tests.controllers import make
 from tests.controllers.hollow import HollowNodes
+from tests.controllers.manifests import manifest
 from tests.controllers.processes import Manager, controller_manager, until
-from tests.controllers.test_controllers_devserver import manifest
 
 pytestmark = pytest.mark.needs("etcd")
 LEASE = "kube-controller-manager"

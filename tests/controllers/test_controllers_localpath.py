@@ -21,7 +21,7 @@ from tests.controllers import make
 from tests.controllers.bench import BROKEN, EXISTS, GONE, Bench
 from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
-from tests.controllers.test_controllers_volumes import bound, claim, storage_class
+from tests.controllers.volumes import bound, claim, storage_class
 from tests.controllers.world import World
 
 SETTINGS = Settings()

@@ -24,7 +24,7 @@ from controllers.selinuxwarning import (
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.test_controllers_volumes import claim, volume
+from tests.controllers.volumes import claim, volume
 from tests.controllers.world import World
 
 LEVEL = {"level": "s0:c1"}

@@ -11,7 +11,7 @@ from kubeclient import resources as r
 from kubeclient.fence import Fence
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.test_controllers_cluster_loops import fresh, heartbeat
+from tests.controllers.heartbeats import fresh, heartbeat
 from tests.controllers.world import World
 
 

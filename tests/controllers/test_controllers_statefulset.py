@@ -16,26 +16,10 @@ from kubeclient.resources import CONTROLLERREVISIONS, PERSISTENTVOLUMECLAIMS, PO
 from tests.controllers import make
 from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
+from tests.controllers.statefulsets import statefulset
 from tests.controllers.world import World
 
 CLAIM: Object = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}
-
-
-def statefulset(size: int = 3, **spec: Any) -> Object:
-    return {
-        "metadata": make.meta("db", generation=1),
-        "spec": {
-            "replicas": size,
-            "serviceName": "db",
-            "selector": {"matchLabels": {"app": "web"}},
-            "template": make.TEMPLATE,
-            "podManagementPolicy": "OrderedReady",
-            "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}},
-            "revisionHistoryLimit": 10,
-            **spec,
-        },
-        "status": {},
-    }
 
 
 def member(sts: Object, ordinal: int, revision: str = "new", **extra: Any) -> Object:

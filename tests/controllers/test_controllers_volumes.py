@@ -22,38 +22,12 @@ from kubeclient.transport import Target
 from tests.controllers import make
 from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
+from tests.controllers.volumes import RWO, RWX, bound, claim, storage_class, volume
 from tests.controllers.world import World
-
-RWO, RWX = "ReadWriteOnce", "ReadWriteMany"
-
-
-def volume(name: str, size: str = "10Gi", *, phase: str = "Available", **spec: Any) -> Object:
-    notes = spec.pop("annotations", {})
-    labels = spec.pop("labels", {})
-    full = {"capacity": {"storage": size}, "accessModes": [RWO], "local": {"path": "/x"}, **spec}
-    metadata = make.meta(name, "", annotations=notes, labels=labels)
-    return {"metadata": metadata, "spec": full, "status": {"phase": phase} if phase else {}}
-
-
-def claim(name: str = "data", size: str = "5Gi", *, phase: str = "Pending", **spec: Any) -> Object:
-    notes = spec.pop("annotations", {})
-    full = {
-        "resources": {"requests": {"storage": size}},
-        "accessModes": [RWO],
-        "storageClassName": "",
-        **spec,
-    }
-    metadata = make.meta(name, annotations=notes)
-    return {"metadata": metadata, "spec": full, "status": {"phase": phase}}
 
 
 def ref(to: Object, **extra: Any) -> Object:
     return {"namespace": "default", "name": o.name(to), "uid": o.uid(to), **extra}
-
-
-def storage_class(name: str, provisioner: str = "x.dev/y", mode: str = "Immediate", **extra: Any) -> Object:
-    metadata = make.meta(name, "", **extra)
-    return {"metadata": metadata, "provisioner": provisioner, "volumeBindingMode": mode}
 
 
 def names(*objects: Object) -> dict[str, Object]:
@@ -229,15 +203,6 @@ def test_the_writes_of_a_binding_come_to_an_end() -> None:
 
 
 # -- the loops -----------------------------------------------------------------------------------------------
-
-
-def bound(api: MemoryApi, name: str = "data") -> str:
-    """The name of the volume if claim and volume refer to each other, otherwise ""."""
-    found = api.get(r.PERSISTENTVOLUMECLAIMS, name, "default") or {}
-    where = str(o.spec(found).get("volumeName") or "")
-    held = api.get(r.PERSISTENTVOLUMES, where) or {}
-    agree = o.status(found).get("phase") == "Bound" == o.status(held).get("phase")
-    return where if agree and m.refers_to(held, found) else ""
 
 
 def test_claims_share_the_volumes_out_and_the_last_one_waits() -> None:

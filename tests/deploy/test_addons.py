@@ -18,15 +18,7 @@ from deploy.addons.table import ADDONS
 from deploy.bare import addons as bare_addons
 from deploy.bare import images as bare_images
 from deploy.images import python, standard
-
-VALUES = {
-    "CLUSTER_DNS": "10.32.0.10",
-    "CLUSTER_DOMAIN": "cluster.local",
-    "DNS_IMAGE": "docker.io/x/dns:1",
-    "INGRESS_PORTS": "[]",
-    "METRICS_PORT": "4443",
-    "CLUSTER_CA": "UEVN",
-}
+from tests.deploy.addonvalues import VALUES
 
 
 def everything() -> list[dict[str, Any]]:

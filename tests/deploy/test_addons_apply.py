@@ -15,8 +15,8 @@ from deploy.access.api import Api, APIError, collection_path
 from deploy.addons import apply
 from deploy.addons.table import ADDONS
 from tests.apiserver import devserver
-from tests.deploy.test_addons import VALUES
-from tests.needs import require
+from tests.deploy.addonvalues import VALUES
+from tests.support.needs import require
 
 
 def entry(manager: str, operation: str, fields: str, **more: str) -> Object:

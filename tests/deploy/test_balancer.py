@@ -15,7 +15,7 @@ from componentbase.tasks import run
 from deploy.plan.balancer import haproxy_config
 from deploy.topology import TOPOLOGIES, load
 from pki import layout
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 WAIT_TIMEOUT = 60.0

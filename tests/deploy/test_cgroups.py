@@ -11,7 +11,7 @@ import pytest
 
 from deploy.hosts import sysfs
 from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, processes, remove, update_weights
-from tests.needs import require
+from tests.support.needs import require
 
 V1 = """\
 tmpfs /sys/fs/cgroup tmpfs rw,relatime,mode=755 0 0

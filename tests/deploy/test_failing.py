@@ -22,7 +22,7 @@ from deploy.images import standard
 from deploy.images.errors import ImageError
 from deploy.plan.state import State
 from deploy.topology import ROUTER, TOPOLOGIES, load
-from tests.deploy.test_goals import Time
+from tests.deploy.clock import Time
 
 
 class Host:

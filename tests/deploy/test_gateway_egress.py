@@ -17,8 +17,8 @@ import pytest
 import yaml
 
 from deploy.topology import TOPOLOGIES
-from tests import elsewhere
-from tests.world import LINK_LOCAL, MACHINE, World, world
+from tests.support import elsewhere
+from tests.support.world import LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [
     pytest.mark.serial,

@@ -15,7 +15,7 @@ from kubeclient.events import EventRecorder
 from kubeclient.resources import CONFIGMAPS, EVENTS, PODS, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
 from tests.apiserver import devserver
-from tests.needs import require
+from tests.support.needs import require
 
 
 @pytest.fixture(scope="module")

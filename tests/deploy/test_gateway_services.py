@@ -22,7 +22,7 @@ from deploy.gateway.portforward import PortForwarder
 from deploy.gateway.services import Front, PortForward, Settings, Target, forwards, url
 from deploy.gateway.sockets import ClusterNetwork
 from deploy.topology import HostPort
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 NODE = "127.0.0.1"
 SETTINGS = Settings(NODE, [IPv4Network("10.240.0.0/24"), IPv4Network("10.240.1.0/27")])

@@ -8,19 +8,7 @@ from pathlib import Path
 import pytest
 
 from deploy.access.goals import INTERVAL, WAIT_TIMEOUT, Goal, Missed, Reporter, pursue, tail
-
-
-class Time:
-    """A clock that moves only when somebody sleeps."""
-
-    def __init__(self) -> None:
-        self.now = 100.0
-
-    def __call__(self) -> float:
-        return self.now
-
-    def sleep(self, seconds: float) -> None:
-        self.now += seconds
+from tests.deploy.clock import Time
 
 
 def results(*values: str | None) -> Iterator[str | None]:

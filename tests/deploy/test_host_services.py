@@ -19,7 +19,7 @@ from deploy.hosts.edits import Edits
 from deploy.plan.units import Unit, units_for
 from deploy.systemd import journalctl, services, systemctl
 from deploy.topology import TOPOLOGIES, load
-from tests.hardway.labs.test_systemctl import Quiet, run
+from tests.hardway.labs.systemctl import Quiet, run
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PROXY = Unit(name="kubeproxy", package="kubeproxy", flags={"config": "/etc/p.yaml"})

@@ -16,8 +16,8 @@ import pytest
 import yaml
 
 from deploy.topology import TOPOLOGIES
-from tests import elsewhere
-from tests.deploy.test_hosts import eventually
+from tests.deploy.waiting import eventually
+from tests.support import elsewhere
 
 pytestmark = [pytest.mark.needs("root", "ip"), pytest.mark.slow]
 MACHINE = """

@@ -9,8 +9,7 @@ import signal
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -19,7 +18,7 @@ import pytest
 
 from componentbase import linux
 from deploy import ROOT
-from deploy.access.control import Control, HostDown
+from deploy.access.control import Control
 from deploy.bringup import doctor, down
 from deploy.bringup.plan import Plan
 from deploy.hosts import network
@@ -29,14 +28,14 @@ from deploy.plan.state import State
 from deploy.plan.units import Unit
 from deploy.system import cgroups, namespaces
 from deploy.topology import TOPOLOGIES, Topology, load
-from tests.ports import free_port
+from tests.deploy.waiting import DEADLINE, eventually
+from tests.support.ports import free_port
 
 pytestmark = [
     pytest.mark.serial,  # compares the machine before and after
     pytest.mark.needs("root", "ip"),
 ]
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
-DEADLINE = 15.0
 
 # A tiny server: says its host's name and how often this host has started it, from a file in /var/lib.
 SERVER = """
@@ -51,19 +50,6 @@ while True:
     connection.sendall(f"{socket.gethostname()} {number}".encode())
     connection.close()
 """
-
-
-def eventually(check: Callable[[], Any]) -> Any:
-    """Repeat `check` until its result is true, and return it. Fails after a deadline."""
-    deadline, last = time.monotonic() + DEADLINE, None
-    while time.monotonic() < deadline:
-        try:
-            if last := check():
-                return last
-        except (OSError, HostDown) as error:
-            last = error
-        time.sleep(0.02)
-    raise AssertionError(f"did not come true: {last!r}")
 
 
 @dataclass

@@ -35,8 +35,8 @@ from deploy.machines.installer import machine
 from deploy.machines.joining import JoinServer, Refused
 from kubelet.config import file as kubelet_config
 from pki import layout
-from tests.deploy.test_machines import FAR, GOOD
-from tests.ports import free_port
+from tests.deploy.machinetopology import FAR, GOOD
+from tests.support.ports import free_port
 
 TOKEN = "abcdef.0123456789abcdef"  # noqa: S105
 TEXT = joined.template(FAR, "the CA", "glibc 2.36")

@@ -30,7 +30,7 @@ from deploy.plan.state import State
 from deploy.plan.units import units_for
 from deploy.topology import Topology, TopologyError
 from deploy.topology.fields import ADDONS
-from tests.deploy.test_up import Up
+from tests.deploy.up import Up
 
 HOSTS = [
     {"name": "worker", "role": "worker", "address": "10.240.0.20", "podCIDR": "10.200.1.0/24"},

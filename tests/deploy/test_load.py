@@ -28,9 +28,9 @@ from deploy.images.errors import LoadError
 from deploy.images.load import Loader
 from kubelet.embedded.images import ImageStore
 from kubelet.embedded.local import read_archive
-from tests import elsewhere
 from tests.deploy import archives
 from tests.ociimage.making import Entry, Layout, layer, named
+from tests.support import elsewhere
 
 
 @pytest.fixture

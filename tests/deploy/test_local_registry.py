@@ -26,7 +26,7 @@ from deploy.gateway.localregistry import LocalRegistry, listen
 from deploy.plan import sizes
 from deploy.topology import TOPOLOGIES, TopologyError, parse
 from tests.deploy.archives import digest, oci
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TOPOLOGY: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
 LOOPBACK = IPv4Network("127.0.0.0/8")

@@ -14,7 +14,7 @@ from deploy.machines import plan
 from deploy.machines.installer.machine import RESOLVER
 from deploy.systemd import DIRECTORY
 from deploy.systemd.unitfile import command_line
-from tests.deploy.test_machines import DOCUMENT, FAR, NETWORK, VALUES
+from tests.deploy.machinetopology import DOCUMENT, FAR, NETWORK, VALUES
 
 OVERLAY = topology.parse({**DOCUMENT, "network": {**NETWORK, "podNetwork": "overlay"}})
 ROLES = ("controller-0", "worker-0", "balancer")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from deploy.system import debs, newer, packages, pinned
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 
 def write_kubectl(folder: Path, script: str) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from deploy.access import probes
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.needs("root")]
 RECORD = b"\xc0\x0c" + struct.pack(">HHIH4B", 1, 1, 30, 4, 10, 32, 0, 1)

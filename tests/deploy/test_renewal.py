@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import cast
 
@@ -19,21 +18,9 @@ from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from pki import layout
 from pki.ca import load_certificate, utc_now
+from tests.deploy.fakesupervisor import Supervisor
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
-
-
-@dataclass
-class Supervisor:
-    """Records its commands."""
-
-    asked: list[str] = field(default_factory=list)
-
-    def stop(self, unit: str) -> None:
-        self.asked.append(f"stop {unit}")
-
-    def call(self, command: str, *, unit: str) -> None:
-        self.asked.append(f"{command} {unit}")
 
 
 @pytest.mark.parametrize(

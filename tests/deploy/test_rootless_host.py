@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from deploy.topology import TOPOLOGIES
-from tests import elsewhere
+from tests.support import elsewhere
 
 pytestmark = [
     pytest.mark.serial,

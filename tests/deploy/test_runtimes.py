@@ -19,7 +19,7 @@ from deploy.plan.state import State
 from deploy.plan.units import units_for
 from deploy.system import packages, rootless
 from deploy.topology import TOPOLOGIES, TopologyError, load, parse
-from tests import elsewhere
+from tests.support import elsewhere
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 DOCUMENT: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())

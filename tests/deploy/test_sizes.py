@@ -20,7 +20,7 @@ from deploy.topology import TOPOLOGIES, TopologyError, load, parse
 from hardway.cli.app import main
 from hardway.labs import text
 from hardway.labs.command import prepare
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TOPOLOGY = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
 

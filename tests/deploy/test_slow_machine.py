@@ -12,7 +12,7 @@ from deploy.bringup import pressure
 from deploy.bringup.checkresult import CheckResult
 from deploy.bringup.progress import Progress
 from deploy.system.cgroups import Hierarchies
-from tests.deploy.test_goals import Time
+from tests.deploy.clock import Time
 
 
 def write(root: Path, files: dict[str, str]) -> None:

@@ -33,8 +33,8 @@ from deploy.topology.fields import UNITS
 from kubelet.pods.static import static_pod
 from pki import layout
 from pki.ca import utc_now
-from tests.deploy.test_renewal import Supervisor
-from tests.deploy.test_up import Up
+from tests.deploy.fakesupervisor import Supervisor
+from tests.deploy.up import Up
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PODS = replace(TOPOLOGY, control_plane="pods")

@@ -24,7 +24,7 @@ from kubelet.embedded.images import ImageStore
 from kubelet.embedded.pulling import Puller
 from tests.deploy.archives import oci, tar
 from tests.kubelet.registry import Content, serving
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 NAME = "hub.example"  # stands for docker.io, so that no test can ask the real one
 

@@ -22,7 +22,7 @@ from deploy.plan.units import static_units, units_for
 from deploy.topology import Host, Topology
 from deploy.topology.changes import RULES, Needs, changes, values
 from deploy.topology.fields import TOPOLOGY
-from tests.deploy.test_up import Up
+from tests.deploy.up import Up
 
 BASE: dict[str, Any] = {
     "name": "one",

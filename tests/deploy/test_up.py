@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -21,25 +19,13 @@ from deploy.bringup.up import BringUp
 from deploy.images import stock
 from deploy.plan import steps
 from deploy.plan.state import State
-from deploy.topology import TOPOLOGIES, Host, load
+from deploy.topology import TOPOLOGIES, load
 from deploy.topology.fields import UNITS
+from tests.deploy.up import Up
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 CONTROLLER = TOPOLOGY.by_role("controller")[0]
 EARLIER = UNITS["controller"][:-1]
-
-
-@dataclass(frozen=True)
-class Up(Plan):
-    """A plan whose hosts are up with the units `has`."""
-
-    has: tuple[str, ...] = ()
-
-    def control(self, host: Host) -> Any:
-        return SimpleNamespace(call=lambda action: {"units": {name: {} for name in self.has}}, pid=lambda: 1)
-
-    def root(self, host: Host) -> Path:
-        return self.state.root
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from deploy.access.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 # Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.
 OUTSIDE = f"127.0.0.1:{free_port()}"

@@ -18,8 +18,8 @@ import yaml
 
 from deploy.topology import TOPOLOGIES
 from tests.e2e.cluster import OUTSIDE, Cluster
-from tests.needs import require
-from tests.ports import free_port
+from tests.support.needs import require
+from tests.support.ports import free_port
 
 DAEMONS = (
     "apiserver",

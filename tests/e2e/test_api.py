@@ -19,8 +19,8 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
+from tests.apiserver.aggregation.credentials import Credentials
 from tests.apiserver.aggregation.extension import GROUP, VERSION
-from tests.apiserver.aggregation.test_extension import Credentials
 from tests.e2e.cluster import Cluster, eventually
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -18,8 +18,8 @@ from deploy.access.control import Control
 from deploy.plan.state import State
 from hardway.chaos import disks
 from hardway.chaos.cluster import Cluster as ChaosCluster
-from tests import pages
 from tests.e2e.cluster import Cluster, eventually, run
+from tests.support import pages
 
 pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster]
 CONTROLLERS = [f"controller-{number}" for number in range(3)]

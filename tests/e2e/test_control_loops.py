@@ -1,6 +1,6 @@
 """Controllers that depend on the cluster's flags and roles, or that kubectl drives.
 
-No container runs: the node of these tests has no kubelet. tests/control has the controllers' rules.
+No container runs: the node of these tests has no kubelet. tests/real/control has the controllers' rules.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ import pytest
 from tests.e2e import workbench
 from tests.e2e.cluster import eventually
 from tests.e2e.workbench import PROMPT, Workbench
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "kubectl>=1.25")]
 HELD = 62.0  # seconds: longer than any lease, and than the API server's limit for a request

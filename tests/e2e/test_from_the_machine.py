@@ -11,7 +11,7 @@ import yaml
 from tests.e2e.cluster import SMALL, Cluster, eventually, run
 from tests.e2e.manifests import manifest, pod_spec
 from tests.e2e.space import Space, space
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.own_cluster(hosts=SMALL, name="e2e-ports", network={"loadBalancers": "auto"})]
 ROUTER = "10.240.0.1"

@@ -19,7 +19,7 @@ from deploy import addons
 from deploy.access.api import Api
 from tests.e2e.cluster import Cluster, eventually, run, small_topology
 from tests.ingress import make
-from tests.ingress.test_ingress_access import USERS
+from tests.ingress.access import USERS
 
 pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "curl")]
 

@@ -1,4 +1,7 @@
-"""Jobs and CronJobs, where a container or kubectl takes part. tests/control has the controllers' rules."""
+"""Jobs and CronJobs, where a container or kubectl takes part.
+
+tests/real/control has the controllers' rules.
+"""
 
 from __future__ import annotations
 

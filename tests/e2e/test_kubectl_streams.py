@@ -19,7 +19,7 @@ import pytest
 
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.e2e.terminal import Terminal
-from tests.needs import require
+from tests.support.needs import require
 
 NAMESPACE = "e2e-kubectl"
 MINE = "kubernetes.io/service-name=metrics-server"

@@ -1,4 +1,4 @@
-"""Every scenario of tests/parity gives the result that was recorded from the real kubelet."""
+"""Every scenario of tests/real/parity gives the result that was recorded from the real kubelet."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import re
 import pytest
 
 from tests.e2e.cluster import SMALL, Cluster
-from tests.parity import tables
-from tests.parity.play import play
+from tests.real.parity import tables
+from tests.real.parity.play import play
 
 pytestmark = pytest.mark.own_cluster(hosts=SMALL)  # with one controller, whose units the outages stop
 

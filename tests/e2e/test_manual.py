@@ -17,8 +17,8 @@ import httpx
 import pytest
 
 from deploy import ROOT
-from tests import pages
 from tests.e2e.cluster import Cluster, eventually, run
+from tests.support import pages
 
 pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "curl")]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.e2e.cluster import Cluster
-from tests.hardway.test_operators import KINDS, run_suites
+from tests.hardway.suites import KINDS, run_suites
 
 
 def test_the_suites_pass_on_the_full_cluster(cluster: Cluster, tmp_path: Path) -> None:

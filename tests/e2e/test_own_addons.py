@@ -21,8 +21,8 @@ from deploy.images import python
 from deploy.images.oci import Entry, Image, write_archive
 from pki.selfsigned import serving_pair
 from tests.e2e.cluster import Cluster, eventually, small_topology
-from tests.needs import require
 from tests.programs.identity import shell_test
+from tests.support.needs import require
 
 pytestmark = [pytest.mark.own_cluster, pytest.mark.timeout(1500)]
 OWN = Path(__file__).parent / "manifests/own"

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from hardway.labs import pattern
-from tests import netns, pages
 from tests.e2e.cluster import OUTSIDE, Cluster, run
-from tests.ports import free_port
 from tests.programs.identity import assert_real_etcd
+from tests.support import netns, pages
+from tests.support.ports import free_port
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()

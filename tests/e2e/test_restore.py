@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests import pages
 from tests.e2e.cluster import Cluster, eventually, run
-from tests.needs import ROOT
 from tests.programs.identity import assert_real_etcd
+from tests.support import pages
+from tests.support.needs import ROOT
 
 pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("etcdctl"), pytest.mark.timeout(900)]
 PAGES = (ROOT / "docs/etcd.md").read_text() + (ROOT / "docs/backup.md").read_text()

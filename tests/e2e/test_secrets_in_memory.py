@@ -8,7 +8,7 @@ import secrets
 import pytest
 
 from tests.e2e.cluster import Cluster, eventually, run
-from tests.e2e.test_without import small_cluster
+from tests.e2e.smallcluster import small_cluster
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 POD = {

@@ -18,9 +18,9 @@ import yaml
 from deploy import ROOT, topology
 from deploy.access.control import Control
 from deploy.plan import state
-from tests import elsewhere, pages
 from tests.deploy import benchmark
 from tests.e2e.cluster import Cluster
+from tests.support import elsewhere, pages
 
 pytestmark = [pytest.mark.own_cluster]
 SHOWN = ("environ", "root", "cwd", "fd", "maps", "mem")  # of a process: what could show a secret

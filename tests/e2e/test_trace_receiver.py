@@ -13,7 +13,7 @@ from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES, load
 from hardway.testing import eventually
 from tests.e2e.cluster import Cluster
-from tests.traces import receiving
+from tests.support.traces import receiving
 
 ADDRESS = load(TOPOLOGIES / "lab.yaml").host("balancer").address
 PORT = 4317

@@ -1,4 +1,4 @@
-"""Deployments, StatefulSets and DaemonSets with kubectl. tests/control has the controllers' rules."""
+"""Deployments, StatefulSets and DaemonSets with kubectl. tests/real/control has the controllers' rules."""
 
 from __future__ import annotations
 

@@ -21,10 +21,10 @@ from deploy.images import oci, standard
 from deploy.plan import sizes
 from deploy.system import debs
 from deploy.topology import TOPOLOGIES
-from tests import elsewhere, pages
 from tests.e2e import applications
 from tests.e2e.cluster import eventually
-from tests.world import DNS, LINK_LOCAL, MACHINE, World, world
+from tests.support import elsewhere, pages
+from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [pytest.mark.world, pytest.mark.needs("slirp4netns", "tun")]
 PAGE = Path(__file__).parents[2] / "docs" / "applications.md"

@@ -15,10 +15,10 @@ import yaml
 from deploy.plan import sizes
 from deploy.topology import TOPOLOGIES
 from hardway.labs import sourcecopy
-from tests import elsewhere
 from tests.e2e.cluster import Cluster, run
 from tests.e2e.terminal import Terminal
-from tests.ports import free_port
+from tests.support import elsewhere
+from tests.support.ports import free_port
 
 PROMPT = r"\(Pdb\) "
 

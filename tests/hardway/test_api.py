@@ -18,23 +18,10 @@ from hardway.testing import ApiError, Cluster, commands, start
 from hardway.testing.cluster import eventually
 from hardway.testing.controlplane import access, supervisor
 from hardway.testing.controlplane.files import RunDirectory
+from tests.hardway.crd import CRD
 
 pytestmark = pytest.mark.timeout(300)
 CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": "v"}}
-CRD = """\
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: widgets.example.com}
-spec:
-  group: example.com
-  scope: Namespaced
-  names: {plural: widgets, kind: Widget}
-  versions:
-  - name: v1
-    served: true
-    storage: true
-    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
-"""
 
 
 @pytest.fixture(scope="module")

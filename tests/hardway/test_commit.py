@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hardway import commit
-from tests.needs import ROOT
+from tests.support.needs import ROOT
 
 pytestmark = pytest.mark.needs("git")
 

@@ -17,7 +17,7 @@ from hardway.testing import envtest, eventually
 from hardway.testing.controlplane import certificates
 from hardway.testing.http import Api, ApiError
 from pki.ca import Authority, key_pem
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.timeout(300)
 SECONDS = 100  # for busy machines

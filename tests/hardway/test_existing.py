@@ -10,7 +10,7 @@ import yaml
 
 from hardway.testing import NotAvailable, start
 from hardway.testing.controlplane.existing import Existing
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TEXT = """\
 apiVersion: v1

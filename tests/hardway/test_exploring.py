@@ -12,8 +12,8 @@ import pytest
 
 from hardway.testing import Namespace, eventually, explore
 from hardway.testing.exploring import reports
-from tests.needs import is_met
 from tests.programs import go
+from tests.support.needs import is_met
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 OPERATORS = Path(__file__).with_name("operators")

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.hardway.conftest import ROOT
-from tests.hardway.test_api import CRD
+from tests.hardway.crd import CRD
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

@@ -13,7 +13,7 @@ from kubernetes.stream import stream
 from apimachinery.objects import Object
 from hardway.testing import Cluster, Namespace, clients, eventually, start
 from hardway.testing.controlplane.existing import Existing
-from tests.hardway.test_api import CRD
+from tests.hardway.crd import CRD
 
 pytestmark = pytest.mark.timeout(300)
 

@@ -15,7 +15,7 @@ import pytest
 from hardway.testing import ApiError, Died, Namespace, eventually, start, waiting
 from hardway.testing.controlplane.files import RunDirectory
 from hardway.testing.controlplane.ports import Reservation
-from tests.hardway.test_api import CRD
+from tests.hardway.crd import CRD
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap"}
 WIDGET = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}

@@ -38,7 +38,7 @@ def test_a_suite_of_a_new_user(python: Path, tmp_path: Path, workers: tuple[str,
         (tmp_path / name).mkdir()
         (tmp_path / name / "__init__.py").write_text("MINE = True\n")
     (tmp_path / "crds").mkdir()
-    from tests.hardway.test_api import CRD
+    from tests.hardway.crd import CRD
 
     (tmp_path / "crds" / "widgets.yaml").write_text(CRD)
     (tmp_path / "pytest.ini").write_text("[pytest]\npythonpath = .\nhardway_install = crds\n")

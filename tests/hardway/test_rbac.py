@@ -14,8 +14,8 @@ import pytest
 
 from hardway.testing import ApiError, Namespace, Webhook, eventually
 from hardway.testing.operators import rbac
-from tests.hardway.test_api import CRD
-from tests.hardway.test_faults import Caller, config_map
+from tests.hardway.caller import Caller, config_map
+from tests.hardway.crd import CRD
 
 AS_DEPLOYED = """
 apiVersion: v1

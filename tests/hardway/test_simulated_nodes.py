@@ -14,7 +14,7 @@ from hardway.testing.exploring.environment import Environment
 from hardway.testing.exploring.scenario import Scenario
 from hardway.testing.exploring.state import compare
 from hardway.testing.nodes import ZONE
-from tests.control import certificates
+from tests.real.control import certificates
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

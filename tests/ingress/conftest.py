@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.ingress.running import Served, running
-from tests.needs import require
+from tests.support.needs import require
 
 
 @pytest.fixture(scope="module")

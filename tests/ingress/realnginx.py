@@ -16,8 +16,8 @@ from pathlib import Path
 
 from apimachinery.objects import Object
 from hardway.testing import eventually
-from tests.ports import free_port
 from tests.programs.identity import assert_real_process
+from tests.support.ports import free_port
 
 PREFIX = "nginx.ingress.kubernetes.io/"
 USERS = "ann:{SHA}CEo1Ae3vaEXy8eQZjsOiuBz1xrw=\n"  # the password is `sesame`

@@ -23,7 +23,7 @@ from apimachinery.objects import Object
 from controllers.ingress import config
 from controllers.ingress.proxy import Proxy
 from tests.ingress import make
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 
 class Echo(BaseHTTPRequestHandler):

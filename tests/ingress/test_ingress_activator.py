@@ -17,7 +17,7 @@ from kubeclient import resources as r
 from kubeclient.rest import RestClient
 from tests.controllers.conftest import run
 from tests.controllers.world import World
-from tests.deploy.test_addons import VALUES
+from tests.deploy.addonvalues import VALUES
 from tests.ingress import make
 
 WEB = make.ingress("web", ("x", "Prefix", "/", "a"))

@@ -12,40 +12,14 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from controllers.ingress import matching
 from controllers.ingress.annotations import NGINX
-from controllers.ingress.model import DirectResponse, Redirect, Upstream
+from controllers.ingress.model import Upstream
 from tests.ingress import make
+from tests.ingress.annotated import observed, predicted, web
 from tests.ingress.make import annotated, ingress, secret, slice_of
 from tests.ingress.running import Served, echo
 
 TLS = [{"hosts": ["x"], "secretName": "tls"}]
-
-
-def web(path: str = "/", kind: str = "ImplementationSpecific", to: str = "a", **annotations: str) -> Object:
-    return annotated(ingress(f"to-{to}", ("x", kind, path, to)), **annotations)
-
-
-def predicted(objects: list[Object], url: str, **headers: str) -> Any:
-    frontend = make.planned(objects).frontends[url.startswith("https")]
-    request = matching.Request.to(url, headers=tuple(headers.items()))
-    if (rule := matching.find(frontend, request)) is None:
-        return 404
-    to, filters = rule.choices[0].backend
-    if isinstance(to, Redirect):
-        return f"{to.status} {matching.location(request, to, filters.path)}"
-    return (
-        to.status
-        if isinstance(to, DirectResponse)
-        else f"{to.service[-1]} {matching.target(request, filters.path)}"
-    )
-
-
-def observed(served: Served, url: str, **headers: str) -> Any:
-    got = served.request(url, **headers)
-    if "location" in got.headers:
-        return f"{got.status} {got.headers['location']}"
-    return f"{got.outcome} {got.echoed['path']}" if got.echoed else got.status
 
 
 def secure(**annotations: str) -> list[Object]:

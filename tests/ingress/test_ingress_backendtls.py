@@ -12,8 +12,8 @@ from apimachinery.objects import Object
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
 from tests.ingress import make
+from tests.ingress.annotated import predicted, web
 from tests.ingress.running import Served, echo
-from tests.ingress.test_ingress_annotations import predicted, web
 
 VERIFY = {"backend_protocol": "HTTPS", "proxy_ssl_verify": "on", "proxy_ssl_secret": "default/ca"}
 DAMAGED = b"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"

@@ -9,13 +9,12 @@ import pytest
 
 from apimachinery.objects import Object
 from controllers.ingress.annotations import ALB, APPGW, KONG, NGINX, TRAEFIK
-from controllers.ingress.loadbalancers import FALLBACK_SECRET
 from tests.ingress import make
+from tests.ingress.annotated import observed, predicted, web
+from tests.ingress.fallback import FALLBACK
 from tests.ingress.make import annotated, ingress
 from tests.ingress.running import Served
-from tests.ingress.test_ingress_annotations import observed, predicted, web
 
-FALLBACK = make.secret(f"kube-system/{FALLBACK_SECRET}")
 AZURE = "azure-application-gateway"
 TO_HTTPS = '{"Type": "redirect", "RedirectConfig": {"Protocol": "HTTPS", "Port": "443"}}'
 

@@ -12,7 +12,6 @@ from controllers.ingress import classes, conditions
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import compute_plan
-from deploy.gateway.services import Settings, forwards
 from hardway.trace import http
 from hardway.trace import ingress as listeners
 from hardway.trace.packet import Trace, TraceError
@@ -21,10 +20,11 @@ from hardway.why import ingresses as why
 from kubeclient import resources as r
 from tests.controllers.make import changed
 from tests.hardway.why import cluster
-from tests.hardway.why.test_why import explained
+from tests.hardway.why.examples import explained
 from tests.ingress import make
+from tests.ingress.explained import ADDRESS, running
 from tests.ingress.make import annotated, filter_of, gateway, ingress, pairs, prefix, route, rule
-from tests.ingress.test_ingress_status import opened, proxy_pod
+from tests.ingress.statuses import proxy_pod
 
 SHOP = ingress("shop", ("shop.localhost", "Prefix", "/cart", "a"), ("shop.localhost", "Exact", "/b", "b"))
 WEIGHED = {"backendRefs": [{"name": "b", "port": 80}, {"name": "a", "port": 80, "weight": 3}]}
@@ -43,27 +43,6 @@ OLD = annotated(
     whitelist_source_range="10.0.0.0/8",
 )
 PROXY = {**make.obj("Pod", "kube-system/proxy"), "status": {"podIP": "10.200.0.9"}}
-
-
-def running(*objects: Object, shift: int = 0) -> tuple[Cache, list[Object]]:
-    """The objects with the proxy's Services, and the ports that the cluster's gateway opens for these."""
-    own = opened(make.planned(objects))
-    services, slices = (
-        [each for each in own if each["kind"] == kind] for kind in ("Service", "EndpointSlice")
-    )
-    rows = [
-        {
-            "service": forward.service,
-            "kind": forward.kind,
-            "port": front.port,
-            "problem": "",
-            "pods": forward.pods,
-        }
-        | {"socket": [front.protocol, front.address, front.port + shift]}
-        for front, forward in forwards(services, slices, [], Settings("127.0.0.1", [])).items()
-    ]
-    standard = [make.ingress_class(), make.gateway_class(), *map(make.service, make.APPS)]
-    return Cache([*standard, make.slice_of("a", 8080, "10.200.0.5"), *objects, *own]), rows
 
 
 def traced(url: str, *headers: str, source: str = "") -> Trace:
@@ -366,7 +345,6 @@ def test_why_blames_no_condition_of_another_controller() -> None:
 
 THEIRS = make.ingress_class("edge", "example.org/edge")
 NOT_DEFAULT = make.ingress_class("edge", "example.org/edge", None)
-ADDRESS = {"status": {"loadBalancer": {"ingress": [{"ip": "10.0.0.1"}]}}}
 TEMPLATE = make.obj("PodTemplate", "kube-system/ingress")
 THEIR_GATEWAYS = make.gateway_class(controller="example.org/edge")
 PROGRAMMED = gateway() | {"status": cluster.conditions(Programmed="True")}

@@ -15,7 +15,7 @@ from apimachinery.objects import Object
 from tests.ingress import make
 from tests.ingress.make import call, gateway, grpc_route, ingress, pairs, rule
 from tests.ingress.running import Served
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -10,11 +10,11 @@ from apimachinery.objects import Object
 from controllers.ingress.annotations import TRAEFIK
 from controllers.ingress.middlewares import ANNOTATION
 from tests.ingress import make
+from tests.ingress.access import HASHES, NOBODY, OPEN, admin, decision, login
+from tests.ingress.annotated import observed, predicted
+from tests.ingress.fallback import FALLBACK
 from tests.ingress.make import annotated, ingress, opaque
 from tests.ingress.running import Served
-from tests.ingress.test_ingress_access import HASHES, NOBODY, OPEN, admin, decision, login
-from tests.ingress.test_ingress_annotations import observed, predicted
-from tests.ingress.test_ingress_dialects import FALLBACK
 
 USERS = opaque("shared/users", users=f"ann:{HASHES['apr1']}\n".encode())
 PASSWORD = {"basicAuth": {"secret": "users"}}

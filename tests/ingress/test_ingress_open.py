@@ -13,8 +13,8 @@ from deploy.gateway.urls import NotReachable
 from hardway.trace import ingress as listeners
 from tests.hardway.why.cluster import FakeApi
 from tests.ingress import make
-from tests.ingress.test_ingress_explained import ADDRESS, running
-from tests.ingress.test_ingress_status import proxy_pod
+from tests.ingress.explained import ADDRESS, running
+from tests.ingress.statuses import proxy_pod
 
 WEB = make.ingress("web", ("", "Prefix", "/", "a")) | ADDRESS
 PROXY = proxy_pod("10.0.0.20")

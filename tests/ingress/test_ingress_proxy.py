@@ -21,7 +21,7 @@ from pki.certs import Profile, Usage
 from tests.ingress import make
 from tests.ingress.make import filter_of, gateway, ingress, pairs, prefix, route, rule, secret, slice_of
 from tests.ingress.running import Served, exchange
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from controllers.ingress.model import Ref, Rule
 from controllers.ingress.plan import Plan
 from tests.ingress import make
 from tests.ingress.make import filter_of, gateway, grant, listener, pairs, planned, prefix, route, rule
-from tests.ingress.test_ingress_status import ABROAD, GOOD, to, unwell
+from tests.ingress.statuses import ABROAD, GOOD, to, unwell
 
 ABSENT = object()
 WRONG = [ABSENT, None, True, 0, -1, 443, 10**30, 1.5, "", "x", [], ["x"], [[]], [{}], {}, {"x": []}]

@@ -11,7 +11,6 @@ from apimachinery.objects import Object
 from controllers.ingress import classes, conditions, loadbalancers
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import CONTROLLER, Ref, Upstream
-from controllers.ingress.plan import Plan
 from tests.ingress import make
 from tests.ingress.make import (
     filter_of,
@@ -25,9 +24,8 @@ from tests.ingress.make import (
     rule,
     secret,
 )
+from tests.ingress.statuses import ABROAD, GOOD, OWNER, opened, proxy_pod, to, unwell
 
-GOOD = ingress("good", ("good", "Prefix", "/", "a"))
-OWNER = {"kind": "Deployment", "name": "ingress"}
 CHAIN, KEY = make.pair("tls")
 
 
@@ -193,19 +191,6 @@ def test_the_app_protocols_of_charts(protocol: str, h2c: bool) -> None:
 # -- load balancers -----------------------------------------------------------------------------------------
 
 
-def opened(plan: Plan) -> list[Object]:
-    """The Services of a plan with their addresses, and the proxy's pod behind them."""
-    found = []
-    for number, balancer in enumerate(plan.load_balancers, 1):
-        status = {"loadBalancer": {"ingress": [{"ip": f"127.240.1.{number}"}]}}
-        found.append(service := {**loadbalancers.service(balancer, OWNER), "status": status})
-        found += [
-            make.slice_of(o.key(service), port["targetPort"], "10.200.0.9", name=port["name"])
-            for port in service["spec"]["ports"]
-        ]
-    return found
-
-
 def test_nothing_is_made_without_an_ingress_of_ours() -> None:
     assert planned([ingress("theirs", ingressClassName="edge")]).load_balancers == []
 
@@ -222,14 +207,6 @@ def test_the_address_is_written_once_the_proxy_is_behind_it_and_only_ours_is_tak
         conditions.merged(o.with_status(moved, each), statuses[Ref.of(moved)], "") for each in (ours, theirs)
     ]
     assert after == [{"loadBalancer": {}}, theirs]
-
-
-def proxy_pod(address: str, ready: str = "True", **meta: Any) -> Object:
-    """A pod of the proxy on several machines."""
-    meta = {"labels": {**loadbalancers.LABELS, **loadbalancers.MANAGED}, **meta}
-    spec = {"containers": [{"ports": [{"containerPort": 80, "hostPort": 80}]}]}
-    status = {"hostIP": address, "conditions": [{"type": "Ready", "status": ready}]}
-    return make.obj("Pod", f"kube-system/{address}", meta=meta, spec=spec, status=status)
 
 
 def test_with_host_ports_the_addresses_are_those_of_nodes_with_a_ready_proxy() -> None:
@@ -262,16 +239,6 @@ def test_only_names_of_localhost_open_a_port_of_it(host: str, local: str) -> Non
 
 
 # -- the Gateway API -----------------------------------------------------------------------------------------
-
-
-def unwell(status: Object) -> dict[str, str]:
-    """The reasons of all conditions that are not well."""
-    negative = ("Conflicted", *conditions.ONLY_IF_TRUE)
-    return {
-        c["type"]: c["reason"]
-        for c in status["conditions"]
-        if (c["status"] == "True") == (c["type"] in negative)
-    }
 
 
 def status_of(obj: Object, *others: Object) -> Object:
@@ -350,12 +317,7 @@ def allowing(origin: str, **selector: Any) -> Object:
     return gateway(listener(allowedRoutes={"namespaces": {"from": origin, "selector": selector}}))
 
 
-def to(**reference: Any) -> Object:
-    return route("r", {"backendRefs": [{"name": "a", "port": 80, **reference}]})
-
-
 VISITOR = route("other/r", rule("a"), parent={"namespace": "default"})
-ABROAD = [make.service("other/a"), make.obj("Namespace", "/other", meta={"labels": {"team": "x"}})]
 MIRROR = rule("a", filters=[filter_of("RequestMirror")])
 NOT_ALLOWED, NOT_PERMITTED = {"Accepted": "NotAllowedByListeners"}, {"ResolvedRefs": "RefNotPermitted"}
 

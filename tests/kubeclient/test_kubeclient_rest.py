@@ -28,7 +28,7 @@ from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import NotInCluster, Target, TokenFile
 from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 ROOT = "/api/v1/namespaces/a/pods"
 

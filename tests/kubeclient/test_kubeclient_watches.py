@@ -21,7 +21,7 @@ from kubeclient.transport import Target, open_transport
 from kubeclient.watches import SharedWatches
 from tests.componentbase.conftest import Certificates
 from tests.componentbase.conftest import certificates as certificates
-from tests.componentbase.test_http import serving
+from tests.componentbase.httpapp import serving
 from tests.kubeclient.loops import on_loop
 
 both_versions = pytest.mark.parametrize("http2", [False, True])

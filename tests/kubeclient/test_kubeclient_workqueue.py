@@ -12,7 +12,7 @@ from componentbase import virtualtime
 from componentbase.virtualtime import VirtualClock
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.workqueue import FailureLimiter, QueueShutDown, WorkQueue
-from tests.scraping import scraped_sum
+from tests.support.scraping import scraped_sum
 
 Scenario = tuple[str, list[tuple[str, str]]]
 

@@ -18,8 +18,8 @@ from componentbase.health import Health
 from kubeclient import secureserving
 from pki.ca import Authority
 from pki.certs import Profile, Usage
-from tests.kubeclient.test_delegated import Reviews, authority, client
-from tests.ports import free_port
+from tests.kubeclient.reviews import Reviews, authority, client
+from tests.support.ports import free_port
 
 
 def context(folder: Path, by: Authority, name: str) -> ssl.SSLContext:

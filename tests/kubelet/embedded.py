@@ -19,9 +19,9 @@ from componentbase import linux
 from kubelet.embedded.network import PodNetwork
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.linux.cgroups import hierarchies
-from tests import elsewhere
 from tests.kubelet import containerd
-from tests.needs import require
+from tests.support import elsewhere
+from tests.support.needs import require
 
 NEEDS = ("ip", "nsenter", "busybox")
 Scenario = Callable[[EmbeddedRuntime], Awaitable[None]]

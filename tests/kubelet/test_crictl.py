@@ -20,8 +20,8 @@ from kubelet.crictl import commands, tables, templates, terminal
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.server import cri
 from tests.kubelet import embedded
-from tests.kubelet.test_kubelet_embedded_containers import alone, running
-from tests.kubelet.test_kubelet_runtime import CGROUP
+from tests.kubelet.criconfigs import CGROUP
+from tests.kubelet.embeddedcontainers import alone, running
 
 CONTAINERS = [
     pb.Container(

@@ -11,9 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import NameOID
 
 from componentbase.clock import RealClock
 from componentbase.http.server import serve
@@ -32,25 +30,7 @@ from kubelet.config.certificates import (
 )
 from pki.kubeconfig import load
 from tests.kubelet.api import MemoryApi
-
-BEGIN = datetime(2026, 1, 1, tzinfo=UTC)
-REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-CA = ec.generate_private_key(ec.SECP256R1())
-
-
-def signed(pem: bytes, begin: datetime = BEGIN, days: int = 3650) -> bytes:
-    request = x509.load_pem_x509_csr(pem)
-    made = (
-        x509.CertificateBuilder()
-        .subject_name(request.subject)
-        .issuer_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "ca")]))
-        .public_key(request.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(begin)
-        .not_valid_after(begin + timedelta(days=days))
-        .sign(CA, hashes.SHA256())
-    )
-    return made.public_bytes(serialization.Encoding.PEM)
+from tests.kubelet.signer import BEGIN, REQUESTS, sign_all, signed
 
 
 def requested(key: ec.EllipticCurvePrivateKey) -> bytes:
@@ -125,13 +105,6 @@ def against(scenario: Callable[[MemoryApi, RestClient], Awaitable[None]]) -> Non
             server.cancel()
 
     asyncio.run(play())
-
-
-async def sign_all(api: MemoryApi, begin: datetime, days: int = 1) -> None:
-    for path, held in list(api.objects.items()):
-        if path.startswith(REQUESTS) and not held.get("status"):
-            chain = signed(base64.b64decode(held["spec"]["request"]), begin, days)
-            await api.write(path, {**held, "status": {"certificate": base64.b64encode(chain).decode()}})
 
 
 def test_a_killed_kubelet_requests_the_same_and_renews_in_time(tmp_path: Path) -> None:

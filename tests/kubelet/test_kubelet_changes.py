@@ -15,7 +15,7 @@ from kubelet.objects.source import TTL
 from kubelet.pods.spec import about_container, field_path
 from kubelet.sync import images
 from tests.kubelet.builders import EXITED, RUNNING, container, pod, sandbox, seen
-from tests.kubelet.test_kubelet_plan import plan
+from tests.kubelet.plans import plan
 from tests.kubelet.world import DEADLINE, World
 
 POD = "/api/v1/namespaces/default/pods/p"

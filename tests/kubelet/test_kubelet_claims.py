@@ -12,21 +12,10 @@ from kubelet.objects.payload import VolumeError
 from kubelet.volumes.claims import Backing, backing, bound_volume, claim_name, reachable, read_only
 from kubelet.volumes.host import check_local
 from tests.kubelet.builders import container, pod
+from tests.kubelet.claims import CLAIM, VOLUME, bind_claim, pv
 from tests.kubelet.world import World
 
-VOLUME = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
-CLAIM: dict[str, Any] = {
-    "metadata": {"name": "data", "uid": "c1"},
-    "spec": {"volumeName": "pv"},
-    "status": {"phase": "Bound"},
-}
 LABELS = {"kubernetes.io/hostname": "worker-0"}
-
-
-def pv(hostname: str = "worker-0", **source: Any) -> dict[str, Any]:
-    rule = {"key": "kubernetes.io/hostname", "operator": "In", "values": [hostname]}
-    affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}}
-    return {"spec": {"claimRef": {"uid": "c1"}, "nodeAffinity": affinity, **source}}
 
 
 def test_a_bound_claim_is_its_volume() -> None:
@@ -111,18 +100,6 @@ def test_a_pod_waits_for_its_claim_and_mounts_it(play: Callable[..., None]) -> N
         assert (seen["/data"].host_path, seen["/data"].readonly) == (str(directory), True)
 
     play(scenario)
-
-
-async def bind_claim(world: World, uid: str, **spec: Any) -> Path:
-    """Write the claim `data` and its volume `pv`. Returns the volume's directory."""
-    directory = world.root / uid
-    directory.mkdir()
-    volume = pv(local={"path": str(directory)}, claimRef={"uid": uid}, **spec)
-    volume |= {"metadata": {"name": "pv"}, "status": {"phase": "Bound"}}
-    await world.api.write("/api/v1/persistentvolumes/pv", volume)
-    claim = {**CLAIM, "metadata": {"name": "data", "uid": uid}}
-    await world.api.write("/api/v1/namespaces/default/persistentvolumeclaims/data", claim)
-    return directory
 
 
 @pytest.mark.parametrize(("mode", "field"), [("Block", "volumeMounts"), ("Filesystem", "volumeDevices")])

@@ -28,7 +28,7 @@ from kubelet.config.credentials import Credentials, expiry_of, first_of
 from pki.kubeconfig import load
 from tests.kubeclient.loops import eventually
 from tests.kubelet.api import MemoryApi
-from tests.kubelet.test_kubelet_certificates import REQUESTS, sign_all, signed
+from tests.kubelet.signer import REQUESTS, sign_all, signed
 
 NODE = "worker-0"
 

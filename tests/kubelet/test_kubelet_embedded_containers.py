@@ -18,8 +18,9 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.linux import cgroups
 from tests.kubelet import containerd, embedded
-from tests.kubelet.test_kubelet_runtime import CGROUP, container_config, sandbox_config, until_exited
-from tests.needs import require
+from tests.kubelet.criconfigs import CGROUP, sandbox_config, until_exited
+from tests.kubelet.embeddedcontainers import alone, running
+from tests.support.needs import require
 
 Scenario = Callable[[EmbeddedRuntime], Awaitable[None]]
 
@@ -30,16 +31,6 @@ def live(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[Scenario],
     require(*embedded.NEEDS)
     rootless = request.param == "embedded-rootless"
     return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP)
-
-
-async def running(runtime: EmbeddedRuntime, tmp: Path, config: pb.ContainerConfig) -> tuple[str, str]:
-    """Run a sandbox with a started container."""
-    made = sandbox_config(tmp)
-    made.linux.security_context.namespace_options.pid = pb.CONTAINER
-    sandbox = await runtime.run_sandbox(made)
-    container = await runtime.create_container(sandbox, config, made)
-    await runtime.start_container(container)
-    return sandbox, container
 
 
 async def said(runtime: EmbeddedRuntime, container: str, *argv: str) -> str:
@@ -53,13 +44,6 @@ def stat_of(pid: int) -> list[str]:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
         return [""]
-
-
-def alone(*command: str) -> pb.ContainerConfig:
-    """A container with its own PID namespace."""
-    made = container_config(*command)
-    made.linux.security_context.namespace_options.pid = pb.CONTAINER
-    return made
 
 
 @pytest.mark.needs("root")

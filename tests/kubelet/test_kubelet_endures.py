@@ -24,8 +24,8 @@ from kubelet.embedded import detach
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.sync.probeworkers import Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view
-from tests.kubelet.test_kubelet_runtime import sandbox_config
-from tests.kubelet.test_kubelet_volumes import in_own_mounts
+from tests.kubelet.criconfigs import sandbox_config
+from tests.kubelet.mounts import in_own_mounts
 from tests.kubelet.world import NODE, World
 
 FAILURES = [

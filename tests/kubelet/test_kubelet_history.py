@@ -17,8 +17,8 @@ from kubelet.objects.source import Objects
 from kubelet.pods.environment import ConfigError
 from kubelet.sync import statuses
 from kubelet.volumes.csi import registration
-from tests.kubelet.test_kubelet_claims import VOLUME, bind_claim
-from tests.kubelet.test_kubelet_static import MANIFEST, PATH, ready, write
+from tests.kubelet.claims import VOLUME, bind_claim
+from tests.kubelet.staticpods import MANIFEST, PATH, ready, write
 from tests.kubelet.world import NODE, World
 
 POD = "/api/v1/namespaces/default/pods/p"

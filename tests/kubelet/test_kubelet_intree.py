@@ -20,7 +20,7 @@ from kubelet.volumes.expansion import has_grown
 from kubelet.volumes.intree import disks, iscsi, nfs, tools
 from kubelet.volumes.intree.volumes import InTreeVolumes, PodVolume
 from tests.kubelet.builders import container
-from tests.kubelet.test_kubelet_volumes import in_own_mounts
+from tests.kubelet.mounts import in_own_mounts
 from tests.kubelet.world import World
 
 TARGET = {"targetPortal": "192.0.2.1", "iqn": "iqn.2026-01.test:a", "lun": 1}

@@ -15,7 +15,7 @@ from componentbase.tracing.objects import stamp
 from kubelet.cri.interface import RuntimeFailure, instrumented
 from tests.kubelet.builders import container
 from tests.kubelet.world import World
-from tests.traces import traced
+from tests.support.traces import traced
 
 Play = Callable[..., None]
 

@@ -12,7 +12,7 @@ import pytest
 
 from kubelet.server import nodelogs
 from kubelet.server.nodelogs import BadQuery, Query, parse_query
-from tests.kubelet.test_kubelet_server import ask
+from tests.kubelet.serverclient import ask
 from tests.kubelet.world import World
 
 LINES = "2026-01-01T00:00:00.000Z one\n    its trace\n2026-01-02T00:00:00.000Z two\n"

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kubelet.pods.facts import Facts
-from kubelet.pods.observed import ContainerView, PodView, SandboxView
+from kubelet.pods.observed import ContainerView, PodView
 from kubelet.pods.plan import (
     CrashBackoff,
     KillContainer,
@@ -21,18 +21,9 @@ from kubelet.pods.plan import (
 )
 from kubelet.pods.status import compute_pod_status
 from tests.kubelet.builders import CREATED, EXITED, NOW, RUNNING, UNKNOWN, container, pod, sandbox, seen, view
+from tests.kubelet.plans import plan
 
 SIDECAR = container("side", restartPolicy="Always")
-
-
-def plan(
-    spec: dict[str, Any],
-    *parts: SandboxView | ContainerView,
-    now: float = NOW,
-    backoffs: dict[str, CrashBackoff] | None = None,
-    probed: dict[str, ProbeResults] | None = None,
-) -> PodActions:
-    return compute_pod_actions(spec, view(*parts), now=now, backoffs=backoffs or {}, probed=probed or {})
 
 
 def test_a_new_pod_gets_a_sandbox_and_all_its_containers() -> None:

@@ -5,7 +5,6 @@ without root.
 from __future__ import annotations
 
 import asyncio
-import os
 import subprocess
 import sys
 import time
@@ -23,12 +22,12 @@ from kubelet.cri.interface import NotFound, Runtime, RuntimeFailure, TimedOut, U
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.sync.prober import Outcome, act
 from tests.kubelet import containerd, embedded
-from tests.needs import require
+from tests.kubelet.criconfigs import CGROUP, container_config, sandbox_config, until_exited
+from tests.support.needs import require
 
 Scenario = Callable[[Runtime], Awaitable[None]]
 Play = Callable[[Scenario], None]
 EMBEDDED = ("embedded", "embedded-rootless")
-CGROUP = f"kubelet-test-{os.getpid()}"
 
 
 @pytest.fixture(scope="module")
@@ -77,34 +76,6 @@ def play_embedded(tmp_path: Path, *, rootless: bool) -> Play:
     require("root")
     require(*embedded.NEEDS)
     return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP)
-
-
-def sandbox_config(tmp: Path, name: str = "p", attempt: int = 0) -> pb.PodSandboxConfig:
-    return pb.PodSandboxConfig(
-        metadata=pb.PodSandboxMetadata(name=name, uid=f"uid-{name}", namespace="ns", attempt=attempt),
-        hostname=name,
-        log_directory=str(tmp / name),
-        labels={"io.kubernetes.pod.uid": f"uid-{name}"},
-        annotations={"a": "b"},
-        linux=pb.LinuxPodSandboxConfig(cgroup_parent=f"/{CGROUP}/kubepods/poduid-{name}"),
-    )
-
-
-def container_config(*command: str) -> pb.ContainerConfig:
-    return pb.ContainerConfig(
-        metadata=pb.ContainerMetadata(name="c", attempt=3),
-        image=pb.ImageSpec(image=containerd.IMAGE),
-        command=list(command),
-        labels={"io.kubernetes.container.name": "c"},
-        annotations={"io.kubernetes.container.restartCount": "3"},
-        log_path="c/0.log",
-    )
-
-
-async def until_exited(runtime: Runtime, container_id: str) -> pb.ContainerStatus:
-    while (status := await runtime.container_status(container_id)).state != pb.CONTAINER_EXITED:  # noqa: ASYNC110
-        await asyncio.sleep(0.02)
-    return status
 
 
 def test_a_sandbox_from_its_creation_to_its_removal(play: Play, tmp_path: Path) -> None:

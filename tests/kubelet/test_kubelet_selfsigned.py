@@ -8,7 +8,7 @@ from componentbase import tlsutil
 from kubelet.config.file import KubeletConfig
 from kubelet.config.settings import Settings
 from kubelet.server.app import serving_context, serving_pair
-from tests.componentbase.test_tls_like_go import accepted
+from tests.componentbase.handshakes import accepted
 
 
 def test_the_pair_is_made_once_and_has_the_names_of_the_node(tmp_path: Path) -> None:

@@ -28,9 +28,10 @@ from kubelet.server.upgrade import Refused, wanted_pipes
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.certs import Profile, Usage
-from tests.kubeclient import test_delegated
+from tests.kubeclient import reviews
+from tests.kubelet.serverclient import ask
 from tests.kubelet.world import World
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 
 @dataclass
@@ -138,10 +139,10 @@ def test_an_apiserver_that_cannot_be_reached_means_no() -> None:
 
 
 def test_a_client_certificate_names_user_and_groups(tmp_path: Path) -> None:
-    cluster = test_delegated.authority("cluster")
+    cluster = reviews.authority("cluster")
     (tmp_path / "ca").write_bytes(cluster.pem)
     made = guard(Reviewer(), client_ca_file=str(tmp_path / "ca"), authorization_mode="AlwaysAllow")
-    der = test_delegated.certificate(cluster, "kube-apiserver", "system:masters")
+    der = reviews.certificate(cluster, "kube-apiserver", "system:masters")
     user = asyncio.run(made.check("GET", "/pods", "", der))
     assert user == User("kube-apiserver", groups=("system:masters", "system:authenticated"))
 
@@ -152,35 +153,6 @@ def test_what_a_stream_must_name() -> None:
     assert terminal.names() == ["error", "stdin", "stdout", "resize"]
     with pytest.raises(Refused, match="at least 1 of stdin, stdout, stderr"):
         wanted_pipes({})
-
-
-async def ask(world: World, path: str, query: str = "", upgrade: Any = None) -> tuple[int, bytes]:
-    """Send one request to the server of the world's kubelet, without authorization."""
-    assert world.kubelet is not None
-    server = app.Server(world.kubelet, world.kubelet._tasks)
-    sent: list[dict[str, Any]] = []
-    scope = {
-        "type": "http",
-        "method": "GET",
-        "path": path,
-        "query_string": query.encode(),
-        "headers": [],
-        "extensions": {"tls": {"peer_cert_der": None}},
-    }
-
-    async def receive() -> dict[str, Any]:
-        await asyncio.Event().wait()
-        return {}
-
-    async def send(message: dict[str, Any]) -> None:
-        sent.append(message)
-
-    async def anyone(*_: object) -> User:
-        return User("test")
-
-    server._guard.check = anyone  # type: ignore[method-assign, assignment]
-    await server(scope, receive, send)
-    return sent[0]["status"], b"".join(message.get("body", b"") for message in sent[1:])
 
 
 def test_routes_of_a_running_pod(play: Callable[[Callable[[World], Awaitable[None]]], None]) -> None:

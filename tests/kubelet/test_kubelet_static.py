@@ -14,16 +14,9 @@ from componentbase.http.server import serve
 from kubeclient.rest import RestClient
 from kubelet.pods.static import CONFIG_MIRROR, ManifestError, static_pod
 from kubelet.sync.manifests import Manifests
+from tests.kubelet.staticpods import MANIFEST, PATH, ready, write
 from tests.kubelet.world import NODE, World
-from tests.ports import free_port
-
-MANIFEST = """
-apiVersion: v1
-kind: Pod
-metadata: {name: web, namespace: kube-system}
-spec: {containers: [{name: c, image: "busybox:1.36"}], terminationGracePeriodSeconds: 1}
-"""
-PATH = "/api/v1/namespaces/kube-system/pods/web-worker-0"
+from tests.support.ports import free_port
 
 
 @pytest.mark.parametrize(
@@ -65,19 +58,8 @@ def test_a_static_pod_is_decoded_and_defaulted_like_any_pod() -> None:
     assert warnings == ['unknown field "spec.containers[0].colour"']
 
 
-def write(world: World, content: str) -> None:
-    directory = world.root / "manifests"
-    directory.mkdir(exist_ok=True)
-    (directory / ".new").write_text(content)
-    (directory / ".new").rename(directory / "web.yaml")
-
-
 def mirror(world: World) -> dict[str, Any]:
     return world.api.objects.get(PATH) or {"metadata": {"annotations": {}}, "status": {}}
-
-
-def ready(world: World) -> bool:
-    return world.condition(PATH, "Ready") == "True"
 
 
 def test_a_static_pod_runs_is_mirrored_and_follows_its_file(play: Callable[..., None]) -> None:

@@ -24,7 +24,7 @@ from kubelet.cri.interface import Runtime
 from kubelet.server.app import parse_request
 from kubelet.server.remotecommand import SPDY_PROTOCOL, accept_streams
 from kubelet.server.upgrade import Refused, Streams
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 HEAD = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n"
 FAILED = {"status": "Failure", "message": "exit status 3"}

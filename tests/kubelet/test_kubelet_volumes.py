@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import base64
 import os
-import traceback
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +20,7 @@ from kubelet.pods.environment import ConfigError, Sources
 from kubelet.volumes import host, mounts
 from kubelet.volumes.claims import read_only
 from tests.kubelet.builders import container, pod
-from tests.needs import require
+from tests.kubelet.mounts import in_own_mounts
 
 
 def visible(target: Path) -> dict[str, bytes]:
@@ -177,24 +175,6 @@ def test_host_path_types(tmp_path: Path) -> None:
             host.check_host_path({"path": str(tmp_path / "f"), "type": kind})
     with pytest.raises(VolumeError, match="'Nonsense' is not supported"):
         host.check_host_path({"path": "/", "type": "Nonsense"})
-
-
-def in_own_mounts(work: Callable[[], None]) -> None:
-    """Run `work` in a child with its own mount namespace. Its exceptions fail the test."""
-    if os.getuid() != 0:
-        require("user-namespaces")
-    pid = os.fork()
-    if pid == 0:
-        try:
-            linux.unshare(linux.CLONE_NEWNS | (linux.CLONE_NEWUSER if os.getuid() else 0))
-            linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
-            work()
-            os._exit(0)
-        except BaseException:
-            traceback.print_exc()
-        finally:
-            os._exit(1)
-    assert os.waitpid(pid, 0)[1] == 0, "see what the child printed"
 
 
 def test_a_sub_path_is_bound_to_a_path_of_the_kubelets_own(tmp_path: Path) -> None:

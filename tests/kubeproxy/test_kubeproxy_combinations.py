@@ -16,7 +16,7 @@ from kubeproxy.model import PROXY_NAME_LABEL, Endpoint, ServicePort, service_por
 from kubeproxy.rules import RuleSet
 from kubeproxy.userspace import compiler as userspace
 from tests.kubeproxy.objects import endpoint, service, slice_of
-from tests.kubeproxy.test_kubeproxy_rules import HOST, MODES, NODE, OUTSIDE, SETTINGS, fate, send
+from tests.kubeproxy.packets import HOST, MODES, NODE, OUTSIDE, SETTINGS, fate, send
 
 HERE, THERE = Endpoint("10.200.0.5", 8080, True), Endpoint("10.200.1.6", 8080)
 INNER, OUTER = "10.32.0.10", "203.0.113.4"

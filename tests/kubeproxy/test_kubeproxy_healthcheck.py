@@ -10,7 +10,7 @@ import httpx
 from kubeproxy.healthcheck import HealthChecks
 from kubeproxy.model import HealthCheck
 from tests.kubeclient.loops import eventually, on_loop
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 
 def opens(port: int) -> bool:

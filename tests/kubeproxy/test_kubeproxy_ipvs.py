@@ -13,7 +13,7 @@ from kubeproxy.model import service_ports
 from kubeproxy.rules import Drop, ServiceKey, Target
 from kubeproxy.trace import Packet, Tracer
 from tests.kubeproxy.objects import service, slice_of
-from tests.kubeproxy.test_kubeproxy_rules import HOST, HOST_IP, NODE, POD, SETTINGS, A, fate, node_port, send
+from tests.kubeproxy.packets import HOST, HOST_IP, NODE, POD, SETTINGS, A, fate, node_port, send
 
 WEB, DNS = ServiceKey("10.32.0.10", "tcp", 80), ServiceKey("10.32.0.10", "udp", 53)
 ONE, TWO = Target("10.200.0.5", 8080), Target("10.200.1.6", 8080)

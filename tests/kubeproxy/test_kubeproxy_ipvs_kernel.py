@@ -7,8 +7,8 @@ import pytest
 from kubeproxy import nftables, policy
 from kubeproxy.config import SCHEDULERS, IpvsOptions
 from kubeproxy.ipvs import backend
-from tests.kubeproxy import test_kubeproxy_policy as policies
-from tests.kubeproxy.test_kubeproxy_kernel import (
+from tests.kubeproxy import policies
+from tests.kubeproxy.network import (
     NODE_IP,
     ONE,
     POD_ONE,
@@ -17,10 +17,8 @@ from tests.kubeproxy.test_kubeproxy_kernel import (
     TWO,
     IpvsNetwork,
     compiled,
-    net,
 )
 
-__all__ = ["net"]
 pytestmark = [
     pytest.mark.needs("root", "nft", "ipvs"),
     pytest.mark.slow,

@@ -19,15 +19,10 @@ from kubeproxy.overlay.app import Controller
 from kubeproxy.overlay.device import Device, DeviceError
 from kubeproxy.overlay.plan import Tables, changes, compute_tables, hardware_address
 from tests.controllers.memoryapi import MemoryApi
+from tests.kubeproxy.nodes import node
 
 OWN = "10.240.0.20"
 PEER, PEER_HARDWARE = "10.240.0.21", "02:00:0a:f0:00:15"
-
-
-def node(name: str, address: str = "", *ranges: str) -> Object:
-    addresses = [{"type": "InternalIP", "address": address}] if address else []
-    spec = {"podCIDR": ranges[0], "podCIDRs": list(ranges)} if ranges else {}
-    return {"metadata": {"name": name}, "spec": spec, "status": {"addresses": addresses}}
 
 
 def applied(tables: Tables, forwarding: list[str], lines: list[str]) -> Tables:

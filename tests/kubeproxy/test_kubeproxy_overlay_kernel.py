@@ -13,8 +13,8 @@ import pytest
 from apimachinery.objects import Object
 from kubeproxy.overlay.device import Device, DeviceError
 from kubeproxy.overlay.plan import Tables, compute_tables
-from tests.kubeproxy.test_kubeproxy_kernel import Network
-from tests.kubeproxy.test_kubeproxy_overlay import node
+from tests.kubeproxy.network import Network
+from tests.kubeproxy.nodes import node
 
 pytestmark = [
     pytest.mark.timeout(300),

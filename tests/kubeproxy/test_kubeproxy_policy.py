@@ -16,7 +16,8 @@ from kubeproxy.rules import RuleSet
 from kubeproxy.trace import Packet, Tracer
 from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
-from tests.kubeproxy.test_kubeproxy_proxy import FakeNft
+from tests.kubeproxy.fakenft import FakeNft
+from tests.kubeproxy.policies import app, policy
 
 HERE = "node-a"
 WEB = Pod("shop", "web", "10.200.0.2", {"app": "web"}, HERE, (("http", "tcp", 8080), ("dns", "udp", 53)))
@@ -26,15 +27,6 @@ SPY = Pod("attic", "spy", "10.200.1.5", {"app": "front"}, "node-b")
 PODS = [WEB, DB, FRONT, SPY]
 NAMESPACES = {"shop": {"team": "a"}, "attic": {"team": "b"}}
 OUTSIDE = "192.0.2.7"
-
-
-def policy(selector: Any = None, *, name: str = "p", namespace: str = "shop", **spec: Any) -> Any:
-    body = {"podSelector": {"matchLabels": {"app": selector}} if selector else {}, **spec}
-    return {"metadata": {"namespace": namespace, "name": name}, "spec": body}
-
-
-def app(name: str) -> Any:
-    return {"podSelector": {"matchLabels": {"app": name}}}
 
 
 def compiled(*policies: Any, pods: list[Pod] | None = None) -> RuleSet:

@@ -9,10 +9,9 @@ import pytest
 
 from kubeproxy import nftables
 from kubeproxy.policy import TABLE, Pod, compile_policies
-from tests.kubeproxy.test_kubeproxy_kernel import CLIENT_IP, POD_ONE, Network, net
-from tests.kubeproxy.test_kubeproxy_policy import app, policy
+from tests.kubeproxy.network import CLIENT_IP, POD_ONE, Network
+from tests.kubeproxy.policies import app, policy
 
-__all__ = ["net"]
 pytestmark = [
     pytest.mark.needs("root"),
     pytest.mark.needs("nft"),

@@ -18,41 +18,14 @@ from kubeclient.triggertime import ANNOTATION
 from kubeproxy import conntrack
 from kubeproxy.app import Healthz, Metrics
 from kubeproxy.compiler import Settings
-from kubeproxy.nftables import Inventory, Nft, NftError
 from kubeproxy.proxy import Proxy
 from tests.kubeclient.fakeapi import FakeApi, running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.objects import endpoint, entry, service, slice_of
 
 SERVICES = "/api/v1/namespaces/default/services"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
-
-
-class FakeNft(Nft):
-    """Accepts transactions, or refuses the given number of them. `table` says whether our table exists."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.transactions: list[str] = []
-        self.refuse = 0
-        self.table = False
-
-    async def apply(self, transaction: str) -> None:
-        if self.refuse:
-            self.refuse -= 1
-            raise NftError("no")
-        self.transactions.append(transaction)
-        self.table = True
-
-    async def present(self) -> bool:
-        return self.table
-
-    async def inventory(self) -> Inventory | None:
-        return None
-
-    @property
-    def full(self) -> list[bool]:
-        return ["delete table" in each for each in self.transactions]
 
 
 @pytest.fixture(autouse=True)

@@ -9,23 +9,31 @@ from typing import Any
 import orjson
 import pytest
 
-from kubeproxy import compiler, iptables_compiler, nftables
+from kubeproxy import nftables
 from kubeproxy.compiler import Settings, chain_name, compile_rules
 from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import Location, ServicePort, health_checks, service_ports
 from kubeproxy.rules import Action, Drop, Goto, Jump, Reject, Return, RuleSet, SetMark
-from kubeproxy.trace import Outcome, Packet, Tracer
+from kubeproxy.trace import Packet, Tracer
 from tests.kubeproxy.objects import endpoint, service, slice_of
+from tests.kubeproxy.packets import (
+    HOST,
+    HOST_IP,
+    MODES,
+    NODE,
+    OUTSIDE,
+    POD,
+    SETTINGS,
+    A,
+    B,
+    fate,
+    node_port,
+    send,
+)
 
-NODE = "node-a"
-HOST = frozenset({"10.240.0.20", "10.200.0.1"})
-SETTINGS = Settings(cluster_cidrs=("10.200.0.0/16",))
-POD, OUTSIDE, HOST_IP = "10.200.0.9", "192.0.2.7", "10.240.0.20"
-A, B = endpoint("10.200.0.5", "node-a"), endpoint("10.200.1.6", "node-b")
 EXTERNAL = {"type": "LoadBalancer", "status": {}}
 
 
-MODES: dict[str, Any] = {"nftables": compiler, "iptables": iptables_compiler, "ipvs": ipvs}
 # kube-proxy's iptables mode has no rules for these, so they are not refused.
 LEFT_ALONE = {"a port the service has not": "10.32.0.10:81", "UDP to a TCP port": "10.32.0.10:80"}
 
@@ -35,27 +43,6 @@ def ruleset(svc: Any, *slices: Any, settings: Settings = SETTINGS, mode: str = "
     ports = service_ports(svc, slices, NODE)
     program = chosen.assemble([chosen.compile_port(port, settings) for port in ports], settings)
     return ipvs.traced(ipvs.tables(program, HOST, settings)) if mode == "ipvs" else program
-
-
-def send(
-    rules: RuleSet, source: str, destination: str, port: int, *, pick: int = 0, protocol: str = "tcp"
-) -> Outcome:
-    packet = Packet(source, destination, port, protocol, from_host=source in HOST)
-    return Tracer(rules, HOST, lambda n: pick % n).send(packet)
-
-
-def fate(outcome: Outcome) -> str:
-    """The destination, as in `10.200.0.5:8080`, with ` masq` if the source is replaced; or another verdict
-    (`drop`).
-    """
-    if outcome.verdict != "accept":
-        return outcome.verdict
-    ip, port = outcome.destination
-    return f"{ip}:{port}" + (" masq" if outcome.masqueraded else "")
-
-
-def node_port(**spec: Any) -> Any:
-    return service(type="NodePort", ports=[{"name": "http", "port": 80, "nodePort": 30080}], **spec)
 
 
 @pytest.mark.parametrize("mode", MODES)

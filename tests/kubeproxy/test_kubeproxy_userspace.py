@@ -22,7 +22,7 @@ from kubeproxy.userspace.compiler import (
     Route,
 )
 from tests.kubeclient.loops import eventually, on_loop
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 SETTINGS = Settings(cluster_cidrs=("10.200.0.0/16",))
 

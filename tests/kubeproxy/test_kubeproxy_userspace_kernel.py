@@ -11,8 +11,7 @@ from typing import Any
 
 import pytest
 
-from tests.kubeproxy.objects import endpoint, service, slice_of
-from tests.kubeproxy.test_kubeproxy_kernel import (
+from tests.kubeproxy.network import (
     CLIENT_IP,
     NODE_IP,
     POD_ONE,
@@ -21,6 +20,7 @@ from tests.kubeproxy.test_kubeproxy_kernel import (
     Network,
     build_network,
 )
+from tests.kubeproxy.objects import endpoint, service, slice_of
 
 pytestmark = [
     pytest.mark.needs("root"),

@@ -12,7 +12,7 @@ import yaml
 
 from deploy.images import standard
 from tests.machines import tree
-from tests.machines.test_page import TOPOLOGY
+from tests.machines.page import TOPOLOGY
 from tests.machines.world import World, machines
 
 pytestmark = [

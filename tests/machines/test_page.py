@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 import pytest
 import yaml
 
-from deploy.plan.configs import SHARED_DISK
 from tests.machines import tree
+from tests.machines.page import PAGE, TOPOLOGY
 from tests.machines.proof import APPLICATION
 from tests.machines.world import World, machines
 
@@ -22,8 +22,6 @@ pytestmark = [
     pytest.mark.needs("root"),
     pytest.mark.needs("systemd", tree.SSHD, "ssh"),
 ]
-PAGE = (Path(__file__).parents[2] / "docs/machines.md").read_text()
-TOPOLOGY = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)[0]) | {"kubelet": SHARED_DISK}
 COMMANDS = "".join(re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL))
 ADDRESSES = {host["name"]: host["machine"].rpartition("@")[2] for host in TOPOLOGY["hosts"]}
 BALANCER = ADDRESSES["balancer"]

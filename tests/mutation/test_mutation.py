@@ -11,7 +11,7 @@ from cosmic_ray.mutating import mutate_code
 from tests.mutation import mutants, sandbox, scope
 from tests.mutation.operators import OPERATORS
 from tests.mutation.runner import Journal
-from tests.needs import ROOT
+from tests.support.needs import ROOT
 
 SOURCE = """
 def fits(used, limit: "a < b" = 2 + 1):

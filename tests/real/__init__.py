@@ -1,0 +1,1 @@
+"""Comparisons with the real programs. CONTRIBUTING.md says which harness compares what."""

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from deploy import addons
-from tests.deploy.test_addons import VALUES
+from tests.deploy.addonvalues import VALUES
 from tests.e2e.cluster import eventually, run
 from tests.real import servers
 

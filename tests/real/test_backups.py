@@ -24,15 +24,15 @@ from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
 from componentbase import tlsutil
 from etcdlite.tools import offline
-from tests import pages
 from tests.e2e.cluster import eventually, run
 from tests.etcdlite.server import members
-from tests.etcdlite.server.test_walk import Walker
-from tests.needs import ROOT, require
-from tests.ports import free_port
+from tests.etcdlite.server.walker import Walker
 from tests.real import servers
 from tests.real.protobuf.comparing import differences
 from tests.real.protobuf.gap import is_in_kube_apiserver
+from tests.support import pages
+from tests.support.needs import ROOT, require
+from tests.support.ports import free_port
 
 NEEDS = ("kube-apiserver", "kubectl>=1.25", "etcdctl")
 pytestmark = pytest.mark.needs(*NEEDS)

@@ -12,8 +12,8 @@ import httpx
 import pytest
 
 from hardway.testing import Namespace, eventually
-from tests.ports import free_port
 from tests.programs.identity import assert_real_process
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("coredns")
 # With `kubeconfig` instead of `endpoint`, it would ask for JSON. In a pod, it asks for protobuf.

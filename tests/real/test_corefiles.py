@@ -16,8 +16,8 @@ from dnslib import QTYPE, RCODE, DNSRecord
 from prometheus_client.parser import text_string_to_metric_families
 
 from hardway.testing import Namespace, eventually
-from tests.ports import free_port
 from tests.programs.identity import assert_real_process
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("coredns")
 PROGRAMS = {"real": ["coredns"], "ours": [sys.executable, "-m", "clusterdns.coredns"]}

@@ -11,9 +11,9 @@ from componentbase import tlsutil
 from tests.apiserver import scraping
 from tests.apiserver.devserver import Running
 from tests.apiserver.scraping import Series, select, total
-from tests.ports import free_port
 from tests.real import servers
 from tests.real.access.client import wait_for
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(300)]
 

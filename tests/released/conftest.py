@@ -15,8 +15,8 @@ import pytest
 
 from componentbase import installed
 from tests.e2e.cluster import run
-from tests.needs import RELEASES, ROOT
 from tests.released.version import Version
+from tests.support.needs import RELEASES, ROOT
 
 
 def _lacking(lock: str) -> list[str]:

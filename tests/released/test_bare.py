@@ -11,8 +11,8 @@ from deploy.plan.state import State
 from deploy.system import debs
 from tests.bare import mistakes
 from tests.bare.hosts import Hosts
-from tests.needs import RELEASES
 from tests.released.version import Version
+from tests.support.needs import RELEASES
 
 pytestmark = [pytest.mark.needs("root", "kubectl", "etcdctl"), pytest.mark.timeout(900)]
 

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from deploy.system import debs, packages
-from tests import pages
 from tests.e2e.cluster import Cluster, eventually, run
-from tests.ports import free_port
 from tests.released.version import TODAY, Version
+from tests.support import pages
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl")
 UNLISTED = "admissionregistration.k8s.io/v1beta1"  # served, but not in discovery (docs/api.md)

@@ -11,10 +11,10 @@ import pytest
 
 from deploy import topology
 from hardway.chaos import schema
-from tests import adding, pages
 from tests.e2e.cluster import run
-from tests.needs import RELEASES
 from tests.released.version import NAMES_SCRIPT, TODAY, Version
+from tests.support import adding, pages
+from tests.support.needs import RELEASES
 
 DAEMONS = (
     *("apiserver", "cloudcontroller", "clusterdns", "controllers", "etcdlite", "kubelet", "kubeproxy"),

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.e2e.cluster import run
-from tests.needs import ROOT
+from tests.support.needs import ROOT
 
 NAMES_SCRIPT = str(Path(__file__).with_name("names.py"))
 

@@ -11,10 +11,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests import pages
 from tests.e2e import machine
 from tests.e2e.cluster import eventually, run
 from tests.released.version import TODAY, Version
+from tests.support import pages
 
 TYPED = re.compile(r"ETCDCTL_ENDPOINTS=|etcdctl |curl |hardway etcd |python -m etcdlite ")
 MEMBERS = {"a": 1, "b": 2, "c": 3}

@@ -16,12 +16,12 @@ from pathlib import Path
 from deploy.system import packages
 from hardway.chaos.checker import history as histories
 from hardway.chaos.checker.checks import check_history, explain
-from tests.needs import is_met
 from tests.robustness import netns
 from tests.robustness.broken import STORES
 from tests.robustness.campaign import Plan, Result, Round
 from tests.robustness.members import ETCD, ETCDLITE
 from tests.robustness.schedule import SCENARIOS
+from tests.support.needs import is_met
 
 ROUND_SECONDS = 60.0
 

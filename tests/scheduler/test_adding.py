@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests import adding
+from tests.support import adding
 
 
 def test_one_file_and_one_line(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ import yaml
 from kubeclient.resources import EVENTS, LEASES, NODES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import MERGE, RestClient
 from tests.apiserver.devserver import ROOT, running, stop
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 NODE_COUNT, PER_NODE, PODS_PER_WAVE = 10, 12, 30
 WAVES = 4

@@ -1,4 +1,4 @@
-"""Devices: what the scenarios of tests/control cannot compare with kube-scheduler 1.34."""
+"""Devices: what the scenarios of tests/real/control cannot compare with kube-scheduler 1.34."""
 
 from __future__ import annotations
 

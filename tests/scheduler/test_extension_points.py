@@ -5,28 +5,23 @@ If one of them refuses, the earlier steps are undone. PreEnqueue, the gate befor
 
 from __future__ import annotations
 
-import asyncio
-import random
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from componentbase import features
-from kubeclient.eventseries import SeriesRecorder
-from kubeclient.rest import ConnectionFailed, RestClient
-from kubeclient.transport import Target
+from kubeclient.rest import ConnectionFailed
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import default_profile
 from scheduler.framework import Handle, Outcome, Permission, Profile
 from scheduler.loop import SchedulingLoop
 from scheduler.podinfo import PodInfo, compile_pod
-from scheduler.queue import Place, SchedulingQueue
-from tests.kubeclient.scripted import Scripted
-from tests.scheduler.objects import node, pod
-from tests.scheduler.test_loop import Api, created
+from scheduler.queue import Place
+from tests.scheduler.cycles import run
+from tests.scheduler.fakeapi import Api
+from tests.scheduler.objects import pod
 
 
 class Recorder:
@@ -75,36 +70,6 @@ def with_plugin(plugin: Recorder) -> Profile:
         binds=(plugin, *base.binds),
         post_binds=(plugin,),
     )
-
-
-def run(
-    profile: Profile,
-    until: Callable[[Api, Cluster], bool],
-    meddle: Callable[[SchedulingLoop], None] = lambda _: None,
-    *pods: dict[str, Any],
-) -> tuple[Api, Cluster]:
-    """Schedule on one node until the condition holds. Without `pods` there is one pod that requests 1 CPU.
-
-    `meddle` is called at every step.
-    """
-    api, made = Api(created), Cluster(Columns(), SchedulingQueue(lambda: 0.0), {"default-scheduler"})
-    made.add_node(node("n1", cpu="2"))
-    for each in pods or (pod("p", cpu="1"),):
-        made.add_pod(each)
-
-    async def drive() -> None:
-        async with RestClient(Target("http://api"), transport=Scripted(api)) as client:
-            recorder = SeriesRecorder(client, "here")
-            loop = SchedulingLoop(client, made, {profile.scheduler_name: profile}, recorder, random.Random(1))
-            async with asyncio.timeout(10), asyncio.TaskGroup() as group:
-                running = group.create_task(loop.run())
-                while not until(api, made):
-                    meddle(loop)
-                    await asyncio.sleep(0)
-                running.cancel()
-
-    asyncio.run(drive())
-    return api, made
 
 
 def settled(_: Api, cluster: Cluster) -> bool:

@@ -6,9 +6,7 @@ import asyncio
 import random
 import time
 from collections.abc import Callable
-from typing import Any
 
-import orjson
 import pytest
 
 from componentbase import tracing
@@ -25,41 +23,10 @@ from scheduler.framework import ClusterEvent, Decision, Failures
 from scheduler.loop import SchedulingLoop, events_that_may_help
 from scheduler.queue import Place, SchedulingQueue
 from tests.kubeclient.scripted import Scripted, json
+from tests.scheduler.fakeapi import Api, Bind, created
 from tests.scheduler.objects import node, pod
-from tests.scheduler.test_volumes import claim, storage_class
-from tests.traces import traced
-
-Bind = Callable[[Request], Response]
-
-
-class Api:
-    """Records requests. Bindings get the given responses, everything else gets an empty object."""
-
-    def __init__(self, bind: Bind) -> None:
-        self.bind = bind
-        self.refuses_patches_with = 0
-        self.bound: list[dict[str, Any]] = []
-        self.patched: list[dict[str, Any]] = []
-        self.methods: list[str] = []
-        self.changed = asyncio.Event()
-
-    def __call__(self, request: Request) -> Response:
-        body = orjson.loads(request.body) if request.body else {}
-        self.changed.set()
-        self.methods.append(request.method)
-        path = request.path
-        if path.endswith("/binding"):
-            self.bound.append(body)
-            return self.bind(request)
-        if request.method == "PATCH":
-            self.patched.append(body)
-            if code := self.refuses_patches_with:
-                return json(code, {"kind": "Status", "status": "Failure", "code": code, "message": "no"})
-        return json(200, {"metadata": {"resourceVersion": "8"}})
-
-
-def created(_: Request) -> Response:
-    return json(201, {"kind": "Status", "status": "Success"})
+from tests.scheduler.volumes import claim, storage_class
+from tests.support.traces import traced
 
 
 def conflict(_: Request) -> Response:

@@ -16,9 +16,9 @@ from prometheus_client.parser import text_string_to_metric_families
 from kubeclient.resources import NODES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import MERGE, RestClient
 from tests.apiserver import devserver
-from tests.ports import free_port
 from tests.programs.identity import assert_real_process
 from tests.scheduler.objects import pod
+from tests.support.ports import free_port
 
 PROGRAMS = [
     pytest.param([sys.executable, "-m", "scheduler"], id="ours", marks=pytest.mark.slow),

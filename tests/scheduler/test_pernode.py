@@ -17,8 +17,8 @@ from scheduler.core import decide, explain
 from scheduler.framework import ANY_EVENT, FilterResult, PluginError, Profile
 from scheduler.podinfo import PodInfo, compile_pod
 from scheduler.resultcache import ResultCache
+from tests.scheduler.cycles import run
 from tests.scheduler.objects import node, pod
-from tests.scheduler.test_extension_points import run
 
 
 def profile_with(**members: Any) -> Profile:

@@ -19,7 +19,7 @@ from tests.scheduler import reference
 from tests.scheduler.agreement import check
 from tests.scheduler.generator import build
 from tests.scheduler.objects import node, pod
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 
 def test_the_reference_has_every_default_scorer() -> None:

@@ -15,7 +15,7 @@ from scheduler.podinfo import compile_pod
 from scheduler.resultcache import CacheEntry, ResultCache
 from tests.scheduler.generator import build, random_node, random_pod
 from tests.scheduler.objects import node, pod
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 
 def churn(rng: random.Random, columns: Columns, step: int) -> None:

@@ -19,25 +19,9 @@ from scheduler.plugins.volume_binding import VolumeBinding
 from scheduler.podinfo import PodInfo, compile_pod
 from scheduler.volumes import BIND_COMPLETED, SELECTED_NODE, Plan, compile_capacity
 from tests.scheduler.objects import node, pod
+from tests.scheduler.volumes import claim, storage_class
 
 ZONE = "topology.kubernetes.io/zone"
-
-
-def claim(name: str = "data", *, volume: str = "", cls: str = "late", mode: str = "ReadWriteOnce") -> Object:
-    annotations = {BIND_COMPLETED: "yes"} if volume else {}
-    meta = {
-        "name": name,
-        "namespace": "default",
-        "uid": name,
-        "resourceVersion": "7",
-        "annotations": annotations,
-    }
-    spec: Object = {
-        "storageClassName": cls,
-        "accessModes": [mode],
-        "resources": {"requests": {"storage": "1Gi"}},
-    }
-    return {"metadata": meta, "spec": spec | ({"volumeName": volume} if volume else {})}
 
 
 def volume(name: str, *hosts: str, size: str = "1Gi", cls: str = "late", **spec: Any) -> Object:
@@ -56,11 +40,6 @@ def volume(name: str, *hosts: str, size: str = "1Gi", cls: str = "late", **spec:
             "required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}
         }
     return made
-
-
-def storage_class(provisioner: str = "kubernetes.io/no-provisioner", **more: Any) -> Object:
-    meta = {"name": "late"}
-    return {"metadata": meta, "provisioner": provisioner, "volumeBindingMode": "WaitForFirstConsumer", **more}
 
 
 def cluster(*claims: Object, volumes: tuple[Object, ...] = (), cls: Object | None = None) -> Columns:

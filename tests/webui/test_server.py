@@ -13,8 +13,8 @@ import httpx
 from hardway.webui import files
 from hardway.webui.server import Relay, Static, run
 from kubeclient.transport import Target
-from tests import guards
-from tests.ports import free_port
+from tests.support import guards
+from tests.support.ports import free_port
 
 Respond = Callable[[bytes], bytes]
 

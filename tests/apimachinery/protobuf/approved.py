@@ -16,7 +16,7 @@ from apimachinery.objects import Object
 from apimachinery.schema import table
 from apiserver.request import protobuf
 from tests.apimachinery.protobuf.filled import VARIANTS, filled, kinds
-from tests.needs import ROOT
+from tests.support.needs import ROOT
 
 FILE = Path(__file__).with_suffix(".txt")
 

@@ -8,7 +8,7 @@ import pytest
 
 from apimachinery import errors
 from apiserver.registry.registry import Registry
-from tests.apiserver.aggregation.test_apiservices import SERVICES, api_service, eventually
+from tests.apiserver.aggregation.apiservices import SERVICES, api_service, eventually
 from tests.apiserver.harness import Harness, run
 
 

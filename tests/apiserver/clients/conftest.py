@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.apiserver.devserver import Running, running
-from tests.needs import require
+from tests.support.needs import require
 
 Kubectl = Callable[..., str]
 

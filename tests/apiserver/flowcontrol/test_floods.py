@@ -14,7 +14,7 @@ from apiserver.request.info import parse
 from apiserver.request.user import User
 from componentbase import virtualtime
 from tests.apiserver import scraping
-from tests.apiserver.flowcontrol.test_flow import LEVELS, SCHEMAS, level, schema
+from tests.apiserver.flowcontrol.objects import LEVELS, SCHEMAS, level, schema
 from tests.apiserver.harness import CONFIG_MAPS, Harness, harness
 from tests.apiserver.memory import MemoryStore
 

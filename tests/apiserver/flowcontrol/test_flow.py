@@ -14,11 +14,10 @@ from apiserver.flowcontrol.flow import FlowControl
 from apiserver.request.info import parse
 from apiserver.request.user import User
 from componentbase import metrics
-from tests.apiserver.aggregation.test_apiservices import eventually
+from tests.apiserver.aggregation.apiservices import eventually
+from tests.apiserver.flowcontrol.objects import LEVELS, SCHEMAS, level, schema
 from tests.apiserver.harness import CONFIG_MAPS, Harness, run
 
-ROOT = "/apis/flowcontrol.apiserver.k8s.io/v1"
-LEVELS, SCHEMAS = f"{ROOT}/prioritylevelconfigurations", f"{ROOT}/flowschemas"
 TABLE = {"accept": "application/json;as=Table;g=meta.k8s.io;v=v1"}
 BOB = "bob;dev"
 
@@ -50,38 +49,6 @@ def test_the_bootstrap_objects_are_there_and_in_force() -> None:
         await eventually(known)
 
     run(body)
-
-
-def level(name: str, **limited: Any) -> Object:
-    response = {"type": "Reject"}
-    spec = {"nominalConcurrencyShares": 0, "limitResponse": response, "borrowingLimitPercent": 0, **limited}
-    return {
-        "kind": "PriorityLevelConfiguration",
-        "apiVersion": "flowcontrol.apiserver.k8s.io/v1",
-        "metadata": {"name": name},
-        "spec": {"type": "Limited", "limited": spec},
-    }
-
-
-def schema(name: str, level: str, user: str = "bob") -> Object:
-    rule = {
-        "subjects": [{"kind": "User", "user": {"name": user}}],
-        "resourceRules": [
-            {
-                "verbs": ["*"],
-                "apiGroups": ["*"],
-                "resources": ["*"],
-                "namespaces": ["*"],
-                "clusterScope": True,
-            }
-        ],
-    }
-    return {
-        "kind": "FlowSchema",
-        "apiVersion": "flowcontrol.apiserver.k8s.io/v1",
-        "metadata": {"name": name},
-        "spec": {"priorityLevelConfiguration": {"name": level}, "matchingPrecedence": 50, "rules": [rule]},
-    }
 
 
 def test_a_schema_of_ones_own_takes_requests_to_its_level() -> None:

@@ -21,7 +21,7 @@ from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Call, Method, Server, StreamCall, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from pki import ca, certs
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 SIZES = (0, 1, 100, 16_379, 16_380, 70_000, 1_000_000)
 

@@ -15,7 +15,7 @@ from h2.connection import H2Connection
 
 from componentbase import tlsutil
 from tests.componentbase.conftest import Certificates
-from tests.componentbase.test_http import serving, wait_closed
+from tests.componentbase.httpapp import serving, wait_closed
 
 
 @dataclass

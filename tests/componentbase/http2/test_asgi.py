@@ -19,10 +19,10 @@ from componentbase.http import client
 from componentbase.http2 import asgi, frames
 from componentbase.http2.frames import ErrorCode
 from componentbase.http2.hpack import Encoder
-from tests.componentbase import test_http
+from tests.componentbase import httpapp
 from tests.componentbase.conftest import Certificates
 from tests.componentbase.http2.peer import Peer, connected, listening
-from tests.componentbase.test_http import on_loop, read_body, respond
+from tests.componentbase.httpapp import on_loop, read_body, respond
 
 START = {"type": "http.response.start", "status": 200, "headers": []}
 LARGE = random.Random(0).randbytes(3 << 20)
@@ -151,11 +151,9 @@ def test_the_application_hears_that_its_client_has_left(certificates: Certificat
 
 def test_upgrades_stay_on_the_older_version(certificates: Certificates) -> None:
     async def test() -> None:
-        async with listening(certificates, test_http.app) as port:
+        async with listening(certificates, httpapp.app) as port:
             context = tlsutil.client_context(certificates.ca)
-            status, _, stream = await client.dial(
-                f"https://127.0.0.1:{port}/echo", context, test_http.UPGRADE
-            )
+            status, _, stream = await client.dial(f"https://127.0.0.1:{port}/echo", context, httpapp.UPGRADE)
             await stream.write(b"ping")
             assert (status, await stream.read()) == (101, b"ping")
             await stream.aclose()

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from componentbase.http2 import huffman
 from componentbase.http2.hpack import Decoder, Encoder, Fields, HeaderListTooLarge, HpackError
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 
 def block(text: str) -> bytes:

@@ -14,7 +14,7 @@ import pytest
 from tests.componentbase.http2 import transcript
 from tests.componentbase.http2.rules import CLIENT_PREFACE, RULES, Rule
 from tests.programs import go
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 Connect = Callable[[], AbstractAsyncContextManager[transcript.InMemory]]
 ours = pytest.mark.parametrize("connect", [transcript.api, transcript.grpc])

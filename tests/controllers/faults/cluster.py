@@ -33,9 +33,8 @@ from controllers.servicecidrs import ServiceCIDRController
 from kubeclient import resources as r
 from kubeclient.http1.message import Request, Response
 from pki.ca import Authority, certificate_pem, key_pem
-from tests.controllers import make
-from tests.controllers import test_controllers_bootstraptokens as tokens
-from tests.controllers import test_controllers_certificates as certificates
+from tests.controllers import bootstraptokens as tokens
+from tests.controllers import certificates, make
 from tests.controllers.faults.stage import Admin, Build
 from tests.controllers.faults.story import Phase, Story
 from tests.controllers.faults.workloads import (

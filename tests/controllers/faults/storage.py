@@ -20,7 +20,7 @@ from tests.controllers import make
 from tests.controllers.faults.stage import Admin, Stage
 from tests.controllers.faults.story import Phase, Story
 from tests.controllers.faults.workloads import deleted, ready_node
-from tests.controllers.test_controllers_volumes import claim, volume
+from tests.controllers.volumes import claim, volume
 
 MODE = "WaitForFirstConsumer"
 

@@ -17,9 +17,8 @@ from controllers.statefulset import StatefulSetController
 from controllers.ttlafterfinished import TTLAfterFinishedController
 from kubeclient import resources as r
 from kubeclient.resources import GVR
-from tests.controllers import make
-from tests.controllers import test_controllers_job as jobs
-from tests.controllers import test_controllers_statefulset as sets
+from tests.controllers import jobs, make
+from tests.controllers import statefulsets as sets
 from tests.controllers.faults.stage import Admin, Stage
 from tests.controllers.faults.story import Phase, Story
 from tests.controllers.world import running_status

@@ -15,9 +15,8 @@ from deploy.machines.up import Up
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host
-from tests.deploy.backup.test_backup import TOPOLOGY, Old, old
+from tests.deploy.backup.oldcluster import TOPOLOGY, Old
 
-__all__ = ["old"]
 pytestmark = pytest.mark.needs("root", "etcdctl")
 
 

@@ -15,7 +15,7 @@ import pytest
 from etcdlite.pb import rpc_pb2 as rpc
 from tests.etcdlite.anything.messages import Messages
 from tests.etcdlite.server import members
-from tests.etcdlite.server.test_differential import Store
+from tests.etcdlite.server.store import Store
 
 COUNT = 100_000 if os.environ.get("HARDWAY_LONG") else 1500
 KINDS = (

@@ -12,7 +12,7 @@ from componentbase import virtualtime
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.node import Consensus
 from etcdlite.consensus.statemachine import Entry, SnapshotSource
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 FAST = {"heartbeat_interval": 0.02, "election_timeout": 0.2}
 

@@ -19,7 +19,7 @@ from etcdlite.raft import messages as m
 from etcdlite.raft.types import Index, NodeId, SnapshotMeta, Term
 from tests.etcdlite.consensus.harness import run, running
 from tests.etcdlite.consensus.tls import contexts
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 
 class Inbox:

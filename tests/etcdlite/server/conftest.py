@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.etcdlite.server import members
-from tests.needs import require
+from tests.support.needs import require
 
 
 @pytest.fixture(scope="module", params=members.KINDS)

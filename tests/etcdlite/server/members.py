@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from etcdlite.tools.dump import dump_database
-from tests.ports import free_port
 from tests.programs.identity import assert_real_process
+from tests.support.ports import free_port
 
 ROOT = Path(__file__).parents[3]
 START_SECONDS = 30.0

@@ -14,10 +14,10 @@ import pytest
 
 from etcdlite.pb import rpc_pb2 as rpc
 from tests.etcdlite.server import members
+from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running, running_cluster
-from tests.etcdlite.server.test_tls import make_pki, server_flags
-from tests.etcdlite.server.test_walk import Walker
-from tests.needs import require
+from tests.etcdlite.server.walker import Walker
+from tests.support.needs import require
 
 
 class Call:

@@ -17,7 +17,7 @@ from etcdlite.pb import v3election_pb2 as election
 from etcdlite.pb import v3lock_pb2 as locking
 from tests.etcdlite.server import members
 from tests.etcdlite.server.members import running
-from tests.needs import require
+from tests.support.needs import require
 
 
 class Stub:

@@ -13,7 +13,7 @@ import pytest
 from etcdlite.client import EtcdClient
 from etcdlite.client.errors import Unavailable
 from tests.etcdlite.server import members
-from tests.needs import require
+from tests.support.needs import require
 
 
 async def wait_until_logged(cluster: list[members.MemberProcess], patterns: list[str]) -> None:

@@ -22,9 +22,9 @@ import pytest
 from etcdlite.client import EtcdClient
 from etcdlite.server.gateway import PATHS, _types
 from tests.etcdlite.server import members
+from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running
-from tests.etcdlite.server.test_tls import make_pki, server_flags
-from tests.needs import require
+from tests.support.needs import require
 
 SECONDS = 30.0
 

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.etcdlite.server.test_etcdctl import Ctl
-from tests.ports import free_port
+from tests.etcdlite.server.etcdctl import Ctl
 from tests.programs.identity import assert_real_process
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("etcd", "etcdctl")
 

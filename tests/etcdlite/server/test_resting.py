@@ -16,7 +16,7 @@ from etcdlite.client import EtcdClient, Unavailable
 from etcdlite.server.grpcserver import _Interceptor
 from etcdlite.server.resting import RestTracker
 from tests.etcdlite.server import members
-from tests.needs import require
+from tests.support.needs import require
 
 
 async def leader_last(cluster: list[members.MemberProcess]) -> list[members.MemberProcess]:

@@ -17,29 +17,10 @@ from etcdlite.client import EtcdClient, Unavailable
 from etcdlite.client.endpoints import read_credentials
 from etcdlite.consensus import transport
 from etcdlite.pb import raft_pb2
-from pki import ca, certs
 from tests.e2e.cluster import eventually
+from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import member, running
-from tests.ports import free_port
-
-BOTH = frozenset({certs.Usage.SERVER, certs.Usage.CLIENT})
-
-
-def make_pki(folder: Path) -> Path:
-    """A CA with a server certificate and a client certificate, and another CA with a client certificate."""
-    now = ca.utc_now()
-    for authority_name, leaves in (("ca", ("server", "client")), ("other-ca", ("stranger",))):
-        authority = ca.ensure_authority(folder, authority_name, authority_name, now=now)
-        for leaf in leaves:
-            usages = BOTH if leaf == "server" else frozenset({certs.Usage.CLIENT})
-            profile = certs.Profile(common_name=leaf, ips=("127.0.0.1",), dns=("localhost",), usages=usages)
-            ca.ensure_leaf(folder, leaf, profile, authority, now=now)
-    return folder
-
-
-def server_flags(pki: Path) -> list[str]:
-    files = {"cert-file": "server.pem", "key-file": "server-key.pem", "trusted-ca-file": "ca.pem"}
-    return [f"--{flag}={pki / name}" for flag, name in files.items()]
+from tests.support.ports import free_port
 
 
 def client(url: str, pki: Path, name: str | None, timeout: float = 5.0) -> EtcdClient:

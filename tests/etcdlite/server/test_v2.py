@@ -14,7 +14,7 @@ from urllib.parse import urlencode, urlsplit
 import pytest
 
 from tests.etcdlite.server import members
-from tests.needs import require
+from tests.support.needs import require
 
 pytestmark = pytest.mark.needs("etcdctl")
 

@@ -17,7 +17,7 @@ from etcdlite.pb.internal_pb2 import InternalRaftRequest
 from etcdlite.server.context import Credentials, credentials
 from etcdlite.server.watch import WatchService
 from tests.etcdlite.anything.trial import ServerStream, Trial
-from tests.etcdlite.auth.test_store import enabled
+from tests.etcdlite.auth.stores import enabled
 
 
 def test_no_progress_goes_to_a_client_that_knows_a_later_revision(tmp_path: Path) -> None:

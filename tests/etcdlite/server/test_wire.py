@@ -16,8 +16,8 @@ from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.client import EtcdClient
 from etcdlite.pb import health_pb2
 from etcdlite.pb import rpc_pb2 as rpc
+from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running
-from tests.etcdlite.server.test_tls import make_pki, server_flags
 
 PUT, WATCH = "/etcdserverpb.KV/Put", "/etcdserverpb.Watch/Watch"
 

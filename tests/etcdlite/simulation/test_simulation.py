@@ -22,7 +22,7 @@ from tests.etcdlite.simulation.__main__ import run as run_seed
 from tests.etcdlite.simulation.leases import LeaseScenario
 from tests.etcdlite.simulation.rules import Violation
 from tests.etcdlite.simulation.scenario import Scenario
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 BLOCK = 25
 

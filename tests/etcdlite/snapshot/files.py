@@ -14,8 +14,8 @@ from etcdlite.mvcc.revision import revision
 from etcdlite.pb.auth_pb2 import Role, User
 from etcdlite.pb.kv_pb2 import KeyValue
 from etcdlite.snapshot import file
-from tests.needs import ROOT
 from tests.programs.identity import assert_real_file
+from tests.support.needs import ROOT
 
 
 def command_of(tool: str) -> list[str]:

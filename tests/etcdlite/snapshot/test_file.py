@@ -28,7 +28,7 @@ from etcdlite.tools.status import status
 from etcdlite.v2.tree import Tree
 from tests.etcdlite.fuzz.damage import damaged
 from tests.etcdlite.snapshot.files import run, write_snapshot
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 
 def bbolt(**content: list[pages.Row]) -> bytes:

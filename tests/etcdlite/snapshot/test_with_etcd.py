@@ -18,7 +18,7 @@ from etcdlite.snapshot import datadir
 from tests.etcdlite.server.members import member, running
 from tests.etcdlite.snapshot.files import content_of, run, write_snapshot
 from tests.etcdlite.snapshot.history import EVERYTHING, PASSWORD, Session
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("etcdctl", "etcd")
 OLD = [pytest.mark.slow]

@@ -15,8 +15,8 @@ from etcdlite.tools.commands import warn_of_copied_database
 from etcdlite.tools.dump import dump_database, dump_wal
 from etcdlite.tools.restore import Restore, restore
 from tests.etcdlite.server.members import MemberProcess, member, running
-from tests.etcdlite.server.test_walk import Walker
-from tests.ports import free_port
+from tests.etcdlite.server.walker import Walker
+from tests.support.ports import free_port
 
 
 @pytest.fixture(scope="module")

@@ -39,7 +39,7 @@ from pki import layout
 from tests.deploy import archives
 from tests.deploy.machines import DOCUMENT, HOSTS, SUBNET, Machines, python_script
 from tests.hardway.why import cluster
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TIMEOUT = 60.0
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"

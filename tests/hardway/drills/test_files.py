@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy import ROOT, topology
+from deploy import ROOT
 from deploy.plan.state import State
 from deploy.system import statedir
 from hardway.cli import app
@@ -19,11 +19,8 @@ from hardway.drills.engine import Memory
 from hardway.drills.executor import HELPERS, Executor
 from hardway.drills.records import Current, Records
 from hardway.drills.schema import FILE, DrillError, Step, load
+from tests.hardway.drills.examples import EXAMPLE, PAGE, SHIPPED, TOPOLOGY
 
-PAGE = (ROOT / "docs" / "drills.md").read_text()
-EXAMPLE = PAGE.split("```yaml\n")[1].split("```")[0]
-SHIPPED = [load(file) for file in sorted(catalogue.SHIPPED.glob("*.yaml"))]
-TOPOLOGY = topology.load(topology.TOPOLOGIES / "lab.yaml")
 STAGE = Executor(TOPOLOGY, State("lab", Path("/nowhere")), "drill", "worker-2")
 
 

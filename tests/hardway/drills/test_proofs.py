@@ -21,7 +21,7 @@ from deploy.plan.state import State
 from hardway.drills import catalogue, engine
 from hardway.drills.schema import Drill, load
 from tests.e2e.cluster import Cluster, run
-from tests.hardway.drills.test_files import EXAMPLE
+from tests.hardway.drills.examples import EXAMPLE
 
 pytestmark = [
     pytest.mark.drills,

@@ -22,7 +22,7 @@ from hardway.cli.context import Context
 from hardway.drills import engine, hostfiles
 from hardway.drills.records import FOLDER, REPAIRED, SHOWN, TRIED, Current, Records
 from hardway.drills.schema import DrillError
-from tests.hardway.drills.test_files import SHIPPED, TOPOLOGY
+from tests.hardway.drills.examples import SHIPPED, TOPOLOGY
 
 CONFIG = "/etc/kubernetes/kubelet-config.yaml"
 DROP_IN = "/etc/systemd/system/kubelet.service.d/mine.conf"

@@ -24,7 +24,7 @@ from hardway.labs import text
 from pki import encryption, layout
 from pki.ca import load_certificate
 from pki.layout import Inventory
-from tests.needs import require
+from tests.support.needs import require
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 NAMES = TOPOLOGY.cluster_names()

@@ -13,7 +13,7 @@ import yaml
 
 from deploy.topology import TOPOLOGIES
 from tests.e2e.cluster import Cluster, CommandFailed
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.labs, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(1200)]
 

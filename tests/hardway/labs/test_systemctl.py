@@ -11,44 +11,12 @@ import pytest
 
 from deploy import systemd
 from deploy.access.control import Control, HostDown, Refused
-from deploy.hosts.supervisor import Supervisor
 from deploy.plan.units import Unit
 from deploy.systemd import systemctl
 from deploy.systemd.systemctl import UsageError
+from tests.hardway.labs.systemctl import Quiet, run
 
 SERVICE = "[Service]\nEnvironmentFile={env}\nExecStart=/bin/thing --name=${{HOST}}\nRestart=always\n"
-
-
-class Quiet(Supervisor):
-    """Starts no process, and decides like the real supervisor.
-
-    `started` has the units that it would have started.
-    """
-
-    def __init__(self, units: list[Unit], listener: socket.socket, **options: Any) -> None:
-        super().__init__("h", units, listener, **options)
-        self.started: list[Unit] = []
-
-    def start(self, name: str) -> None:
-        self.started.append(self.units[name])
-        self.lives[name].become_running(1000 + len(self.started), 0.0)
-
-    def send(self, name: str, number: int) -> None:
-        """Stop the process at once."""
-        self.lives[name].become_dead(0, 0.0)
-
-
-class Direct:
-    """The client of a control socket, without the socket."""
-
-    def __init__(self, supervisor: Supervisor) -> None:
-        self.supervisor = supervisor
-
-    def call(self, command: str, **arguments: Any) -> dict[str, Any]:
-        response = self.supervisor.command({"command": command, **arguments})
-        if "error" in response:
-            raise Refused(response["error"])
-        return response
 
 
 @pytest.fixture
@@ -66,10 +34,6 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def host(folder: Path) -> Iterator[Quiet]:
     with socket.socket() as listener:
         yield Quiet([], listener, descriptors={"FD": 7})
-
-
-def run(host: Quiet, *argv: str) -> int:
-    return systemctl.run(Direct(host), argv)  # type: ignore[arg-type]
 
 
 def test_a_service_is_loaded_when_it_is_first_started(host: Quiet) -> None:

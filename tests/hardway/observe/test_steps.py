@@ -9,7 +9,7 @@ import pytest
 from componentbase.tracing.objects import CHANGES
 from deploy.tracecollector.spans import Span
 from hardway.observe.steps import Step, summarize
-from tests.hardway.observe.test_waterfall import span
+from tests.hardway.observe.spans import span
 
 SYNC = span("sync", "", "manager", 0)
 CHANGED = {CHANGES: "spec"}

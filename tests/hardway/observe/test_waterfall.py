@@ -10,13 +10,7 @@ from apiserver.registry.traceannotations import changed_fields
 from componentbase.tracing.objects import CHANGES
 from deploy.tracecollector.spans import Span
 from hardway.observe import waterfall
-
-
-def span(name: str, parent: str, daemon: str, start: float, seconds: float = 1.0) -> Span:
-    return Span(
-        trace="t", id=name, parent=parent, name=name, daemon=daemon, host="h", start=start, seconds=seconds,
-        is_request=name.isupper(), error="", attributes={},
-    )  # fmt: skip
+from tests.hardway.observe.spans import span
 
 
 def test_calls_are_indented_and_reactions_begin_blocks() -> None:

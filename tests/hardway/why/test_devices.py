@@ -8,7 +8,7 @@ from apimachinery.objects import Object
 from hardway.why import devices
 from kubeclient import resources as r
 from tests.hardway.why.cluster import made, pod, reader
-from tests.hardway.why.test_why import CRASH, GPU_CLAIM, HAS_GPU, WANTS_GPU, explained, without_gpu
+from tests.hardway.why.examples import CRASH, GPU_CLAIM, HAS_GPU, WANTS_GPU, explained, without_gpu
 
 CLASS = made(r.DEVICECLASSES)
 ALLOCATED = GPU_CLAIM | {"status": HAS_GPU}

@@ -16,7 +16,6 @@ from deploy.access.api import Api, APIError
 from hardway.webui import explain
 from hardway.why import components as by
 from hardway.why import rules, story
-from hardway.why.chain import Explanation
 from hardway.why.components import Component
 from hardway.why.terminal import Reader, render, render_story
 from kubeclient import resources as r
@@ -36,14 +35,18 @@ from tests.hardway.why.cluster import (
     reader,
     workload,
 )
+from tests.hardway.why.examples import (
+    CRASH,
+    GPU_CLAIM,
+    HAS_GPU,
+    NODE,
+    explained,
+    without_gpu,
+)
 
 ROOT = Path(__file__).parents[3]
 C = "spec.containers{c}"
-NODE = made(r.NODES, "n", status=conditions(Ready="True"))
 READY = conditions(Ready="True")
-CRASH = container(
-    state={"waiting": {"reason": "CrashLoopBackOff"}}, lastState={"terminated": {"exitCode": 3}}
-)
 RUNS = {"running": {"startedAt": ago(2)}}
 SHORT_RUN = {"terminated": {"exitCode": 1, "startedAt": ago(30), "finishedAt": ago(25)}}
 CREATING = {"phase": "Pending", **container(state={"waiting": {"reason": "ContainerCreating"}})}
@@ -261,16 +264,8 @@ FINE: list[tuple[list[Object], str, str]] = [  # the objects, the state, a part 
 # fmt: on
 
 
-NAMED_CLAIM = [{"name": "gpu", "resourceClaimName": "web"}]
 FROM_TEMPLATE = pod({}, nodeName="", resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "web"}])
-WANTS_GPU = {"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "web"}}]}}
-HAS_GPU = {"allocation": {"devices": {"results": [{"pool": "n"}]}}, "reservedFor": [{"uid": "Pod-web"}]}
-GPU_CLAIM = made(r.RESOURCECLAIMS, spec=WANTS_GPU)
 PROTECTED = {**DELETED, "finalizers": ["resource.kubernetes.io/delete-protection"]}
-
-
-def without_gpu(words: str = "1 cannot allocate all claims") -> Object:
-    return pod(conditions(words, PodScheduled="False"), nodeName="", resourceClaims=NAMED_CLAIM)
 
 
 BROKEN += [
@@ -315,10 +310,6 @@ BROKEN += [
         "delete-protection It waits for the end of Pod",
     ),
 ]
-
-
-def explained(objects: list[Object], forbidden: str = "\0") -> Explanation:
-    return reader([*objects, NODE], forbidden).ask(lambda world: rules.explain(world, objects[0]))
 
 
 @pytest.mark.parametrize(("objects", "decider", "text"), BROKEN, ids=[case[2] for case in BROKEN])

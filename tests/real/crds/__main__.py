@@ -11,8 +11,8 @@ from collections import Counter
 from dataclasses import asdict
 from pathlib import Path
 
-from tests import needs
 from tests.real.crds import cases, compare
+from tests.support import needs
 
 SEEDS_FOR_ONE_START = 100  # the real server gets slower with each CRD that it has had
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.needs import require
 from tests.programs import go
 from tests.real.protobuf.comparing import ClientGo
+from tests.support.needs import require
 
 
 @pytest.fixture(scope="package")

@@ -18,9 +18,9 @@ from etcdlite.client.endpoints import Endpoint, read_credentials
 from etcdlite.pb import rpc_pb2 as rpc
 from kubeclient.rest import RestClient
 from tests.apimachinery.protobuf.filled import VARIANTS, filled
-from tests.apimachinery.test_schema_unions import REFUSED
+from tests.apimachinery.unions import REFUSED
 from tests.apiserver.devserver import Running
-from tests.apiserver.extensions.test_crds import new_crd
+from tests.apiserver.extensions.crds import new_crd
 from tests.real import servers
 from tests.real.protobuf.comparing import differences, misread
 from tests.real.protobuf.gap import is_in_client_go, is_in_kube_apiserver

@@ -1,0 +1,21 @@
+"""The heartbeats of nodes."""
+
+from __future__ import annotations
+
+from apimachinery.objects import Object
+from kubeclient import resources as r
+from tests.controllers.memoryapi import MemoryApi
+from tests.controllers.world import World
+
+
+def fresh(api: MemoryApi, gvr: r.GVR, name: str, namespace: str = "") -> Object:
+    found = api.get(gvr, name, namespace)
+    assert found is not None
+    return found
+
+
+def heartbeat(world: World, name: str) -> None:
+    found = fresh(world.api, r.NODES, name)
+    stamp = world.now()
+    condition = {"type": "Ready", "status": "True", "lastHeartbeatTime": stamp, "lastTransitionTime": stamp}
+    world.api.put(r.NODES, {**found, "status": {**found["status"], "conditions": [condition]}})

@@ -1,0 +1,66 @@
+"""A store that two kinds of etcd are compared through."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import grpc
+
+from etcdlite.pb import rpc_pb2 as rpc
+
+METHODS: dict[Any, tuple[str, Any]] = {
+    rpc.RangeRequest: ("KV/Range", rpc.RangeResponse),
+    rpc.PutRequest: ("KV/Put", rpc.PutResponse),
+    rpc.DeleteRangeRequest: ("KV/DeleteRange", rpc.DeleteRangeResponse),
+    rpc.TxnRequest: ("KV/Txn", rpc.TxnResponse),
+    rpc.CompactionRequest: ("KV/Compact", rpc.CompactionResponse),
+    rpc.LeaseGrantRequest: ("Lease/LeaseGrant", rpc.LeaseGrantResponse),
+    rpc.LeaseRevokeRequest: ("Lease/LeaseRevoke", rpc.LeaseRevokeResponse),
+}
+
+
+class Store:
+    """A member without a client library. Revisions are relative to the moment when it was emptied."""
+
+    def __init__(self, url: str) -> None:
+        self._channel = grpc.insecure_channel(url.removeprefix("http://"))
+        self._base = 0
+
+    def __enter__(self) -> Store:
+        self.invoke(rpc.DeleteRangeRequest(key=b"\0", range_end=b"\0"))
+        self._base = self.invoke(rpc.PutRequest(key=b"marker")).header.revision
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._channel.close()
+
+    def invoke(self, request: Any) -> Any:
+        method, response = METHODS[type(request)]
+        call = self._channel.unary_unary(
+            f"/etcdserverpb.{method}",
+            request_serializer=type(request).SerializeToString,
+            response_deserializer=response.FromString,
+        )
+        return call(request, timeout=10)
+
+    def outcome(self, request: Any) -> Any:
+        """The comparable form of a response: the code and text of an error, or the response with relative
+        revisions.
+        """
+        try:
+            response = self.invoke(request)
+        except grpc.RpcError as error:
+            assert isinstance(error, grpc.Call)
+            return error.code(), error.details()
+        self._relate(response)
+        return response
+
+    def _relate(self, message: Any) -> None:
+        for descriptor, value in message.ListFields():
+            if descriptor.name in ("cluster_id", "member_id", "raft_term"):
+                message.ClearField(descriptor.name)
+            elif descriptor.name in ("revision", "mod_revision", "create_revision"):
+                setattr(message, descriptor.name, value - self._base)
+            elif descriptor.message_type is not None:
+                for each in value if descriptor.is_repeated else [value]:
+                    self._relate(each)

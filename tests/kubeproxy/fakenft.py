@@ -1,0 +1,32 @@
+"""A fake of the nft program."""
+
+from __future__ import annotations
+
+from kubeproxy.nftables import Inventory, Nft, NftError
+
+
+class FakeNft(Nft):
+    """Accepts transactions, or refuses the given number of them. `table` says whether our table exists."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.transactions: list[str] = []
+        self.refuse = 0
+        self.table = False
+
+    async def apply(self, transaction: str) -> None:
+        if self.refuse:
+            self.refuse -= 1
+            raise NftError("no")
+        self.transactions.append(transaction)
+        self.table = True
+
+    async def present(self) -> bool:
+        return self.table
+
+    async def inventory(self) -> Inventory | None:
+        return None
+
+    @property
+    def full(self) -> list[bool]:
+        return ["delete table" in each for each in self.transactions]

@@ -1,0 +1,69 @@
+"""Files and commands that pages of the documentation name exist."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.conftest import PARTS
+from tests.support import pages
+
+ROOT = Path(__file__).resolve().parents[2]
+PAGES = [
+    ROOT / "README.md",
+    ROOT / "CONTRIBUTING.md",
+    *sorted((ROOT / "docs").glob("*.md")),
+    *sorted((ROOT / "bench").rglob("*.md")),
+    *sorted(ROOT.glob("*/DESIGN.md")),
+    *sorted(ROOT.glob("controllers/*/DESIGN.md")),
+    *sorted(ROOT.glob("deploy/*/DESIGN.md")),
+    *sorted(ROOT.glob("hardway/*/DESIGN.md")),
+]
+LINK = re.compile(r"\]\((?!https?:)([^)#]+)(?:#[^)]*)?\)")
+SOURCE = re.compile(r"`((?:\w+/)+\w+\.(?:py|md))`")
+
+RECIPE = re.compile(r"^## Adding .*?(?=^## |\Z)", re.MULTILINE | re.DOTALL)
+"""Recipes name files that the reader will create, so they are not checked."""
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def test_files_that_a_page_names_exist(page: Path) -> None:
+    text = RECIPE.sub("", page.read_text())
+    missing = [link for link in LINK.findall(text) if not (page.parent / link).exists()]
+    # A DESIGN.md names the files of its own package without the package.
+    missing += [
+        name
+        for name in SOURCE.findall(text)
+        if not any((place / name).exists() for place in (ROOT, page.parent))
+    ]
+    assert missing == []
+
+
+@pytest.mark.parametrize("page", [*PAGES, *sorted(ROOT.glob("docs/labs/*.md"))], ids=lambda page: page.name)
+def test_the_command_line_takes_each_call_that_a_page_shows(page: Path) -> None:
+    assert pages.refused(pages.hardway_calls(page.read_text())) == []
+
+
+def test_the_page_for_contributors_has_each_part_of_the_tests() -> None:
+    page = (ROOT / "CONTRIBUTING.md").read_text()
+    assert [part for part in PARTS if f"`{part}`" not in page] == []
+
+
+def test_the_index_lists_every_page() -> None:
+    linked = set(LINK.findall((ROOT / "docs/README.md").read_text()))
+    assert {page.name for page in ROOT.glob("docs/*.md")} - linked == {"README.md"}
+
+
+def test_each_message_of_the_troubleshooting_page_is_in_the_code() -> None:
+    """People search the page for these words, so it must follow when a message is reworded."""
+    packages = ("componentbase", "deploy", "etcdlite", "hardway")
+    files = [file for package in packages for file in (ROOT / package).rglob("*.py")]
+    line_break_in_string = re.compile(r'"\n +f?"')
+    sources = [line_break_in_string.sub("", file.read_text()) for file in (ROOT / "environment.py", *files)]
+    messages = re.findall(r"```text\n(.*)\n```", (ROOT / "docs/troubleshooting.md").read_text())
+    assert messages
+    for message in messages:
+        parts = [re.escape(part.strip()) for part in message.split("…") if part]
+        assert any(re.search(".*".join(parts), source) for source in sources), message

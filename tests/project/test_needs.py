@@ -1,0 +1,120 @@
+"""The real programs are fetched only if they are the pinned ones, and reach only the tests that name them."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+import http.server
+import io
+import os
+import shutil
+import subprocess
+import tarfile
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from deploy.system import debs
+from deploy.system.pinned import Conda, FetchError, fetch, home
+from tests.programs import __main__ as programs
+from tests.programs import pins
+from tests.support import needs
+
+FILE = "sample-1.0-0.tar.bz2"
+
+
+@pytest.fixture(scope="module")
+def channel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, str]]:
+    """The URL of a channel with one package, and that package's SHA-256."""
+    folder, script = tmp_path_factory.mktemp("channel"), b"#!/bin/sh\necho fetched\n"
+    (folder / "linux-64").mkdir()
+    with tarfile.open(file := folder / "linux-64" / FILE, "w:bz2") as archive:
+        for name in ("bin/sample", "bin/neighbour"):
+            member = tarfile.TarInfo(name)
+            member.size, member.mode = len(script), 0o755
+            archive.addfile(member, io.BytesIO(script))
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=str(folder))
+    with http.server.HTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}/", hashlib.sha256(file.read_bytes()).hexdigest()
+        server.shutdown()
+
+
+@pytest.fixture
+def pinned(channel: tuple[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Conda]:
+    source = Conda(FILE, channel[1])
+    monkeypatch.setenv("HARDWAY_CONDA_CHANNEL", channel[0])
+    monkeypatch.setenv("NO_PROXY", "127.0.0.1")
+    monkeypatch.setattr(debs, "SHARED", tmp_path / "debs")
+    monkeypatch.setattr(pins, "PROGRAMS", {name: (source, f"bin/{name}") for name in ("sample", "neighbour")})
+    monkeypatch.setattr(pins, "SOURCES", (source,))
+    yield source
+    needs.is_met.cache_clear()
+
+
+@pytest.mark.needs("x86-64")
+def test_a_program_is_on_the_path_only_while_it_is_required(pinned: Conda) -> None:
+    assert programs.fetch_missing("x86_64") == 0
+    before = os.environ["PATH"]
+    with contextlib.ExitStack() as scope:
+        needs.scopes.append(scope)
+        scope.callback(needs.scopes.pop)
+        needs.require("sample")
+        assert subprocess.check_output(["sample"], text=True) == "fetched\n"
+        assert shutil.which("neighbour") is None
+    assert os.environ["PATH"] == before
+
+
+@pytest.mark.needs("x86-64")
+@pytest.mark.parametrize(("file", "cause"), [(FILE, "has the SHA-256"), ("gone-1-0.conda", "status 404")])
+def test_another_file_is_refused_and_leaves_nothing(pinned: Conda, file: str, cause: str) -> None:
+    with pytest.raises(FetchError, match=cause):
+        fetch(Conda(file, "0" * 64))
+    assert list(home(debs.SHARED).glob("*")) == []
+
+
+@pytest.mark.needs("x86-64")
+@pytest.mark.parametrize(
+    ("limit", "cause"), [("MAX_MEBIBYTES", "is larger"), ("FETCH_SECONDS", "not arrive")]
+)
+def test_a_download_has_limits(
+    pinned: Conda, monkeypatch: pytest.MonkeyPatch, limit: str, cause: str
+) -> None:
+    monkeypatch.setattr(f"deploy.system.pinned.{limit}", 0)
+    with pytest.raises(FetchError, match=cause):
+        fetch(pinned)
+
+
+def test_another_architecture_gets_no_program_of_x86(
+    pinned: Conda, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert programs.fetch_missing("aarch64") == 0
+    assert "sample, neighbour: not pinned for aarch64" in capsys.readouterr().out
+    assert list(home(debs.SHARED).glob("*")) == []
+
+
+@pytest.mark.parametrize(
+    ("named", "ci", "outcome", "message"),
+    [
+        (["no-such-program"], "", pytest.fail, "missing: no-such-program"),
+        (["/no/such/file"], "", pytest.fail, "missing: /no/such/file"),
+        (["helm"], "", pytest.fail, "missing: helm; `make programs`"),
+        (["kube-apiserver"], "", pytest.fail, "missing: kube-apiserver, etcd>=3.5"),
+        (["tun"], "true", pytest.skip, "needs tun"),
+        (["ipvs"], "true", pytest.skip, "needs ipvs$"),
+        (["root"], "", pytest.skip, "needs root"),
+        (["root"], "true", pytest.fail, "missing: root"),
+    ],
+)
+def test_only_a_trait_excuses_a_test(
+    monkeypatch: pytest.MonkeyPatch, named: list[str], ci: str, outcome: Any, message: str
+) -> None:
+    monkeypatch.setenv("CI", ci)
+    monkeypatch.setattr(needs, "is_met", lambda need: False)
+    with pytest.raises((pytest.fail.Exception, pytest.skip.Exception), match=message) as raised:
+        needs.require(*named)
+    assert raised.type is outcome.Exception

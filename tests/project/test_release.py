@@ -1,0 +1,36 @@
+"""The files that a release and the forge rely on."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+
+import pytest
+
+from componentbase.version import VERSION
+from tests.conftest import PARTS
+from tests.support.needs import ROOT
+
+
+def test_the_changelog_has_this_version_first() -> None:
+    assert re.findall(r"(?m)^## (\d\S+)", (ROOT / "CHANGELOG.md").read_text())[0] == VERSION
+
+
+@pytest.mark.needs("make")
+def test_the_scheduled_workflow_gets_every_part() -> None:
+    listed = subprocess.check_output(["make", "--silent", "parts"], cwd=ROOT, text=True).split()
+    assert [part for part in PARTS if f"test-{part}" not in listed] == []
+
+
+@pytest.mark.needs("make")
+@pytest.mark.parametrize("target", ["test", "unit", "test-all"])
+def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
+    command = ["make", "--dry-run", target, "PYTEST=false"]
+    printed = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
+    assert re.search("^false .*--part quick", printed, re.MULTILINE)
+
+
+@pytest.mark.needs("actionlint")
+def test_actionlint_accepts_the_workflows() -> None:
+    done = subprocess.run(["actionlint"], cwd=ROOT, capture_output=True, text=True, timeout=60)
+    assert (done.returncode, done.stdout + done.stderr) == (0, "")

@@ -1,0 +1,131 @@
+"""The real kube-apiserver and kubelet judge 300 slips.
+
+A daemon that refuses to start protects everything. So the real one runs for each slip with which ours starts,
+and must then behave the same. Of the slips that we refuse, it gets a sample, or all with HARDWAY_LONG=1.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kubelet.config import configz
+from pki.selfsigned import ensure_pair
+from tests.apiserver.devserver import OURS
+from tests.real.slips import files, servers
+from tests.real.slips.generator import Slip, generate
+
+pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
+
+SEED = 0
+SAMPLE = None if os.environ.get("HARDWAY_LONG") else 4
+KUBELET_FIELDS = (
+    "authentication",
+    "authorization",
+    "enableDebuggingHandlers",
+    "podPidsLimit",
+    "protectKernelDefaults",
+    "readOnlyPort",
+    "seccompDefault",
+    "tlsMinVersion",
+)
+
+
+def accepted_and_refused(kind: str, folder: Path) -> tuple[list[Slip], list[Slip]]:
+    accepted, refused = [], []
+    for slip in generate(kind, SEED):
+        try:
+            files.read(kind, files.write(folder, kind, slip.text))
+            accepted.append(slip)
+        except files.REFUSALS:
+            refused.append(slip)
+    return accepted, refused
+
+
+@pytest.fixture(scope="module")
+def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[servers.Server]:
+    with servers.with_etcd(["kube-apiserver"], tmp_path_factory.mktemp("real")) as server:
+        yield server
+
+
+@pytest.mark.needs("kube-apiserver")
+def test_where_our_api_server_starts_it_protects_the_same(real: servers.Server, tmp_path: Path) -> None:
+    accepted = [accepted_and_refused(kind, tmp_path)[0] for kind in files.FLAGS]
+    with servers.with_etcd(OURS, tmp_path) as ours:
+        clean = ours.observe({})
+        assert clean == real.observe({})
+        assert clean["encrypted"] and clean["audit"]["privileged"] == "Request"
+        assert (clean["anonymous version"], clean["privileged"], clean["exempt"]) == (401, 403, 201)
+        # A start is expensive, so each has a slip in every file.
+        differences = []
+        for slips in itertools.zip_longest(*accepted):
+            texts = {slip.kind: slip.text for slip in slips if slip}
+            here, there = ours.observe(texts), real.observe(texts)
+            if here != there or "refusal" in here:
+                differences.append(f"{[str(slip) for slip in slips if slip]}: ours {here}, real {there}")
+    assert not differences, "\n".join(differences)
+
+
+@pytest.mark.needs("kube-apiserver")
+@pytest.mark.parametrize("kind", files.FLAGS)
+def test_the_real_api_server_refuses_what_ours_refuses(
+    kind: str, real: servers.Server, tmp_path: Path
+) -> None:
+    _, refused = accepted_and_refused(kind, tmp_path)
+    differences = []
+    for slip in refused[:SAMPLE]:
+        seen = real.observe({kind: slip.text})
+        if kind == "admission" and slip.line.strip() in ("- name: podSecurity", "- name:"):
+            # Here we are stricter on purpose: Kubernetes skips the entry, and admits privileged pods.
+            assert seen["privileged"] == 201
+        elif "refusal" not in seen:
+            differences.append(f"{slip}: {seen}")
+    assert not differences, "\n".join(differences)
+
+
+def settings_of_real_kubelet(path: Path) -> dict[str, Any] | None:
+    """None if it refuses the file. A flag that lacks its lock file ends it before it changes the machine."""
+    certificate, key = ensure_pair(path.parent / "kubelet", "kubelet", ("127.0.0.1",), ())
+    shutil.copy(certificate, path.parent / "ca.pem")
+    command = [str(shutil.which("kubelet")), f"--config={path}", "--exit-on-lock-contention", "--v=5"]
+    command += ["--logging-format=json", f"--root-dir={path.parent}", f"--cert-dir={path.parent}"]
+    command += [f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}"]
+    log = subprocess.run(command, capture_output=True, text=True, timeout=60, env={}, check=False).stderr
+    if "no lock file specified" not in log:
+        return None
+    [line] = [line for line in log.splitlines() if '"msg":"KubeletConfiguration"' in line]
+    settings = json.loads(line)["configuration"]
+    return {**settings, "TLSMinVersion": settings["TLSMinVersion"] or "VersionTLS12"}
+
+
+def protections(settings: dict[str, Any]) -> dict[str, Any]:
+    """In lower case, because the real kubelet logs the names of Go's fields."""
+    lowered = json.loads(json.dumps(settings).lower())
+    return {name: lowered[name.lower()] for name in KUBELET_FIELDS}
+
+
+@pytest.mark.needs("kubelet")
+def test_the_kubelets_agree(tmp_path: Path) -> None:
+    accepted, refused = accepted_and_refused("kubelet", tmp_path)
+    assert accepted and refused
+    for slip in accepted:
+        path = files.write(tmp_path, "kubelet", slip.text)
+        theirs = settings_of_real_kubelet(path)
+        if slip.line.strip() == "clientCAFile: Ca.pem":
+            assert theirs is None  # ours opens that file only when it starts its server
+            continue
+        assert theirs is not None, slip
+        ours = configz.document(files.read("kubelet", path), "cgroupfs")
+        assert protections(ours) == protections(theirs), slip
+    for slip in refused[:SAMPLE]:
+        theirs = settings_of_real_kubelet(files.write(tmp_path, "kubelet", slip.text))
+        # The real one checks the mode only after the point where this test ends it.
+        assert theirs is None or theirs["Authorization"]["Mode"] == "webhook", slip

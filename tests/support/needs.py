@@ -1,0 +1,147 @@
+"""A test names its needs with `@pytest.mark.needs("root", "nft")`, or with `require(...)`.
+
+A need is a name of the tables below, an absolute path, or else a program, such as `helm` or `etcd>=3.5`.
+A test fails if a program or file is missing. It is skipped only for a trait that no set-up can give.
+
+A program of `tests/programs/pins.py` is on the PATH only while a test or fixture that names it runs.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import functools
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+import pytest
+
+from componentbase import installed
+from tests.programs import go, identity, pins
+
+ROOT = Path(__file__).resolve().parents[2]
+RELEASES = ("c2e36aa", "aa5f57c", "a82b17a9", "7acfdb7b", "3a829118")
+NOBODY = 65534
+PREFIX = "needs "
+
+
+def _has_history() -> bool:
+    argv = ["git", "-C", str(ROOT), "rev-list", "--no-walk", *RELEASES, "--"]
+    return bool(shutil.which("git")) and subprocess.run(argv, capture_output=True).returncode == 0
+
+
+def _has_cgroups() -> bool:
+    from kubelet.embedded import isolation
+
+    return bool(isolation.examine().limits)
+
+
+def _has_seccomp_profile() -> bool:
+    from kubelet.embedded import seccomp
+
+    return seccomp.known()
+
+
+def _has_user_namespaces() -> bool:
+    """Ubuntu denies them only to ordinary users, so root tries as one."""
+    command = ["unshare", "--map-root-user", "--mount", "--net", "true"]
+    account = NOBODY if os.geteuid() == 0 else None
+    try:
+        subprocess.run(command, user=account, group=account, capture_output=True, timeout=60, check=True)
+    except (OSError, subprocess.CalledProcessError):
+        return False
+    return True
+
+
+TRAITS: Mapping[str, Callable[[], bool]] = {
+    "cgroup-limits": _has_cgroups,
+    "freezer-v1": Path("/sys/fs/cgroup/freezer/cgroup.procs").exists,
+    "glibc": lambda: hasattr(ctypes.CDLL(None), "malloc_trim"),
+    "HARDWAY_LONG=1": lambda: os.environ.get("HARDWAY_LONG") == "1",
+    "ipvs": Path("/proc/net/ip_vs").exists,
+    "seccomp-profile": _has_seccomp_profile,
+    "store-in-memory": lambda: not os.environ.get("HARDWAY_ETCD_SERVERS"),
+    "tun": lambda: os.access("/dev/net/tun", os.R_OK | os.W_OK),
+    "user-namespaces": _has_user_namespaces,
+    "x86-64": lambda: os.uname().machine == "x86_64",
+}
+"""Abilities of the kernel and the C library, and options of the run. Without one, a test is skipped."""
+
+PRIVILEGES: Mapping[str, Callable[[], bool]] = {
+    "root": lambda: os.geteuid() == 0,
+    "/dev/loop-control": Path("/dev/loop-control").exists,
+}
+"""The kernel denies these to some users and containers. A test is skipped then, but fails in CI."""
+
+FILES: Mapping[str, Callable[[], bool]] = {
+    "apt": lambda: shutil.which("apt-get") is not None,
+    "busybox": lambda: installed.busybox() is not None,
+    "client-go": lambda: pins.gopath() is not None,
+    "git-history": _has_history,
+    "systemd": Path("/usr/lib/systemd/systemd").exists,
+}
+"""Programs and files that are not found by their name on the PATH."""
+
+IMPLIED = {"client-go": ("go",), "kube-apiserver": ("etcd>=3.5",), "ipvs": ("ipvsadm",)}
+"""The needs that come with another one. With an older etcd, kube-apiserver serves no watch lists."""
+FETCHED = {*pins.PROGRAMS, "client-go"}
+VERSION_ARGUMENTS = {"kubectl": ("version", "--client"), "helm": ("version",)}
+
+scopes: list[contextlib.ExitStack] = []
+"""The running test, and the fixtures that are being set up. The last one undoes what `require` does."""
+
+
+@functools.cache
+def is_met(need: str) -> bool:
+    if check := TRAITS.get(need) or PRIVILEGES.get(need) or FILES.get(need):
+        return check()
+    if need.startswith("/"):
+        return Path(need).exists()
+    if pins.path_entry(need):
+        return True
+    program, _, least = need.partition(">=")
+    return shutil.which(program) is not None and (not least or _version(program) >= _numbers(least))
+
+
+def _version(program: str) -> tuple[int, ...]:
+    command = [program, *VERSION_ARGUMENTS.get(program, ("--version",))]
+    return _numbers(subprocess.run(command, capture_output=True, text=True, timeout=60).stdout)
+
+
+def _numbers(text: str) -> tuple[int, ...]:
+    found = re.search(r"(\d+)\.(\d+)", text)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+def require(*needs: str) -> None:
+    """Fail or skip the test unless every need is met, and put the fetched programs on the PATH."""
+    named = list(dict.fromkeys(each for need in needs for each in (need, *IMPLIED.get(need, ()))))
+    lacking = [need for need in named if not is_met(need)]
+    excuses = TRAITS.keys() | (() if os.environ.get("CI") else PRIVILEGES.keys())
+    if excused := [need for need in lacking if need in excuses]:
+        pytest.skip(PREFIX + ", ".join(excused))
+    if lacking:
+        advice = "; `make programs` fetches the real programs" if FETCHED.intersection(lacking) else ""
+        pytest.fail(f"missing: {', '.join(lacking)}{advice}", pytrace=False)
+    for need in named:
+        if folder := pins.path_entry(need):
+            os.environ["PATH"] = f"{folder}{os.pathsep}{os.environ['PATH']}"
+            scopes[-1].callback(_leave_path, str(folder))
+    # `hardway envtest` gives our daemons these names, and its folder may be on a developer's PATH.
+    for program in identity.GO_PACKAGES.keys() & {need.partition(">=")[0] for need in named}:
+        identity.assert_real_file(program, str(shutil.which(program)))
+    if "go" in named:
+        patch = scopes[-1].enter_context(pytest.MonkeyPatch.context())
+        for name, value in go.settings().items():
+            patch.setenv(name, value)
+
+
+def _leave_path(folder: str) -> None:
+    entries = os.get_exec_path()
+    with contextlib.suppress(ValueError):
+        entries.remove(folder)
+    os.environ["PATH"] = os.pathsep.join(entries)
