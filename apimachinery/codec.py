@@ -103,8 +103,13 @@ def _count_keys(document: Any) -> int:
     raise bad_request(f"the document is nested deeper than {MAX_DEPTH} levels")
 
 
-class _Pairs(list[tuple[str, Any]]):
+class Pairs(list[tuple[str, Any]]):
     """The members of an object in their original order, with duplicates."""
+
+
+def parse_pairs(body: bytes) -> Any:
+    """A document that `parse_json` accepts, with `Pairs` in place of each dict."""
+    return json.loads(_with_whole_characters(body), object_pairs_hook=Pairs)
 
 
 class Duplicate(str):
@@ -116,12 +121,12 @@ class Duplicate(str):
 
 def _duplicates(body: bytes) -> tuple[Duplicate, ...]:
     found: list[Duplicate] = []
-    _walk(json.loads(body, object_pairs_hook=_Pairs), "", found, {})
+    _walk(parse_pairs(body), "", found, {})
     return tuple(found)
 
 
 def _walk(value: Any, path: str, found: list[Duplicate], positions: dict[str, int]) -> None:
-    if isinstance(value, _Pairs):
+    if isinstance(value, Pairs):
         seen: set[str] = set()
         for key, child in value:
             here = f"{path}.{key}" if path else key

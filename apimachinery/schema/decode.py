@@ -83,6 +83,14 @@ def decode(
     return out, found
 
 
+def decode_value(kind: Type, value: Any) -> Any:
+    """A normalised copy of one value, which is not null. Raises Mismatch."""
+    try:
+        return _of(kind)(value, None, [])
+    except _WrongType as error:
+        raise Mismatch(f"cannot unmarshal {error.found} into Go value of type {error.expected}") from None
+
+
 def strict_text(found: Sequence[str]) -> str:
     """One message with all strict decoding errors. The lines of the YAML parser are grouped."""
     lines = [text for text in found if text.startswith("line ")]
