@@ -12,6 +12,7 @@ import orjson
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
+from apiserver.admission.webhookcall import PATCH_ANNOTATION
 from apiserver.auth.authorize import attributes_of
 from apiserver.flowcontrol.flow import is_long_running
 from apiserver.request import negotiate
@@ -66,10 +67,17 @@ class Trail:
             return True
         event = {**self._event(stage), **more, "requestReceivedTimestamp": _micros(self._received)}
         event["stageTimestamp"] = _micros(moment)
-        if self._request.annotations:
-            event["annotations"] = self._request.annotations
+        if annotations := self._annotations():
+            event["annotations"] = annotations
         EVENTS.inc()
         return await self._backend.process([orjson.dumps(event)])
+
+    def _annotations(self) -> dict[str, str]:
+        annotations = self._request.annotations
+        if self._record.level != "Metadata":
+            return annotations
+        # A webhook's patch can hold the data of a Secret.
+        return {key: value for key, value in annotations.items() if not key.startswith(PATCH_ANNOTATION)}
 
     def _event(self, stage: str) -> Object:
         request, info = self._request, self._request.info

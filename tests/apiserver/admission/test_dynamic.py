@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import json
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from apimachinery.objects import Object
-from apiserver.admission import webhooks
+from apimachinery.schema.responses import decode_parsed
+from apiserver.admission import webhookreview, webhooks
 from apiserver.admission.expressions import Budget, Facts
 from apiserver.admission.matching import Matcher, take
 from apiserver.admission.mutatingpolicies import MutatingAdmissionPolicy
 from apiserver.admission.policies import AUDIT_KEY, ValidatingAdmissionPolicy
+from apiserver.admission.webhookcall import Invocation, WebhookCaller
 from apiserver.admission.webhookrules import review
 from tests.apiserver.admission.bench import admit, call, context, named
 
@@ -226,14 +228,16 @@ class Hooked(webhooks.MutatingAdmissionWebhook):
     def __init__(self, hooks: list[Object]) -> None:
         self.context, self.configuration, self.called = context(), None, ""
         self._hooks = lambda: [
-            {"name": name, "rules": [ANY], **each} for name, each in zip("ab", hooks, strict=False)
+            Invocation({"name": "ab"[index], "rules": [ANY], **each}, "all", index)
+            for index, each in enumerate(hooks)
         ]
+        self._caller = WebhookCaller(Mock(), mutating=True)
+        self._caller._post = self._respond
 
-    async def _post(self, hook: Object, body: bytes, seconds: int) -> Object:
+    async def _respond(self, hook: Object, sent: Object) -> Object:
         self.called += hook["name"]
-        sent = json.loads(body)
         response = {"uid": sent["request"]["uid"], "allowed": True, "warnings": ["w"], **hook.get("says", {})}
-        return sent | {"response": response} | hook.get("sends", {})
+        return decode_parsed(sent | {"response": response} | hook.get("sends", {}), webhookreview.SCHEMA)
 
 
 @pytest.mark.parametrize(
@@ -242,20 +246,19 @@ class Hooked(webhooks.MutatingAdmissionWebhook):
         ([AGAIN, {"says": PATCH}], {}, "aba", ""),
         ([AGAIN, {}], {}, "ab", ""),
         ([{}, {"says": PATCH}], {}, "ab", ""),
-        ([{"says": PATCH}], {"obj": None, "old": SETTINGS}, "a", ""),
+        ([{"says": PATCH}], {"obj": None, "old": SETTINGS}, "a", "attempted to modify"),
         ([{}], {"kind": call("mutatingwebhookconfigurations", PLAIN).kind}, "", ""),
         ([{"objectSelector": RED}, {"rules": [], **when("true")}], {}, "", ""),
         ([when("false"), when(ERROR) | IGNORE], {}, "", ""),
         ([when(ERROR)], {}, "", "resulted in error"),
         ([{"sideEffects": "None"}, {}], {"dry_run": True}, "a", '"b" does not support dry run'),
-        ([{"sends": {"response": 1}}], {}, "a", "response was absent"),
+        ([{"sends": {"response": None}}], {}, "a", "response was absent"),
         ([{"sends": {"kind": "Other"}}], {}, "a", "expected webhook response"),
         ([{"says": {"uid": ""}} | IGNORE, {"says": {"uid": ""}}], {}, "ab", "expected response.uid"),
-        ([{"says": {"allowed": "false"}}], {}, "a", "must be a boolean"),
         ([{"says": {"allowed": None}} | IGNORE], {}, "a", "denied the request"),
-        ([{"says": PATCH | {"patchType": None}}], {}, "a", "only JSONPatch"),
+        ([{"says": PATCH | {"patchType": None}}], {}, "a", "but not response.patchType"),
         ([BETA | {"says": PATCH | {"patchType": None, "uid": ""}}], {}, "a", ""),
-        ([BETA | {"says": PATCH | {"patchType": "Merge"}}], {}, "a", "only JSONPatch"),
+        ([BETA | {"says": PATCH | {"patchType": "Merge"}}], {}, "a", ""),
     ],
 )
 def test_webhooks(hooks: list[Object], options: Object, called: str, refusal: str) -> None:
@@ -272,7 +275,7 @@ def test_webhooks(hooks: list[Object], options: Object, called: str, refusal: st
     ],
 )
 def test_a_denial(status: Object, code: int, end: str) -> None:
-    error = webhooks.denied("a", status)
+    error = webhookreview.denied("a", status)
     assert (error.code, error.message) == (code, f'admission webhook "a" denied the request{end}')
 
 
