@@ -364,7 +364,8 @@ async def run(values: Values) -> None:
             follow_leader=True,
         ) as client,
     ):
-        server = Server(values, EtcdStore(client, key_transformer(transformers)), signer=signer)
+        store = EtcdStore(client, key_transformer(transformers), prefix=values.etcd_prefix)
+        server = Server(values, store, signer=signer)
         async with server.running():
             await _serve(server, values, context)
 

@@ -242,7 +242,7 @@ def _store(out: Flags) -> None:
     out.string("etcd-certfile", "", "Client certificate for etcd.")
     out.string("etcd-keyfile", "", "Its private key.")
     out.string(
-        "etcd-prefix", "/registry", "Prefix of all keys. Only /registry is supported.", choices=("/registry",)
+        "etcd-prefix", "/registry", "Prefix of all keys. Clusters that share an etcd need different ones."
     )
     out.string("encryption-provider-config", "", "EncryptionConfiguration file.")
     out.boolean("encryption-provider-config-automatic-reload", False, "Apply changes of that file.")

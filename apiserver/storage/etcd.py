@@ -11,6 +11,7 @@ Invariants:
 - A write takes effect at most once, however often it is sent: after the first, the comparison fails.
 - `Unavailable` means that nothing was written. If we cannot know, the error is `WriteOutcomeUnknown`.
 - Values are encrypted and decrypted here, so the layers above see only plain ones.
+- With `--etcd-prefix`, keys are translated here, so the layers above see only /registry/.
 
 `interface.py` describes the public methods. Upstream: `storage/etcd3/store.go` and `watcher.go`.
 """
@@ -19,6 +20,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import posixpath
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import NamedTuple, TypeVar
@@ -76,11 +78,14 @@ class EtcdStore:
         client: etcd.EtcdClient,
         transformer_of: Callable[[str], Transformer],
         *,
+        prefix: str = PREFIX,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """`transformer_of` returns the encryption for a key: Secrets usually have one, and pods none."""
         self._client = client
         self._transformer_of = transformer_of
+        # As upstream, "a", "/a" and "/a/" are the same prefix.
+        self._prefix = posixpath.normpath("/" + prefix.lstrip("/")).rstrip("/") + "/"
         self._clock = clock
         self._leases_by_ttl: dict[int, _SharedLease] = {}
 
@@ -88,28 +93,34 @@ class EtcdStore:
         """Switch to the keys of a changed configuration. Stored values keep theirs until they are written."""
         self._transformer_of = transformer_of
 
+    def _to_etcd_key(self, key: str) -> str:
+        return key.replace(PREFIX, self._prefix, 1)
+
+    def _from_etcd_key(self, etcd_key: str) -> str:
+        return etcd_key.replace(self._prefix, PREFIX, 1)
+
     # Reads. They are linearizable: etcd answers only after a majority has confirmed its leader.
 
     async def current_revision(self) -> int:
         # Every response has the revision in its header, so we ask the cheapest question.
-        response = await _await_etcd(self._client.range(PREFIX.encode(), count_only=True))
+        response = await _await_etcd(self._client.range(self._prefix.encode(), count_only=True))
         return int(response.header.revision)
 
     async def get(self, key: str) -> tuple[Stored | None, int]:
-        response = await _await_etcd(self._client.range(key.encode()))
+        response = await _await_etcd(self._client.range(self._to_etcd_key(key).encode()))
         stored = self._decrypt(response.kvs[0]) if response.kvs else None
         return stored, int(response.header.revision)
 
     async def is_current(self, key: str, revision: int) -> bool:
-        response = await _await_etcd(self._client.range(key.encode()))
+        response = await _await_etcd(self._client.range(self._to_etcd_key(key).encode()))
         if not response.kvs or response.kvs[0].mod_revision != revision:
             return False
         # Administrators rotate an encryption key by writing each Secret back unchanged. That must be a write.
-        return not self._transformer_of(key).is_stale(key, bytes(response.kvs[0].value))
+        return not self._transformer_of(key).is_stale(self._to_etcd_key(key), bytes(response.kvs[0].value))
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
-        first_key = (start or prefix).encode()
-        end_key = _key_after_prefix(prefix.encode())
+        first_key = self._to_etcd_key(start or prefix).encode()
+        end_key = _key_after_prefix(self._to_etcd_key(prefix).encode())
         response = await _await_etcd(self._client.range(first_key, end_key, limit=limit, revision=revision))
         items = [self._decrypt_or_note_fault(pair) for pair in response.kvs]
         # The header has etcd's newest revision, even if we asked for an older one.
@@ -161,8 +172,9 @@ class EtcdStore:
 
     async def _compare_and_swap(self, key: str, expected: int, value: bytes | None, ttl: int = 0) -> int:
         """Write `value`, or delete if it is None, if the key is at `expected`. Returns the new revision."""
+        etcd_key = self._to_etcd_key(key)
         # Encryption gives other bytes each time. It happens once, so that we can recognize our own value.
-        encrypted = None if value is None else self._transformer_of(key).to_storage(key, value)
+        encrypted = None if value is None else self._transformer_of(key).to_storage(etcd_key, value)
         reuses_lease = ttl in self._leases_by_ttl
         lease = await self._obtain_lease(ttl) if ttl else 0
         deadline = self._clock() + WRITE_SECONDS
@@ -170,7 +182,12 @@ class EtcdStore:
         wants_winner = expected != ABSENT
         try:
             response = await self._client.swap(
-                key.encode(), expected, encrypted, lease=lease, timeout=ATTEMPT_SECONDS, or_read=wants_winner
+                etcd_key.encode(),
+                expected,
+                encrypted,
+                lease=lease,
+                timeout=ATTEMPT_SECONDS,
+                or_read=wants_winner,
             )
         except etcd.OutcomeUnknown as error:
             return await self._repeat_unanswered_swap(key, expected, encrypted, lease, deadline, error)
@@ -199,7 +216,12 @@ class EtcdStore:
             timeout = min(ATTEMPT_SECONDS, seconds_left)
             try:
                 response = await self._client.swap(
-                    key.encode(), expected, encrypted, lease=lease, timeout=timeout, or_read=True
+                    self._to_etcd_key(key).encode(),
+                    expected,
+                    encrypted,
+                    lease=lease,
+                    timeout=timeout,
+                    or_read=True,
                 )
             except etcd.OutcomeUnknown as error:
                 cause = error
@@ -323,8 +345,9 @@ class EtcdStore:
 
     def _decrypt(self, pair: kv_pb2.KeyValue) -> Stored:
         """Raises Undecodable if no configured key fits."""
-        key = pair.key.decode()
-        value = self._transformer_of(key).from_storage(key, pair.value)
+        etcd_key = pair.key.decode()
+        key = self._from_etcd_key(etcd_key)
+        value = self._transformer_of(key).from_storage(etcd_key, pair.value)
         return Stored(key, value, int(pair.mod_revision))
 
     def _decrypt_or_note_fault(self, pair: kv_pb2.KeyValue) -> Stored:
@@ -332,16 +355,19 @@ class EtcdStore:
         try:
             return self._decrypt(pair)
         except Undecodable as error:
-            return Stored(pair.key.decode(), b"", int(pair.mod_revision), str(error))
+            return Stored(self._from_etcd_key(pair.key.decode()), b"", int(pair.mod_revision), str(error))
 
     def _event_to_change(self, event: kv_pb2.Event) -> Change:
         pair = event.kv
-        key = pair.key.decode(errors="replace")  # the keys of other programs may be any bytes
-        # Of another program's write, only the revision matters.
-        if event.type == _DELETE or not key.startswith(PREFIX):
+        etcd_key = pair.key.decode(errors="replace")  # the keys of other programs may be any bytes
+        # Of the write of another program or cluster, only the revision matters.
+        if not etcd_key.startswith(self._prefix):
+            return Change("", None, pair.mod_revision)
+        key = self._from_etcd_key(etcd_key)
+        if event.type == _DELETE:
             return Change(key, None, pair.mod_revision)
         try:
-            value = self._transformer_of(key).from_storage(key, pair.value)
+            value = self._transformer_of(key).from_storage(etcd_key, pair.value)
         except Undecodable as error:
             return Change(key, b"", pair.mod_revision, str(error))
         return Change(key, value, pair.mod_revision)

@@ -401,6 +401,29 @@ def test_an_update_that_changes_nothing_rewrites_what_an_older_key_wrote(etcd: s
     asyncio.run(main())
 
 
+@pytest.mark.parametrize(("prefix", "start"), [("/one/", "/one"), ("two/registry", "/two/registry")])
+def test_a_store_with_a_prefix_sees_only_its_own_keys(etcd: str, prefix: str, start: str) -> None:
+    async def main() -> None:
+        async with EtcdClient([etcd], timeout=15) as client:
+            sealing = configuration(provider("aesgcm")).of("secrets")
+            store = EtcdStore(client, lambda key: sealing, prefix=prefix)
+            made = await store.create(KEY, b"ours")
+            await client.put(KEY.encode(), b"of another cluster")
+            await client.delete(KEY.encode())
+            assert (await store.list("/registry/")).items == [made]
+            async with contextlib.aclosing(store.watch(made.revision)) as batches:
+                keys: list[str] = []
+                while len(keys) < 3:
+                    keys += [change.key for change in (await anext(batches)).changes]
+            assert keys == [KEY, "", ""]
+            # As upstream, the encryption authenticates the key that etcd has.
+            etcd_key = f"{start}/configmaps/default/a"
+            (pair,) = (await client.range(etcd_key.encode())).kvs
+            assert sealing.from_storage(etcd_key, pair.value) == b"ours"
+
+    asyncio.run(main())
+
+
 def test_gcm_values_cannot_be_moved_to_another_key() -> None:
     sealing = configuration(provider("aesgcm")).of("secrets")
     with pytest.raises(Undecodable):

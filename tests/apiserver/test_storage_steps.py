@@ -129,7 +129,7 @@ def test_a_watch_that_moves_goes_on_after_its_last_event() -> None:
         )
         return [change async for batch in store_on(client).watch(5) for change in batch.changes]
 
-    assert asyncio.run(seen()) == [storage.Change("/other", None, revision) for revision in (5, 6)]
+    assert asyncio.run(seen()) == [storage.Change("", None, revision) for revision in (5, 6)]
 
 
 @pytest.mark.parametrize(
