@@ -129,25 +129,25 @@ class Namespace(BaseNamespace):
         evict: str | None = UNCHANGED,
         logs: str | None = UNCHANGED,
         exec: Mapping[str, str | int | Object] | None = UNCHANGED,
+        live: bool | None = UNCHANGED,
+        times: int | None = UNCHANGED,
+        start_seconds: float | str | None = UNCHANGED,
+        run_seconds: float | None = UNCHANGED,
+        stop_seconds: float | str | None = UNCHANGED,
     ) -> None:
         """Decide what simulated pods do (level `nodes`): one pod, or all of this namespace, also later ones.
 
         None restores the default. What is not given stays as it is. Raises ApiError, ValueError.
         """
-        given = {
-            "run": run,
-            "pull": pull,
-            "ready": ready,
-            "exit": exit,
-            "evict": evict,
-            "logs": logs,
-            "exec": exec,
-        }
+        of_pod = {"run": run, "pull": pull, "evict": evict}
+        health = {"ready": ready, "live": live, "exit": exit, "times": times}
+        seconds = {"start-seconds": start_seconds, "run-seconds": run_seconds, "stop-seconds": stop_seconds}
+        given = {**of_pod, **health, **seconds, "logs": logs, "exec": exec}
         if self.level != "nodes":
             raise ValueError(f"there are no simulated pods at level {self.level}, only at level nodes")
         if evict is not UNCHANGED and not pod:
             raise ValueError("evict needs the name of a pod")
-        if container and any(each is not UNCHANGED for each in (run, pull, evict)):
+        if container and any(each is not UNCHANGED for each in of_pod.values()):
             raise ValueError("run, pull and evict concern a whole pod, not one container")
         path = f"/api/v1/namespaces/{self.name}" + (f"/pods/{pod}" if pod else "")
         patch = {"metadata": {"annotations": _directions(container, given)}}

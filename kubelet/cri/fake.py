@@ -6,6 +6,7 @@ an unknown image fails, as at a registry. The clock is a parameter, so that test
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, MutableSequence
 from dataclasses import dataclass, field
 
@@ -14,6 +15,8 @@ from kubelet.cri.pb import api_pb2 as pb
 from ociimage.reference import full_name
 
 ExecHandler = Callable[[str, list[str]], ExecResult]
+# Any other `exit` of a script has a condition, as in `test -f x || exit 1`.
+_FINAL_EXIT = re.compile(r"(?:^|[;\n]|&&| -[a-z]+ )[ \t]*exit +([0-9]{1,3})$")
 
 
 def _default_exec(container_id: str, command: list[str]) -> ExecResult:
@@ -216,9 +219,9 @@ class FakeRuntime:
             raise RuntimeFailure(f"container is in {pb.ContainerState.Name(status.state)} state")
         status.state = pb.CONTAINER_RUNNING
         status.started_at = self._nanos()
-        command = " ".join([*self._configs[container_id].command, *self._configs[container_id].args]).split()
-        if "exit" in command:
-            self.exit_container(container_id, int(command[command.index("exit") + 1]))
+        command = " ".join([*self._configs[container_id].command, *self._configs[container_id].args])
+        if final_exit := _FINAL_EXIT.search(command.rstrip("; \n")):
+            self.exit_container(container_id, int(final_exit[1]))
 
     async def stop_container(self, container_id: str, grace: float) -> None:
         self.calls.append(("stop_container", container_id))

@@ -1,4 +1,4 @@
-"""The behaviour of simulated pods (`kubelet.simulated.directed`), read from annotations.
+"""The behaviour of simulated pods (`kubelet.simulated.model`), read from annotations.
 
 `simulate.hardway.dev/ready: "false"` on a pod applies to all its containers, and on a namespace to all its
 pods. `web.simulate.hardway.dev/ready` applies to the container `web` only.
@@ -6,15 +6,26 @@ pods. `web.simulate.hardway.dev/ready` applies to the container `web` only.
 
 from __future__ import annotations
 
+import contextlib
 import json
+import math
+import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
+
+from apimachinery import objects as o
+from apimachinery.api import Pod
+from apimachinery.podresources import is_sidecar
 
 DOMAIN = "simulate.hardway.dev"
 ANY = "*"
 OOM_KILLED = "OOMKilled"
+NEVER = math.inf
 Annotations = Mapping[str, str]
+_NUMBER = r"[0-9]{1,9}(?:\.[0-9]+)?"
+_SLEEP = re.compile(rf"(?<![\w-])sleep\s+({_NUMBER})([smh]?)\b")
+_SECONDS_OF_UNIT = {"": 1, "s": 1, "m": 60, "h": 3600}
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +54,19 @@ class Behaviour:
     pull: str = ""
     """The error of every attempt to pull the image."""
     ready: bool | None = None
-    """None: the container is ready when it runs."""
+    """None: the readiness probe decides."""
+    live: bool = True
+    """False: the liveness probe fails."""
+    start_seconds: float = 0.0
+    """For so long after its start, the container serves nothing and fails all probes."""
+    stop_seconds: float = 0.0
+    """The time from SIGTERM to the exit."""
+    run_seconds: float | None = None
+    """The time from the start to `exit`."""
+    times: int | None = None
+    """`exit` and `live` hold only for so many runs of the container."""
+    is_init: bool = False
+    """The container must exit before the next one starts. A sidecar need not."""
     exit: Exit | None = None
     """The container exits in this way each time that it runs."""
     evict: str = ""
@@ -51,6 +74,12 @@ class Behaviour:
     logs: str = ""
     exec: Mapping[str, Result] = field(default_factory=dict)
     """The results of commands. `*` stands for any text."""
+
+    def in_run(self, restarts: int) -> Behaviour:
+        """The behaviour after so many restarts."""
+        if self.times is None or restarts < self.times:
+            return self
+        return replace(self, live=True, exit=Exit(0) if self.is_init else None)
 
     def result(self, command: list[str]) -> Result:
         """The result of a command. One that nobody has described fails as if the program did not exist."""
@@ -82,6 +111,22 @@ def _switch(text: str) -> bool:
     if text not in ("true", "false"):
         raise ValueError("is neither true nor false")
     return text == "true"
+
+
+def _seconds(text: str) -> float:
+    if not re.fullmatch(_NUMBER, text):
+        raise ValueError("is no number of seconds")
+    return float(text)
+
+
+def _seconds_or_never(text: str) -> float:
+    return NEVER if text == "never" else _seconds(text)
+
+
+def _count(text: str) -> int:
+    if not re.fullmatch("[0-9]{1,9}", text):
+        raise ValueError("is no whole number")
+    return int(text)
 
 
 def _exit(text: str) -> Exit:
@@ -117,7 +162,12 @@ PARSERS: dict[str, Callable[[str], Any]] = {
     "run": _switch,
     "pull": str,
     "ready": _switch,
+    "live": _switch,
     "exit": _exit,
+    "times": _count,
+    "start-seconds": _seconds_or_never,
+    "run-seconds": _seconds,
+    "stop-seconds": _seconds_or_never,
     "evict": str,
     "logs": str,
     "exec": _results,
@@ -154,12 +204,30 @@ def behaviour(container: str, *sources: Annotations) -> Behaviour:
     """The behaviour of a container. Later sources take priority. Annotations with faults are left out."""
     found: dict[str, Any] = {}
     for source in sources:
-        for prefix in (DOMAIN, f"{container}.{DOMAIN}"):
-            for word, parse in PARSERS.items():
-                if word in WHOLE and prefix != DOMAIN:
+        # The annotation of one container takes priority over that of all.
+        for wanted in (DOMAIN, f"{container}.{DOMAIN}"):
+            for name, text in source.items():
+                prefix, _, word = name.partition("/")
+                if prefix != wanted or word not in PARSERS or (word in WHOLE and prefix != DOMAIN):
                     continue
-                try:
-                    found[word] = parse(source[f"{prefix}/{word}"])
-                except (KeyError, ValueError):
-                    continue
+                with contextlib.suppress(ValueError):
+                    found[word.replace("-", "_")] = PARSERS[word](text)
     return Behaviour(**found)
+
+
+def of_container(pod: Pod, name: str, *defaults: Annotations) -> Behaviour:
+    """The behaviour of a pod's container. One that must end, and has no other exit code, succeeds."""
+    found = behaviour(name, *defaults, o.annotations_of(pod))
+    init_containers = pod["spec"].get("initContainers") or ()
+    is_init = any(each["name"] == name and not is_sidecar(each) for each in init_containers)
+    if is_init or found.run_seconds is not None:
+        return replace(found, is_init=is_init, exit=found.exit or Exit(0))
+    return found
+
+
+def hook_seconds(handler: Mapping[str, Any]) -> float:
+    """The time that a hook takes: that of its action `sleep`, or of each `sleep N` in its command."""
+    if "sleep" in handler:
+        return float(handler["sleep"].get("seconds", 0))
+    command = " ".join(o.dig(handler, "exec", "command") or ())
+    return sum(float(number) * _SECONDS_OF_UNIT[unit] for number, unit in _SLEEP.findall(command))

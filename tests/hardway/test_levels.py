@@ -99,6 +99,17 @@ def test_a_test_decides_what_pods_do(cluster: Cluster, namespace: Namespace) -> 
         eventually(lambda expected=expected: state_of(namespace, "a") == expected)
 
 
+def test_containers_take_their_time(cluster: Cluster, namespace: Namespace) -> None:
+    namespace.simulate(container="first", run_seconds=100)
+    namespace.apply(pod("a"))
+    eventually(lambda: state_of(namespace, "a") == "PodInitializing False")
+    eventually(
+        lambda: "running" in namespace.get("v1", "Pod", "a")["status"]["initContainerStatuses"][0]["state"]
+    )
+    cluster.put_forward(100)
+    eventually(lambda: state_of(namespace, "a") == "Running True")
+
+
 def test_later_pods_also_follow_their_namespace(namespace: Namespace) -> None:
     namespace.simulate(pull="manifest unknown")
     namespace.apply(pod("a"))

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, faults
+from kubelet.pods.behaviour import Behaviour, Exit, Result, behaviour, faults, hook_seconds, of_container
 
 D = "simulate.hardway.dev"
 
@@ -67,6 +67,10 @@ def test_commands_have_the_results_that_are_given(command: str, expected: Result
         ("ready", "yes", "neither true nor false"),
         ("exit", "256", "neither an exit code"),
         ("exit", "-1", "neither an exit code"),
+        ("start-seconds", "5s", "no number of seconds"),
+        ("stop-seconds", "nan", "no number of seconds"),
+        ("run-seconds", "-1", "no number of seconds"),
+        ("times", "1.5", "no whole number"),
         ("exec", "ls", "no JSON object"),
         ("exec", "7", "no JSON object"),
         ("exec", '{"ls": {"out": "x"}}', "'ls'"),
@@ -78,6 +82,38 @@ def test_faults_are_named(word: str, text: str, fault: str) -> None:
     (message,) = faults({f"{D}/{word}": text, "example.com/ready": "x"})
     assert f"{D}/{word}" in message
     assert fault in message
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "codes"),
+    [
+        ("init", {}, [0, 0]),
+        ("init", {"exit": "1", "times": "1"}, [1, 0]),
+        ("sidecar", {}, [None, None]),
+        ("web", {"run-seconds": "0"}, [0, 0]),
+        ("web", {"exit": "1", "times": "1"}, [1, None]),
+    ],
+)
+def test_the_exits_of_the_first_two_runs(
+    name: str, settings: dict[str, str], codes: list[int | None]
+) -> None:
+    metadata = {"annotations": {f"{D}/{word}": text for word, text in settings.items()}}
+    spec = {"initContainers": [{"name": "init"}, {"name": "sidecar", "restartPolicy": "Always"}]}
+    found = of_container({"metadata": metadata, "spec": spec}, name)
+    exits = [found.in_run(restarts).exit for restarts in (0, 1)]
+    assert [each and each.code for each in exits] == codes
+
+
+@pytest.mark.parametrize(
+    ("command", "seconds"),
+    [
+        (["/bin/sleep", "5"], 5),
+        (["sh", "-c", "sleep 0.5; nginx -s quit && sleep 1m"], 60.5),
+        (["sh", "-c", "usleep 500; drain --sleep 3; sleep $TIME"], 0),
+    ],
+)
+def test_a_hook_takes_the_time_of_its_sleeps(command: list[str], seconds: float) -> None:
+    assert hook_seconds({"exec": {"command": command}}) == seconds
 
 
 def test_some_words_concern_a_whole_pod() -> None:

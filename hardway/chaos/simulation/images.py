@@ -1,22 +1,12 @@
-"""What simulated containers do. The image decides. All other images run until they are stopped."""
+"""The images of the generated user. Each stands for some annotations, so a rollout changes what pods do.
+
+`kubelet/pods/behaviour.py` has their meaning. The annotations of a pod or a namespace take priority.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
-
-@dataclass(frozen=True, slots=True)
-class Program:
-    """The behaviour of an image's containers. Times are in seconds."""
-
-    exits_after: float | None = None
-    exit_code: int = 0
-    exits_once: bool = False
-    """The container keeps running after its first restart."""
-    passes_probes: bool = True
-    stops_after: float = 0.0
-    """The time from SIGTERM to the exit."""
-
+from apimachinery.api import Container, Pod
+from kubelet.pods.behaviour import DOMAIN, Annotations, Behaviour, of_container
 
 SLOW_TO_STOP = "server:slow-to-stop"
 NEVER_READY = "server:never-ready"
@@ -24,15 +14,21 @@ CRASHES_ONCE = "server:crashes-once"
 SUCCEEDS = "task:succeeds"
 FAILS = "task:fails"
 
-_PROGRAMS = {
-    SLOW_TO_STOP: Program(stops_after=8.5),
-    NEVER_READY: Program(passes_probes=False),
-    CRASHES_ONCE: Program(exits_after=6.0, exit_code=1, exits_once=True),
-    SUCCEEDS: Program(exits_after=3.0),
-    FAILS: Program(exits_after=2.0, exit_code=1),
+_SETTINGS = {
+    SLOW_TO_STOP: {"stop-seconds": "8.5"},
+    NEVER_READY: {"start-seconds": "never"},
+    CRASHES_ONCE: {"run-seconds": "6", "exit": "1", "times": "1"},
+    SUCCEEDS: {"run-seconds": "3"},
+    FAILS: {"run-seconds": "2", "exit": "1"},
 }
 
 
-def program_of(image: str) -> Program:
-    """The program of an image, which may be named with its registry."""
-    return _PROGRAMS.get(image.rpartition("/")[2], Program())
+def annotations_of_image(image: str) -> Annotations:
+    """The image may be named with its registry."""
+    settings = _SETTINGS.get(image.rpartition("/")[2], {})
+    return {f"{DOMAIN}/{word}": text for word, text in settings.items()}
+
+
+def behaviour_of(pod: Pod, container: Container, of_namespace: Annotations | None = None) -> Behaviour:
+    """What a container does. `in_run` of the result says what it does after some restarts."""
+    return of_container(pod, container["name"], annotations_of_image(container["image"]), of_namespace or {})

@@ -19,15 +19,14 @@ from kubeclient.informer import InformerFactory
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
 from kubelet import app as kubelet_app
-from kubelet.agent import Kubelet
 from kubelet.config import flags as kubelet_flags
 from kubelet.config.settings import Settings
 from kubelet.node.machine import Machine
 from kubelet.objects.payload import CONTENT_KINDS, files
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.simulated import hollow
+from kubelet.simulated.model import ModelKubelet
 from kubelet.sync.admitting import Admitter
-from kubelet.sync.prober import Outcome
 from kubelet.sync.resizing import Resizer
 from kubelet.volumes import claims
 from kubelet.volumes.manager import VolumeManager
@@ -67,23 +66,14 @@ class _Volumes(VolumeManager):
     remove = tear_down
 
 
-async def _probe(runtime: Any, container: object, container_id: str, *_: object) -> Outcome:
-    """The result of every probe and lifecycle hook."""
-    if all(running.id != container_id for running in runtime.running()):
-        return Outcome(False, "the container does not run")
-    if not runtime.program(container_id).passes_probes:
-        return Outcome(False, "the image fails its probes")
-    return Outcome(True)
-
-
-class _Kubelet(Kubelet):
+class _Kubelet(ModelKubelet):
     config_builder_type = hollow.HollowConfigBuilder
     claim_manager_type = hollow.HollowClaims
-    run_action = staticmethod(_probe)
 
     def __init__(self, boot_id: str, *parts: Any) -> None:
         self._boot_id = boot_id
         super().__init__(*parts)
+        self.runtime.pods.clear()  # some may have gone while no kubelet ran
 
     def _inspect_machine(self) -> Machine:
         return replace(hollow.MACHINE, boot_id=self._boot_id)

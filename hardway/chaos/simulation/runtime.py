@@ -1,6 +1,7 @@
 """The container runtime of a simulated worker. It outlives its kubelet, as containerd does.
 
-Each change takes time, so a kubelet can die between any two. `images.py` says what containers do.
+Each change takes time, so a kubelet can die between any two.
+`kubelet/simulated/model.py` says what containers do.
 """
 
 from __future__ import annotations
@@ -13,15 +14,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from componentbase.virtualtime import EPOCH
-from hardway.chaos.simulation.images import Program, program_of
+from hardway.chaos.simulation.images import annotations_of_image
 from hardway.chaos.simulation.machine.processes import Host, Machine
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.simulated.hollow import HollowRuntime
+from kubelet.pods.behaviour import Annotations
+from kubelet.simulated.model import ModelRuntime
 
 CALL_SECONDS: Final = (0.01, 0.1)
-KILLED: Final = 137
-TERMINATED: Final = 143
 _POD_NUMBERS: Final = range(2, 255)  # the last byte of an address
 
 
@@ -37,7 +37,7 @@ class Container:
     image: str
 
 
-class SimulatedRuntime(HollowRuntime):
+class SimulatedRuntime(ModelRuntime):
     def __init__(self, machine: Machine, host: Host, subnet: str) -> None:
         self._timeline = timeline = machine.timeline
         super().__init__(lambda: EPOCH + host.clock_skew + timeline.now, calls=deque(maxlen=0), subnet=subnet)
@@ -45,6 +45,8 @@ class SimulatedRuntime(HollowRuntime):
         self._chance = timeline.random(f"runtime of {host.name}")
         self._pod_numbers = itertools.cycle(_POD_NUMBERS)
         self._subscribers: list[Callable[[], None]] = []
+        self.namespaces: dict[str, Annotations] = {}
+        """The cluster keeps these annotations up to date, since a kubelet may not read namespaces."""
 
     def running(self) -> list[Container]:
         found = []
@@ -56,12 +58,21 @@ class SimulatedRuntime(HollowRuntime):
         return found
 
     def has_container_at(self, address: str) -> bool:
-        """True if a container runs in the pod with this address."""
-        return any(self._sandboxes[self._parents[each.id]].network.ip == address for each in self.running())
+        """True if a container serves in the pod with this address."""
+        return any(
+            self._sandboxes[self._parents[container_id]].network.ip == address
+            for container_id, process in self.processes.items()
+            if process.is_serving and not process.behaviour.is_init
+        )
 
-    def program(self, container_id: str) -> Program:
-        """Raises NotFound."""
-        return program_of(self._image_name(container_id))
+    def namespace_annotations(self, namespace: str) -> Annotations:
+        return self.namespaces.get(namespace, {})
+
+    def _image_annotations(self, container_id: str) -> Annotations:
+        return annotations_of_image(self._image_name(container_id))
+
+    def _call_later(self, seconds: float, function: Callable[[], None]) -> None:
+        self._timeline.call_later(seconds, function)
 
     def _image_name(self, container_id: str) -> str:
         reference = self._container(container_id).image_ref
@@ -86,9 +97,8 @@ class SimulatedRuntime(HollowRuntime):
         self._announce_change()
 
     def exit_container(self, container_id: str, code: int = 0, reason: str = "") -> None:
-        if container_id in self._containers:  # it may have been removed before its time was up
-            super().exit_container(container_id, code, reason)
-            self._announce_change()
+        super().exit_container(container_id, code, reason)
+        self._announce_change()
 
     def _free_address(self) -> str:
         """The next one in turn, as the CNI plugin host-local chooses."""
@@ -118,23 +128,10 @@ class SimulatedRuntime(HollowRuntime):
     async def start_container(self, container_id: str) -> None:
         await self._take_time()
         await super().start_container(container_id)
-        program = self.program(container_id)
-        has_recovered = program.exits_once and self._container(container_id).metadata.attempt > 0
-        if program.exits_after is not None and not has_recovered:
-            self._timeline.call_later(
-                program.exits_after, self.exit_container, container_id, program.exit_code
-            )
 
     async def stop_container(self, container_id: str, grace: float) -> None:
         await self._take_time()
-        status = self._containers.get(container_id)
-        if status is None or status.state == pb.CONTAINER_EXITED:
-            return
-        needed = self.program(container_id).stops_after
-        if grace > 0:  # SIGTERM has its effect, even if the caller leaves
-            self._timeline.call_later(needed, self.exit_container, container_id, TERMINATED)
-            await asyncio.sleep(min(needed, grace))
-        self.exit_container(container_id, TERMINATED if needed < grace else KILLED)
+        await super().stop_container(container_id, grace)
 
     async def remove_container(self, container_id: str) -> None:
         await self._take_time()

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from apimachinery import objects as o
 from apimachinery.api import ContainerState, Node, Pod
-from hardway.chaos.simulation.images import FAILS, program_of
+from hardway.chaos.simulation.images import FAILS, behaviour_of
 from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
 from hardway.chaos.simulation.judges.rules.common import (
     Findings,
@@ -19,6 +19,7 @@ from hardway.chaos.simulation.judges.rules.common import (
 )
 from hardway.chaos.simulation.judges.rules.scheduling import tolerations_of
 from hardway.chaos.simulation.user.actions import ORIGIN
+from kubelet.pods.behaviour import NEVER
 
 HEARTBEAT = 10.0  # seconds between two renewals of a node's lease
 NODE_GRACE = 50.0  # seconds without a heartbeat after which a node counts as unreachable
@@ -93,18 +94,20 @@ def pod_status_is_true(change: Change, history: History) -> Iterator[str]:
     # The kubelet restarts a container whose image was changed, whatever the policy says.
     if o.generation(pod) > 1 or o.is_terminating(pod):
         return
-    program = program_of(image_of(pod))
+    end = behaviour_of(pod, pod["spec"]["containers"][0]).exit
+    fails = end is not None and end.code != 0
     if is_ready(pod) and not _should_be_ready(pod):
         yield "is Ready, although its readiness probe fails"
-    if phase == "Succeeded" and (program.exit_code or pod["spec"]["restartPolicy"] == "Always"):
+    if phase == "Succeeded" and (fails or pod["spec"]["restartPolicy"] == "Always"):
         yield "has Succeeded, although its container failed or must be restarted"
-    may_restart = program.exit_code != 0 and pod["spec"]["restartPolicy"] != "Never"
+    may_restart = fails and pod["spec"]["restartPolicy"] != "Never"
     if _restarts(pod) > _restarts(change.old) and not may_restart:
         yield "had a container restarted without a reason"
 
 
 def _should_be_ready(pod: Pod) -> bool:
-    return program_of(image_of(pod)).passes_probes or "readinessProbe" not in pod["spec"]["containers"][0]
+    container = pod["spec"]["containers"][0]
+    return behaviour_of(pod, container).start_seconds != NEVER or "readinessProbe" not in container
 
 
 def crashes_for_ever(pod: Pod) -> bool:
@@ -130,8 +133,7 @@ def containers_follow_pods(history: History) -> Findings:
 
 def _pod_problem(pod: Pod, history: History) -> str:
     """Why an active pod is not in its final state, or the empty string."""
-    program = program_of(image_of(pod))
-    if program.exits_after is not None and not (program.exits_once and _restarts(pod)):
+    if behaviour_of(pod, pod["spec"]["containers"][0]).in_run(_restarts(pod)).exit is not None:
         return "does not report the exit of its container"
     running = [container for container in history.containers if container.pod_uid == o.uid(pod)]
     if len(running) != 1 or not running[0].image.endswith(image_of(pod)):
