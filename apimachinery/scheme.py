@@ -68,7 +68,9 @@ class Strategy:
 
     - `default` sets missing fields, after the defaults of the schema.
     - `prepare_*` drop fields that the client cannot set.
-    - `validate*` yield causes with Kubernetes' field paths.
+    - `validate` yields the faults of an object, with Kubernetes' field paths. It runs at each update too.
+    - `revalidate` takes its place at an update, if a kind has rules that hold only for new objects.
+    - `validate_update` yields the faults of a change, such as that of an immutable field.
     - `status_*` and `approval_*` are the same steps for these subresources.
     - `warnings` yield texts about valid but deprecated or surprising fields. The old
       object is None at creation.
@@ -81,6 +83,7 @@ class Strategy:
     prepare_create: Callable[[Object], None] = _keep
     prepare_update: Callable[[Object, Object], None] = _keep_update
     validate: Callable[[Object], Iterable[Cause]] = _accept
+    revalidate: Callable[[Object, Object], Iterable[Cause]] | None = None
     validate_update: Callable[[Object, Object], Iterable[Cause]] = _accept_update
     status_prepare_update: Callable[[Object, Object], None] = _keep_update
     status_validate_update: Callable[[Object, Object], Iterable[Cause]] = _accept_update
@@ -98,6 +101,11 @@ class Strategy:
     default_grace_seconds: int = 0  # > 0: deletion is graceful (pods: 30)
     default_propagation: str = "Background"
     delete_warning: str = ""  # returned to clients that leave the propagation to the default
+
+    def update_causes(self, new: Object, old: Object) -> list[Cause]:
+        """The faults of an update: those of the new state, then those of the change."""
+        of_state = self.revalidate(new, old) if self.revalidate else self.validate(new)
+        return [*of_state, *self.validate_update(new, old)]
 
 
 @dataclass(frozen=True, slots=True)

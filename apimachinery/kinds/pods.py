@@ -10,7 +10,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod.annotations import copy_apparmor, validate_apparmor_pairs, validate_seccomp_pairs
-from apimachinery.kinds.pod.changes import validate_update
+from apimachinery.kinds.pod.changes import revalidate, validate_update
 from apimachinery.kinds.pod.columns import COLUMNS, row_conditions
 from apimachinery.kinds.pod.defaults import GRACE_SECONDS, default_pod
 from apimachinery.kinds.pod.placement import join_label_keys
@@ -111,6 +111,7 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=common.keep_status,
             validate=_validate,
+            revalidate=revalidate,
             validate_update=validate_update,
             status_prepare_update=_status_prepare,
             status_validate_update=validate_status,

@@ -249,7 +249,7 @@ def _strategy(
         prepare_create=prepare_create,
         prepare_update=prepare_update,
         validate=validator.validate,
-        validate_update=validator.validate,
+        revalidate=validator.validate,
         status_validate_update=validator.validate_status,
         warnings=_finalizer_warnings,
         canonicalize=canonicalize,

@@ -120,7 +120,6 @@ API_SERVICE = Kind(
         prepare_create=_prepare_create,
         prepare_update=common.keep_status,
         validate=_validate,
-        validate_update=common.revalidate(_validate),
         status_prepare_update=common.keep_spec,
         has_generation=False,
         allow_unconditional_update=False,

@@ -150,7 +150,6 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=common.keep_status,
             validate=_validate,
-            validate_update=common.revalidate(_validate),
             status_prepare_update=workloads.keep_spec_only,
             has_generation=False,
         ),

@@ -86,7 +86,6 @@ def _content(obj: Mapping[str, Any], name: str) -> Mapping[str, Any]:
 
 def _validate_config_map_update(new: Object, old: Object) -> Iterator[Cause]:
     yield from _frozen(new, old, "data", "binaryData")
-    yield from _validate_config_map(new)
 
 
 CONFIG_MAP = Kind(
@@ -187,7 +186,6 @@ def _secret_warnings(secret: Object, _old: Object | None) -> Iterator[str]:
 def _validate_secret_update(new: Object, old: Object) -> Iterator[Cause]:
     yield from common.immutable("type", new.get("type"), old.get("type"))
     yield from _frozen(new, old, "data")
-    yield from _validate_secret(new)
 
 
 def _update_secret(new: Object, old: Object) -> None:

@@ -102,7 +102,7 @@ def _validate_cron(cron: Object) -> Iterator[Cause]:
         yield field.invalid("metadata.name", o.name(cron), detail)
 
 
-def _validate_cron_update(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate_cron(new: Object, old: Object) -> Iterator[Cause]:
     fresh, stored = spec_of(new), spec_of(old)
     if fresh != stored:
         yield from _validate_spec(
@@ -149,7 +149,7 @@ CRON_JOB = Kind(
         prepare_create=common.drop_status,
         prepare_update=common.keep_status,
         validate=_validate_cron,
-        validate_update=_validate_cron_update,
+        revalidate=_revalidate_cron,
         status_prepare_update=workloads.keep_spec_only,
         warnings=workloads.warnings("spec", "jobTemplate", "spec", "template"),
     ),

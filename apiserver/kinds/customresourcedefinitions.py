@@ -325,7 +325,6 @@ def _stored(crd: Object) -> Iterator[Cause]:
 
 
 def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate(new, old)
     after, before = spec_of(new), spec_of(old)
     names, old_names = after.get("names") or {}, before.get("names") or {}
     if conditions.is_true(old, conditions.ESTABLISHED):
@@ -382,6 +381,7 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=_prepare_update,
             validate=_validate,
+            revalidate=_validate,
             validate_update=_validate_update,
             status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,

@@ -117,7 +117,8 @@ DAEMON_SET = Kind(
         prepare_create=_prepare_create,
         prepare_update=_prepare_update,
         validate=_validate,
-        validate_update=workloads.on_change(_validate, workloads.fixed("selector")),
+        revalidate=workloads.on_change(_validate),
+        validate_update=workloads.fixed("selector"),
         status_prepare_update=_prepare_status,
         status_validate_update=workloads.status_rules(
             (*_STATUS_COUNTS, "updatedNumberScheduled", "numberAvailable", "numberUnavailable")
@@ -143,7 +144,6 @@ def _validate_new_revision(revision: Object) -> Iterator[Cause]:
 
 
 def _validate_revision_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_revision(new)
     yield from common.immutable("data", new.get("data"), old.get("data"))
 
 
@@ -170,6 +170,7 @@ CONTROLLER_REVISION = Kind(
     ),
     strategy=Strategy(
         validate=_validate_new_revision,
+        revalidate=common.revalidate(_validate_revision),
         validate_update=_validate_revision_update,
         has_generation=False,
     ),

@@ -94,7 +94,8 @@ KINDS = (
             prepare_create=common.drop_status,
             prepare_update=common.keep_status,
             validate=_validate,
-            validate_update=workloads.on_change(_validate, workloads.fixed("selector")),
+            revalidate=workloads.on_change(_validate),
+            validate_update=workloads.fixed("selector"),
             status_prepare_update=common.keep_spec,
             status_validate_update=workloads.status_rules(
                 ("replicas", *_BOUNDED, "unavailableReplicas", "terminatingReplicas"), _BOUNDED

@@ -64,7 +64,7 @@ def _endpoint_port(port: Mapping[str, Any], path: str, *, named: bool) -> Iterat
         yield from common.qualified(f"{path}.appProtocol", port["appProtocol"])
 
 
-def _update_endpoints(new: Object, old: Object) -> Iterable[Cause]:
+def _revalidate_endpoints(new: Object, old: Object) -> Iterable[Cause]:
     """Validate an update. Unchanged subsets are not validated again."""
     return () if new.get("subsets") == old.get("subsets") else _validate_endpoints(new)
 
@@ -111,7 +111,7 @@ ENDPOINTS = Kind(
     strategy=Strategy(
         default=_default_endpoints,
         validate=_validate_endpoints,
-        validate_update=_update_endpoints,
+        revalidate=_revalidate_endpoints,
         warnings=_endpoints_warnings,
         has_generation=False,
         allow_create_on_update=True,
@@ -148,9 +148,12 @@ def _validate_slice(item: Object) -> Iterator[Cause]:
     yield from _slice(item, ())
 
 
-def _update_slice(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate_slice(new: Object, old: Object) -> Iterator[Cause]:
     known = {text for endpoint in old.get("endpoints") or () for text in endpoint.get("addresses") or ()}
     yield from _slice(new, known)
+
+
+def _update_slice(new: Object, old: Object) -> Iterator[Cause]:
     yield from common.immutable("addressType", new.get("addressType"), old.get("addressType"))
 
 
@@ -274,6 +277,7 @@ ENDPOINT_SLICE = Kind(
         prepare_create=_prepare_slice,
         prepare_update=_prepare_slice_update,
         validate=_validate_slice,
+        revalidate=_revalidate_slice,
         validate_update=_update_slice,
         warnings=_slice_warnings,
     ),

@@ -122,12 +122,16 @@ _KEPT = (
 )
 
 
-def _validate_new_update(new: Object, old: Object) -> Iterator[Cause]:
-    """Only the series and the metadata of a new-style event can change."""
+def _revalidate_new(new: Object, old: Object) -> Iterator[Cause]:
     core, before = _as_core(new), _as_core(old)
     yield from _validate(core, "reportingController")
     if core.get("series") != before.get("series"):
         yield from _series(core)
+
+
+def _validate_new_update(new: Object, old: Object) -> Iterator[Cause]:
+    """Only the series and the metadata of a new-style event can change."""
+    core, before = _as_core(new), _as_core(old)
     for name in _KEPT:
         if (core.get(name) or None) != (before.get(name) or None):
             yield field.immutable(_RENAMED[name] if name == "reportingComponent" else name, core.get(name))
@@ -218,7 +222,6 @@ KINDS = (
         columns=_COLUMNS,
         strategy=Strategy(
             validate=_validate_core,
-            validate_update=common.revalidate(_validate_core),
             fields=_fields,
             has_generation=False,
             allow_create_on_update=True,
@@ -245,6 +248,7 @@ KINDS = (
         from_storage=_as_new,
         strategy=Strategy(
             validate=_validate_new,
+            revalidate=_revalidate_new,
             validate_update=_validate_new_update,
             fields=_fields_new,
             has_generation=False,

@@ -272,7 +272,6 @@ KINDS = (
         ),
         default=_default_schema,
         validate=_validate_schema,
-        validate_update=common.revalidate(_validate_schema),
     ),
     _kind(
         "PriorityLevelConfiguration",
@@ -288,6 +287,5 @@ KINDS = (
         ),
         default=_default_level,
         validate=_validate_level,
-        validate_update=common.revalidate(_validate_level),
     ),
 )

@@ -31,7 +31,6 @@ KINDS = (
         columns=(common.NAME, column("Holder", common.text("spec", "holderIdentity")), common.AGE),
         strategy=Strategy(
             validate=_validate,
-            validate_update=common.revalidate(_validate),
             has_generation=False,
             allow_create_on_update=True,
             allow_unconditional_update=False,

@@ -35,7 +35,7 @@ def _validate(policy: Object) -> Iterator[Cause]:
     yield from _policy(policy, conditions=True)
 
 
-def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate(new: Object, old: Object) -> Iterator[Cause]:
     yield from _policy(new, conditions=conditions_changed(new, old))
 
 
@@ -91,13 +91,12 @@ def _in(version: str) -> Callable[[Object], Object]:
 _POLICY = Strategy(
     default=default_policy,
     validate=_validate,
-    validate_update=_validate_update,
+    revalidate=_revalidate,
     allow_unconditional_update=False,
 )
 _BINDING = Strategy(
     default=default_binding,
     validate=_validate_binding,
-    validate_update=common.revalidate(_validate_binding),
     allow_unconditional_update=False,
 )
 

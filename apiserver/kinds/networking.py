@@ -36,7 +36,7 @@ def _validate_ingress(ingress: Object) -> Iterator[Cause]:
         yield field.invalid(f"annotations.{_ANNOTATION}", chosen, detail)
 
 
-def _validate_ingress_update(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate_ingress(new: Object, old: Object) -> Iterator[Cause]:
     yield from _ingress(new, spec_of(old))
 
 
@@ -201,7 +201,7 @@ INGRESS = Kind(
         prepare_create=lambda ingress: ingress.__setitem__("status", {"loadBalancer": {}}),
         prepare_update=common.keep_status,
         validate=_validate_ingress,
-        validate_update=_validate_ingress_update,
+        revalidate=_revalidate_ingress,
         status_prepare_update=common.keep_spec,
         status_validate_update=_validate_ingress_status,
         warnings=_ingress_warnings,
@@ -243,7 +243,6 @@ def _validate_class_update(new: Object, old: Object) -> Iterator[Cause]:
     yield from common.immutable(
         "spec.controller", spec_of(new).get("controller"), spec_of(old).get("controller")
     )
-    yield from _validate_class(new)
 
 
 def _parameters(item: Object) -> str:

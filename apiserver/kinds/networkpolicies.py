@@ -33,7 +33,7 @@ def _validate(policy: Object) -> Iterator[Cause]:
     yield from _spec(spec_of(policy), ())
 
 
-def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate(new: Object, old: Object) -> Iterator[Cause]:
     """CIDR ranges that are already stored are accepted unchanged."""
     known = set()
     for direction, peers in DIRECTIONS:
@@ -127,7 +127,7 @@ NETWORK_POLICY = Kind(
     strategy=Strategy(
         default=_default,
         validate=_validate,
-        validate_update=_validate_update,
+        revalidate=_revalidate,
     ),
 )
 

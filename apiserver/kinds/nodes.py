@@ -87,7 +87,6 @@ def _resources(node: Object) -> Iterator[Cause]:
 def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
     """The rules for updates of a node or of its status."""
     before, after = spec_of(old), spec_of(new)
-    yield from _resources(new)
     addresses = status_of(new).get("addresses") or []
     duplicates = field.duplicate_indexes(addresses)
     for at, address in enumerate(addresses):
@@ -99,9 +98,13 @@ def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
     if before.get("providerID") and before["providerID"] != after.get("providerID"):
         detail = 'node updates may not change providerID except from "" to valid'
         yield field.forbidden("spec.providerID", detail)
-    yield from _taints(new)
     if (before.get("externalID") or "") != (after.get("externalID") or ""):
         yield field.forbidden("spec.externalID", "may not be updated")
+
+
+def _validate_status(new: Object, old: Object) -> Iterator[Cause]:
+    yield from _resources(new)
+    yield from _validate_update(new, old)
 
 
 def _warnings(node: Object, _old: Object | None) -> Iterator[str]:
@@ -188,7 +191,7 @@ KINDS = (
             validate=_validate,
             validate_update=_validate_update,
             status_prepare_update=_status_prepare,
-            status_validate_update=_validate_update,
+            status_validate_update=_validate_status,
             warnings=_warnings,
             fields=_fields,
             has_generation=False,

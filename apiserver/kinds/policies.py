@@ -52,7 +52,7 @@ def _validate_policy(policy: Object) -> Iterator[Cause]:
     yield from _policy(policy, conditions=True)
 
 
-def _validate_policy_update(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate_policy(new: Object, old: Object) -> Iterator[Cause]:
     yield from _policy(new, conditions=conditions_changed(new, old))
 
 
@@ -262,7 +262,7 @@ KINDS = (
             prepare_create=common.drop_status,
             prepare_update=common.keep_status,
             validate=_validate_policy,
-            validate_update=_validate_policy_update,
+            revalidate=_revalidate_policy,
             status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             allow_unconditional_update=False,
@@ -284,7 +284,6 @@ KINDS = (
         strategy=Strategy(
             default=default_binding,
             validate=_validate_binding,
-            validate_update=common.revalidate(_validate_binding),
             allow_unconditional_update=False,
         ),
     ),

@@ -125,7 +125,6 @@ LIMIT_RANGE = Kind(
     strategy=Strategy(
         default=_default_limits,
         validate=_validate_limits,
-        validate_update=common.revalidate(_validate_limits),
         has_generation=False,
         allow_create_on_update=True,
     ),
@@ -212,7 +211,6 @@ def _expression(expression: Mapping[str, Any], scope: str, path: str) -> Iterato
 
 
 def _validate_quota_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_quota(new)
     after, before = spec_of(new).get("scopes") or [], spec_of(old).get("scopes") or []
     if set(after) != set(before):
         yield field.immutable("spec.scopes", after)

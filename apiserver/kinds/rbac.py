@@ -114,15 +114,9 @@ def _binding_rules(kinds: tuple[str, ...]) -> Callable[[Object], Iterator[Cause]
     return validate
 
 
-def _binding_update_rules(kinds: tuple[str, ...]) -> Callable[[Object, Object], Iterator[Cause]]:
-    validate = _binding_rules(kinds)
-
-    def validate_update(new: Object, old: Object) -> Iterator[Cause]:
-        yield from validate(new)
-        if new.get("roleRef") != old.get("roleRef"):
-            yield field.invalid("roleRef", new.get("roleRef"), "cannot change roleRef")
-
-    return validate_update
+def _validate_binding_update(new: Object, old: Object) -> Iterator[Cause]:
+    if new.get("roleRef") != old.get("roleRef"):
+        yield field.invalid("roleRef", new.get("roleRef"), "cannot change roleRef")
 
 
 def _role_cell(binding: Object) -> str:
@@ -162,7 +156,6 @@ def _role_kind(kind: str, resource: str, *, namespaced: bool) -> Kind:
         strategy=Strategy(
             default=_default_role,
             validate=validate,
-            validate_update=common.revalidate(validate),
             has_generation=False,
             allow_create_on_update=True,
         ),
@@ -182,7 +175,7 @@ def _binding_kind(kind: str, resource: str, *, namespaced: bool) -> Kind:
         strategy=Strategy(
             default=_default_binding,
             validate=_binding_rules(kinds),
-            validate_update=_binding_update_rules(kinds),
+            validate_update=_validate_binding_update,
             has_generation=False,
             allow_create_on_update=True,
         ),

@@ -112,8 +112,6 @@ def _validate_cidr_update(new: Object, old: Object) -> Iterator[Cause]:
         return
     for at, (now, then) in enumerate(zip(after, before, strict=False)):
         yield from common.immutable(f"spec.cidrs[{at}]", now, then)
-    if grows:
-        yield from _validate_cidr(new)
 
 
 # -- columns ------------------------------------------------------------------------------------------------

@@ -65,7 +65,10 @@ def validate_update(new: Object, old: Object) -> Iterator[Cause]:
     same = spec.get("healthCheckNodePort") == before.get("healthCheckNodePort")
     if needs_health_port(spec) and needs_health_port(before) and not same:
         yield field.forbidden("spec.healthCheckNodePort", field.IMMUTABLE)
-    yield from _validate(new, before)
+
+
+def revalidate(new: Object, old: Object) -> Iterator[Cause]:
+    yield from _validate(new, spec_of(old))
 
 
 def _validate(service: Object, old: Spec) -> Iterator[Cause]:

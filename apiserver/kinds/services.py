@@ -143,6 +143,7 @@ SERVICE = Kind(
         prepare_create=_prepare_create,
         prepare_update=_prepare_update,
         validate=servicerules.validate,
+        revalidate=servicerules.revalidate,
         validate_update=servicerules.validate_update,
         status_prepare_update=common.keep_spec,
         status_validate_update=servicerules.validate_status,

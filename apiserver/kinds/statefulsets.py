@@ -161,7 +161,8 @@ STATEFUL_SET = Kind(
         prepare_create=_prepare_create,
         prepare_update=common.keep_status,
         validate=_validate,
-        validate_update=workloads.on_change(_validate, _only_mutable),
+        revalidate=workloads.on_change(_validate),
+        validate_update=_only_mutable,
         status_prepare_update=workloads.keep_spec_only,
         status_validate_update=workloads.status_rules(
             ("replicas", *_BOUNDED), _BOUNDED, ready="status.readyReplicas"
@@ -205,7 +206,7 @@ POD_TEMPLATE = Kind(
     strategy=Strategy(
         default=_default_pod_template,
         validate=_validate_pod_template,
-        validate_update=workloads.on_change(_validate_pod_template, part="template"),
+        revalidate=workloads.on_change(_validate_pod_template, part="template"),
         warnings=_pod_template_warnings,
     ),
 )

@@ -20,7 +20,6 @@ def _validate_capacity(capacity: Object) -> Iterator[Cause]:
 
 
 def _update_capacity(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_capacity(new)
     for name in ("nodeTopology", "storageClassName"):
         yield from common.immutable(name, new.get(name), old.get(name))
 

@@ -79,7 +79,6 @@ def _topologies(terms: Sequence[Mapping[str, Any]]) -> Iterator[Cause]:
 
 
 def _validate_class_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_class(new)
     for name in ("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"):
         yield from common.immutable(name, new.get(name), old.get(name))
 

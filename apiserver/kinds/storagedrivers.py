@@ -78,7 +78,6 @@ def _count_driver(new: Object, old: Object) -> None:
 
 
 def _validate_driver_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_driver(new)
     # Kubernetes reports the first field with this name.
     for name, shown in (("attachRequired", "attachedRequired"), ("volumeLifecycleModes",) * 2):
         yield from common.immutable(f"spec.{shown}", spec_of(new).get(name), spec_of(old).get(name))
@@ -152,7 +151,6 @@ def _validate_node(node: Object) -> Iterator[Cause]:
 
 def _validate_node_update(new: Object, old: Object) -> Iterator[Cause]:
     """The identity of a driver cannot change while it is in the list. Its volume limit can."""
-    yield from _validate_node(new)
     known = {driver["name"]: driver for driver in spec_of(old).get("drivers") or ()}
     for driver in spec_of(new).get("drivers") or ():
         before = known.get(driver.get("name"))
@@ -226,7 +224,6 @@ def _attachment_status(status: Mapping[str, Any]) -> Iterator[Cause]:
 
 
 def _validate_attachment_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_attachment(new)
     yield from common.immutable("spec", spec_of(new), spec_of(old))
 
 

@@ -76,7 +76,6 @@ def _validate_volume(volume: Object) -> Iterator[Cause]:
 
 
 def _validate_volume_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_volume(new)
     fresh, stored = spec_of(new), spec_of(old)
     if _source(fresh, stored) != _source(stored, stored):
         detail = "spec.persistentvolumesource is immutable after creation"
@@ -214,7 +213,6 @@ _CLAIM_RULE = (
 
 
 def _validate_claim_update(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _validate_claim(new)
     fresh, stored = dict(spec_of(new)), dict(spec_of(old))
     if stored.get("storageClassName") is None and _CLASS_ANNOTATION not in o.annotations_of(old):
         stored["storageClassName"] = fresh.get("storageClassName")  # a default class set later (KEP-3333)

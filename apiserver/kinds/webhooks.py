@@ -61,7 +61,7 @@ def _validate(configuration: Object) -> Iterator[Cause]:
     yield from _hooks(configuration.get("webhooks") or [], _Rules())
 
 
-def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate(new: Object, old: Object) -> Iterator[Cause]:
     hooks, stored = new.get("webhooks") or [], old.get("webhooks") or []
     versions = [hook.get("admissionReviewVersions") for hook in stored]
     names = [hook.get("name") for hook in stored]
@@ -147,7 +147,7 @@ def _kind(name: str, resource: str, *, mutating: bool) -> Kind:
         strategy=Strategy(
             default=_defaults(mutating=mutating),
             validate=_validate,
-            validate_update=_validate_update,
+            revalidate=_revalidate,
             allow_unconditional_update=False,
         ),
     )

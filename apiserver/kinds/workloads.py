@@ -86,17 +86,12 @@ def counts(spec: Mapping[str, Any], *names: str) -> Iterator[Cause]:
 # -- updates ------------------------------------------------------------------------------------------------
 
 
-def on_change(rule: Rule, *more: UpdateRule, part: str = "spec") -> UpdateRule:
-    """Rules for an update. They are skipped if the spec is unchanged, because it
-    may be older than the rules.
-    """
+def on_change(rule: Rule, part: str = "spec") -> UpdateRule:
+    """A `revalidate` for a rule that reads only one part of the object. A pod template is slow to check."""
 
     def validate(new: Object, old: Object) -> Iterator[Cause]:
-        if new.get(part) == old.get(part):
-            return
-        yield from rule(new)
-        for other in more:
-            yield from other(new, old)
+        if new.get(part) != old.get(part):
+            yield from rule(new)
 
     return validate
 

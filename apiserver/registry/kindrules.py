@@ -14,6 +14,8 @@ This module is pure. Upstream: `BeforeCreate` and `BeforeUpdate` in `registry/re
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Iterable
 
 from apimachinery import errors, field, objects
@@ -71,6 +73,33 @@ def prepare_update(call: Call, new: Object, old: Object, now: float) -> None:
 
 
 def validate_update(call: Call, new: Object, old: Object) -> list[Cause]:
+    causes = _find_update_faults(call, new, old)
+    if causes and not call.kind.is_custom:  # those have a finer rule, in extensions/ratcheting.py
+        causes = _ratchet(call, causes, old)
+    return causes
+
+
+def _ratchet(call: Call, causes: list[Cause], old: Object) -> list[Cause]:
+    """Tolerate the faults that the stored object has too, each as often as it has them.
+
+    An earlier release may have stored what is invalid today. Such an object must not be frozen: nobody could
+    remove its finalizers. Indexes do not count, because an item moves when one before it is removed.
+    """
+    remaining = Counter(map(_without_indexes, validate_create(call.kind, old)))
+    remaining |= Counter(map(_without_indexes, _find_update_faults(call, old, old)))
+    ratcheted = []
+    for cause in causes:
+        fault = _without_indexes(cause)
+        ratcheted.append(field.tolerated(cause) if remaining[fault] > 0 else cause)
+        remaining[fault] -= 1
+    return ratcheted
+
+
+def _without_indexes(cause: Cause) -> tuple[str, str]:
+    return re.sub(r"\[\d+\]", "[]", cause.field), cause.message
+
+
+def _find_update_faults(call: Call, new: Object, old: Object) -> list[Cause]:
     strategy = call.kind.strategy
     causes = metadata.update_causes(new, old, call.kind)
     if call.subresource == "approval":
@@ -78,7 +107,7 @@ def validate_update(call: Call, new: Object, old: Object) -> list[Cause]:
     elif call.subresource == "status":
         causes += strategy.status_validate_update(new, old)
     elif call.subresource not in CHECKED_BY_HANDLER:
-        causes += strategy.validate_update(new, old)
+        causes += strategy.update_causes(new, old)
     return gated.causes_in_force(call.kind, causes, old)
 
 

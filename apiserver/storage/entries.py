@@ -15,7 +15,7 @@ from functools import lru_cache
 
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
-from apiserver.storage import codec, upstream
+from apiserver.storage import codec, repairs, upstream
 from apiserver.storage.interface import PREFIX
 from apiserver.storage.watchcache import NO_LABELS, Entry
 
@@ -31,6 +31,7 @@ def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:
         obj = upstream.read(kind, value, revision)
     else:
         obj = codec.from_storage(value, revision)
+        repairs.fit_to_schema(kind, obj)
     return kind.from_storage(obj) if kind.from_storage else obj
 
 

@@ -15,6 +15,7 @@ from apimachinery.kinds.pod import annotations as marks
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.kinds.pod.placement import REQUIRED
 from apimachinery.kinds.pod.spec import validate_pod
+from apimachinery.objects import annotations_of
 
 _UPDATE_RULE = (
     "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,"
@@ -24,13 +25,18 @@ _UPDATE_RULE = (
 _ADDITIONS = "only additions are allowed (no mutations or deletions)"
 
 
+def revalidate(new: Spec, old: Spec) -> Iterator[Cause]:
+    """Most updates change only labels or finalizers, which the rules of a pod do not read."""
+    if spec_of(new) != spec_of(old) or annotations_of(new) != annotations_of(old):
+        yield from validate_pod(new)
+
+
 def validate_update(new: Spec, old: Spec) -> Iterator[Cause]:
+    if annotations_of(new) != annotations_of(old):
+        yield from marks.validate_changes(annotations_of(new), annotations_of(old), "metadata.annotations")
     fresh, stored = spec_of(new), spec_of(old)
-    annotations = [common.dig(pod, "metadata", "annotations") or {} for pod in (new, old)]
-    if fresh == stored and annotations[0] == annotations[1]:
-        return  # it was already validated
-    yield from validate_pod(new)
-    yield from marks.validate_changes(annotations[0], annotations[1], "metadata.annotations")
+    if fresh == stored:
+        return
     for kind in ("containers", "initContainers"):
         if len(fresh.get(kind) or ()) != len(stored.get(kind) or ()):
             yield field.forbidden(f"spec.{kind}", "pod updates may not add or remove containers")

@@ -34,9 +34,7 @@ KINDS = (
         resource="deviceclasses",
         namespaced=False,
         columns=(common.NAME, common.AGE),
-        strategy=Strategy(
-            validate=claims.validate_class, validate_update=common.revalidate(claims.validate_class)
-        ),
+        strategy=Strategy(validate=claims.validate_class),
     ),
     Kind(
         group=GROUP,

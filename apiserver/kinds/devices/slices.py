@@ -47,7 +47,6 @@ def validate(resource: Object) -> Iterator[Cause]:
 
 def validate_update(new: Object, old: Object) -> Iterator[Cause]:
     """A driver may change `nodeSelector` and `allNodes`, as when more nodes reach its devices."""
-    yield from validate(new)
     for path in ("spec.pool.name", "spec.driver", "spec.nodeName"):
         yield from common.immutable(path, dig(new, *path.split(".")), dig(old, *path.split(".")))
 

@@ -48,7 +48,7 @@ def update_causes(kind: Kind, new: dict[str, Any], old: dict[str, Any]) -> list[
     stored, fresh = accepted(kind, old), decode(kind, copy.deepcopy(new))[0]
     kind.strategy.default(fresh)
     kind.strategy.prepare_update(fresh, stored)
-    return [f"{cause.field}: {cause.message}" for cause in kind.strategy.validate_update(fresh, stored)]
+    return [f"{cause.field}: {cause.message}" for cause in kind.strategy.update_causes(fresh, stored)]
 
 
 _REASON = "FieldValue"
@@ -68,7 +68,7 @@ def wrong_update(kind: Kind, new: dict[str, Any], old: dict[str, Any], *, status
         kind.strategy.status_prepare_update(fresh, stored)
         return _named(kind.strategy.status_validate_update(fresh, stored))
     kind.strategy.prepare_update(fresh, stored)
-    return _named(kind.strategy.validate_update(fresh, stored))
+    return _named(kind.strategy.update_causes(fresh, stored))
 
 
 def _named(causes: Iterable[Cause]) -> list[str]:

@@ -130,7 +130,7 @@ def test_an_empty_object_passes_every_step_without_an_exception(kind: Kind) -> N
     cells(kind, bare)
     ready = accepted(kind, bare)
     list(kind.strategy.validate(ready))
-    list(kind.strategy.validate_update(ready, copy.deepcopy(ready)))
+    list(kind.strategy.update_causes(ready, copy.deepcopy(ready)))
     list(kind.strategy.status_validate_update(ready, copy.deepcopy(ready)))
     orjson.dumps(cells(kind, ready))
 

@@ -101,7 +101,7 @@ def test_the_source_of_data_is_written_twice(given: dict[str, Any], source: Any,
 
 def test_changes_of_claims() -> None:
     bound = {**claim(), "status": {"phase": "Bound", "capacity": SIZE}}
-    rules = CLAIM.strategy.validate_update
+    rules = CLAIM.strategy.update_causes
     for size, expected in (("2Gi", []), ("512Mi", ["spec.resources.requests.storage"])):
         new = accepted(CLAIM, claim(resources={"requests": {"storage": size}}))
         old = {**accepted(CLAIM, bound), "status": bound["status"]}

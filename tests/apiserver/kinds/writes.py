@@ -29,7 +29,7 @@ def write(new: Object, old: Object | None = None, *, status: bool = False) -> tu
         assert unknown_fields == []
         strategy.default(result)
         (strategy.status_prepare_update if status else strategy.prepare_update)(result, stored)
-        causes = (strategy.status_validate_update if status else strategy.validate_update)(result, stored)
+        causes = (strategy.status_validate_update if status else strategy.update_causes)(result, stored)
     return result, sorted({f"{cause.field} {cause.reason.removeprefix('FieldValue')}" for cause in causes})
 
 
