@@ -9,10 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, Protocol, TypeAlias
 
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
+
+OfKind: TypeAlias = Any
+"""An object of a strategy's own kind. A step declares it with the type of the API, or as an Object."""
 
 ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 
@@ -79,21 +82,21 @@ class Strategy:
     - `fields` returns the selectable fields other than metadata.name and metadata.namespace.
     """
 
-    default: Callable[[Object], None] = _keep
-    prepare_create: Callable[[Object], None] = _keep
-    prepare_update: Callable[[Object, Object], None] = _keep_update
-    validate: Callable[[Object], Iterable[Cause]] = _accept
-    revalidate: Callable[[Object, Object], Iterable[Cause]] | None = None
-    validate_update: Callable[[Object, Object], Iterable[Cause]] = _accept_update
-    status_prepare_update: Callable[[Object, Object], None] = _keep_update
-    status_validate_update: Callable[[Object, Object], Iterable[Cause]] = _accept_update
-    approval_prepare_update: Callable[[Object, Object], None] = _keep_update
-    approval_validate_update: Callable[[Object, Object], Iterable[Cause]] = _accept_update
-    warnings: Callable[[Object, Object | None], Iterable[str]] = _no_warnings
-    status_warnings: Callable[[Object, Object], Iterable[str]] = _no_warnings
-    canonicalize: Callable[[Object], None] = _keep
-    stamp: Callable[[Object, Object | None, str], None] = _no_stamp
-    fields: Callable[[Object], Mapping[str, str]] = _no_fields
+    default: Callable[[OfKind], None] = _keep
+    prepare_create: Callable[[OfKind], None] = _keep
+    prepare_update: Callable[[OfKind, OfKind], None] = _keep_update
+    validate: Callable[[OfKind], Iterable[Cause]] = _accept
+    revalidate: Callable[[OfKind, OfKind], Iterable[Cause]] | None = None
+    validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
+    status_prepare_update: Callable[[OfKind, OfKind], None] = _keep_update
+    status_validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
+    approval_prepare_update: Callable[[OfKind, OfKind], None] = _keep_update
+    approval_validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
+    warnings: Callable[[OfKind, OfKind | None], Iterable[str]] = _no_warnings
+    status_warnings: Callable[[OfKind, OfKind], Iterable[str]] = _no_warnings
+    canonicalize: Callable[[OfKind], None] = _keep
+    stamp: Callable[[OfKind, OfKind | None, str], None] = _no_stamp
+    fields: Callable[[OfKind], Mapping[str, str]] = _no_fields
     has_generation: bool = True  # metadata.generation counts changes of spec
     generation_counts: str = "spec"  # also "annotations", or "nothing": then it stays 1
     allow_create_on_update: bool = False

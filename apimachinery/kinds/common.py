@@ -11,7 +11,7 @@ from apimachinery.errors import Cause
 from apimachinery.objects import Object, dig
 from apimachinery.objects import spec as spec_of
 from apimachinery.objects import status as status_of
-from apimachinery.scheme import Column
+from apimachinery.scheme import Column, OfKind
 from apimachinery.selectors import scalar
 from apimachinery.table import AGE, NAME, NONE, UNKNOWN, Since, labels_text
 
@@ -26,7 +26,7 @@ def spec_for(obj: Object) -> Object:
     return spec
 
 
-def column(name: str, cell: Callable[[Object], Any], type: str = "string", *, wide: bool = False) -> Column:
+def column(name: str, cell: Callable[[OfKind], Any], type: str = "string", *, wide: bool = False) -> Column:
     return Column(name, cell, type=type, priority=1 if wide else 0)
 
 

@@ -37,7 +37,7 @@ Decoder = Callable[[Any, Path, list[Path]], Any]
 _INT_BOUNDS = {"int32": (-(2**31), 2**31 - 1), "int64": (-(2**63), 2**63 - 1)}
 
 
-class Mismatch(Exception):
+class Mismatch(ValueError):
     """A value does not fit the schema. The message is Go's."""
 
 
@@ -256,14 +256,18 @@ def _empty(kind: Type) -> Any:
 
 
 def _array(kind: list[Any]) -> Decoder:
-    element, empty = _of(kind[1]), _empty(kind[1])
+    element = _of(kind[1])
     plain = _plain(kind[1])
 
     def decode_array(value: Any, path: Path, unknown: list[Path]) -> Any:
         if type(value) is not list:
             raise _WrongType(_sort(value), _go_type(kind))
         return [
-            item if type(item) is plain else empty if item is None else element(item, (path, at), unknown)
+            item
+            if type(item) is plain
+            else _empty(kind[1])
+            if item is None
+            else element(item, (path, at), unknown)
             for at, item in enumerate(value)
         ]
 
@@ -271,7 +275,7 @@ def _array(kind: list[Any]) -> Decoder:
 
 
 def _map(kind: list[Any]) -> Decoder:
-    element, empty = _of(kind[1]), _empty(kind[1])
+    element = _of(kind[1])
     plain = _plain(kind[1])
 
     def decode_map(value: Any, path: Path, unknown: list[Path]) -> Any:
@@ -280,7 +284,7 @@ def _map(kind: list[Any]) -> Decoder:
         return {
             key: item
             if type(item) is plain
-            else empty
+            else _empty(kind[1])
             if item is None
             else element(item, (path, key), unknown)
             for key, item in value.items()

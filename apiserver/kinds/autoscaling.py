@@ -2,65 +2,91 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+import contextlib
+from collections.abc import Iterator
 
+from apimachinery import objects
+from apimachinery.api import (
+    HorizontalPodAutoscaler,
+    HPAScalingPolicy,
+    HPAScalingRules,
+    MetricSpec,
+    MetricStatus,
+)
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, UNKNOWN, column, number, spec_of, status_of
 from apimachinery.objects import Object
+from apimachinery.schema.decode import Mismatch, decode_value
+from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import workloads
+from apiserver.kinds import autoscalingannotations, workloads
 from apiserver.kinds.autoscalingvalidation import SOURCES, validate_spec
 
 DEFAULT_CPU_PERCENT = 80
-_TARGETS = {"AverageValue": "averageValue", "Utilization": "averageUtilization", "Value": "value"}
 _SHOWN = 2
 
 
-def _default(scaler: Object) -> None:
-    spec = common.spec_for(scaler)
+def cpu_metric(percent: int) -> MetricSpec:
+    return {
+        "type": "Resource",
+        "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": percent}},
+    }
+
+
+def without_malformed_fields(stored: Object) -> Object:
+    """Up to 0.4.0, any JSON in an annotation of v1 was stored in its field. No client can decode that."""
+    scaler = {**stored, "spec": dict(spec_of(stored)), "status": dict(status_of(stored))}
+    for annotation, (part, name) in autoscalingannotations.FIELDS.items():
+        if value := scaler[part].pop(name, None):
+            with contextlib.suppress(Mismatch):
+                scaler[part][name] = decode_value(autoscalingannotations.type_of(annotation), value)
+    scaler["spec"].setdefault("metrics", [cpu_metric(DEFAULT_CPU_PERCENT)])
+    return complete(autoscalingannotations.DEFINITION, scaler)
+
+
+def _default(scaler: HorizontalPodAutoscaler) -> None:
+    """Upstream: `SetDefaults_HorizontalPodAutoscaler`."""
+    autoscalingannotations.drop_reserved(scaler)
+    spec = scaler.setdefault("spec", {})
     spec.setdefault("minReplicas", 1)
     if not spec.get("metrics"):
-        target = {"type": "Utilization", "averageUtilization": DEFAULT_CPU_PERCENT}
-        spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
+        spec["metrics"] = [cpu_metric(DEFAULT_CPU_PERCENT)]
     if (behavior := spec.get("behavior")) is not None:
         _default_rules(behavior.setdefault("scaleUp", {}), up=True)
         _default_rules(behavior.setdefault("scaleDown", {}), up=False)
 
 
-def _default_rules(rules: Object, *, up: bool) -> None:
+def _default_rules(rules: HPAScalingRules, *, up: bool) -> None:
     rules.setdefault("selectPolicy", "Max")
     if up:
         rules.setdefault("stabilizationWindowSeconds", 0)
     if "policies" not in rules:
-        whole = {"type": "Percent", "value": 100, "periodSeconds": 15}
+        whole: HPAScalingPolicy = {"type": "Percent", "value": 100, "periodSeconds": 15}
         rules["policies"] = [{"type": "Pods", "value": 4, "periodSeconds": 15}, whole] if up else [whole]
 
 
-def _prepare_create(scaler: Object) -> None:
+def _prepare_create(scaler: HorizontalPodAutoscaler) -> None:
     scaler["status"] = {"desiredReplicas": 0}
 
 
-def _validate(scaler: Object) -> Iterator[Cause]:
+def _validate(scaler: HorizontalPodAutoscaler) -> Iterator[Cause]:
     yield from validate_spec(spec_of(scaler))
 
 
-def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
-    status = status_of(new)
-    for at, condition in enumerate(status.get("conditions") or ()):
-        path = f"status.conditions[{at}].observedGeneration"
-        yield from common.non_negative(path, condition.get("observedGeneration"))
-    for name in ("currentReplicas", "desiredReplicas"):
-        yield from common.non_negative(f"status.{name}", status.get(name))
+def _validate_status(new: HorizontalPodAutoscaler, _old: HorizontalPodAutoscaler) -> Iterator[Cause]:
+    """Upstream: `ValidateHorizontalPodAutoscalerStatusUpdate`."""
+    yield from common.non_negative("status.currentReplicas", status_of(new).get("currentReplicas"))
+    yield from common.non_negative("status.desiredReplicas", status_of(new).get("desiredReplicas"))
 
 
-def _reference(scaler: Object) -> str:
+def _reference(scaler: HorizontalPodAutoscaler) -> str:
     ref = spec_of(scaler).get("scaleTargetRef") or {}
     return f"{ref.get('kind', '')}/{ref.get('name', '')}"
 
 
-def _targets(scaler: Object) -> str:
+def _targets(scaler: HorizontalPodAutoscaler) -> str:
+    """Upstream: `formatHPAMetrics`."""
     metrics, current = spec_of(scaler).get("metrics") or (), status_of(scaler).get("currentMetrics") or ()
     shown = [_target(metric, current[at] if at < len(current) else {}) for at, metric in enumerate(metrics)]
     if not shown:
@@ -69,15 +95,23 @@ def _targets(scaler: Object) -> str:
     return ", ".join(shown[:_SHOWN]) + more
 
 
-def _target(metric: Mapping[str, Any], current: Mapping[str, Any]) -> str:
-    kind = SOURCES.get(metric.get("type", ""), "")
-    source, now = metric.get(kind) or {}, (current.get(kind) or {}).get("current") or {}
-    target = source.get("target") or {}
-    member = _TARGETS.get(target.get("type", ""), "value")
-    percent = "%" if member == "averageUtilization" else ""
-    have = f"{now[member]}{percent}" if now.get(member) is not None else UNKNOWN
-    text = f"{have}/{target.get(member, '')}{percent}"
-    return f"{source.get('name', '')}: {text}" if kind in ("resource", "containerResource") else text
+def _target(metric: MetricSpec, status: MetricStatus) -> str:
+    """`current/target` of one metric. The values that are set choose the form, not the target's type."""
+    source = SOURCES.get(metric.get("type", ""))
+    if source is None:
+        return "<unknown type>"
+    target = objects.dig(metric, source, "target") or {}
+    current = objects.dig(status, source, "current") or {}
+    is_resource = source in ("resource", "containerResource")
+    if "averageValue" in target:
+        name, unit = "averageValue", ""
+    else:
+        name, unit = ("averageUtilization", "%") if is_resource else ("value", "")
+    measured = f"{current[name]}{unit}" if name in current else UNKNOWN
+    text = f"{measured}/{target.get(name, '')}{unit}"
+    if is_resource:
+        return f"{objects.dig(metric, source, 'name')}: {text}"
+    return f"{text} (avg)" if name == "averageValue" and source != "pods" else text
 
 
 KINDS = (
@@ -104,10 +138,10 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=common.keep_status,
             validate=_validate,
-            revalidate=workloads.on_change(_validate),
             status_prepare_update=workloads.keep_spec_only,
             status_validate_update=_validate_status,
             has_generation=False,
         ),
+        from_storage=without_malformed_fields,
     ),
 )

@@ -1,100 +1,177 @@
-"""The annotations in which autoscaling/v1 keeps data that it has no fields for, as JSON.
+"""The annotations in which autoscaling/v1 keeps the data that it has no fields for, as JSON.
 
-Metrics have the member names of v1. Behavior has those of Kubernetes' internal type,
-which begin with capitals.
+Metrics have the flat form of v1: `targetAverageValue` in place of `target.averageValue`. The behavior has the
+field names of Kubernetes' internal type, which begin with capitals.
+
+Anyone can write any text into an annotation. So each one is decoded by the schema of the field that it stands
+for, and is ignored if it does not fit. Upstream: `pkg/apis/autoscaling/v1/conversion.go`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, Literal
 
-from apimachinery.kinds import common
-from apimachinery.objects import Object
+import orjson
 
-_NAMED = {"metricName": ("metric", "name"), "selector": ("metric", "selector")}
-_AVERAGE = {"targetAverageValue": ("target", "averageValue")}
-_UTILIZATION = {"targetAverageUtilization": ("target", "averageUtilization"), **_AVERAGE}
-_VALUE = {"targetValue": ("target", "value")}
-# Member in v1: path in v2. In a status, "current" replaces "target" in these names.
-_MEMBERS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
-    "object": {
-        "target": ("describedObject",),
-        **_NAMED,
-        **_VALUE,
-        "averageValue": ("target", "averageValue"),
-    },
-    "pods": {**_NAMED, **_AVERAGE},
-    "resource": {"name": ("name",), **_UTILIZATION},
-    "containerResource": {"name": ("name",), "container": ("container",), **_UTILIZATION},
-    "external": {
-        "metricName": ("metric", "name"),
-        "metricSelector": ("metric", "selector"),
-        **_VALUE,
-        **_AVERAGE,
-    },
+from apimachinery import objects
+from apimachinery.api import HPAScalingRules
+from apimachinery.kinds.jsonannotations import decode_ignoring_case
+from apimachinery.objects import AnyObject, Object
+from apimachinery.schema.decode import Mismatch
+from apimachinery.schema.table import Type, load
+
+PREFIX = "autoscaling.alpha.kubernetes.io/"
+DEFINITION = "io.k8s.api.autoscaling.v2.HorizontalPodAutoscaler"
+FIELDS = {
+    "metrics": ("spec", "metrics"),
+    "behavior": ("spec", "behavior"),
+    "conditions": ("status", "conditions"),
+    "current-metrics": ("status", "currentMetrics"),
 }
-_TYPES = {"averageUtilization": "Utilization", "averageValue": "AverageValue", "value": "Value"}
+"""The field of v2 that each annotation stands for."""
+_RESERVED = {PREFIX + name for name in (*FIELDS, "scale-down-tolerance", "scale-up-tolerance")}
+
+Side = Literal["target", "current"]
+"""A metric of the spec has a target. One of the status has a current value in the same place."""
+_SIDES: Mapping[str, Side] = {"metrics": "target", "current-metrics": "current"}
+
+# For each source of a metric: the name of a field in v1, and its path in v2.
+_NAME = {"metricName": "metric.name"}
+_SELECTOR = {"selector": "metric.selector"}
+_VALUE = {"{side}Value": "{side}.value"}
+_AVERAGE = {"{side}AverageValue": "{side}.averageValue"}
+_RESOURCE = {"name": "name", "{side}AverageUtilization": "{side}.averageUtilization", **_AVERAGE}
+_SOURCES = {
+    "object": {
+        "target": "describedObject",
+        **_NAME,
+        **_VALUE,
+        **_SELECTOR,
+        "averageValue": "{side}.averageValue",
+    },
+    "pods": {**_NAME, **_AVERAGE, **_SELECTOR},
+    "resource": _RESOURCE,
+    "containerResource": {**_RESOURCE, "container": "container"},
+    "external": {**_NAME, "metricSelector": "metric.selector", **_VALUE, **_AVERAGE},
+}
+# These quantities are no pointers in v1, so an absent one is zero.
+_ZERO_IF_ABSENT = {
+    "object": ("targetValue", "currentValue"),
+    "pods": ("targetAverageValue", "currentAverageValue"),
+    "resource": ("currentAverageValue",),
+    "containerResource": ("currentAverageValue",),
+    "external": ("currentValue",),
+}
 
 
-def _members(kind: str, what: str) -> dict[str, tuple[str, ...]]:
-    """The member names for `target` or `current`."""
-    return {
-        old if old == "target" else old.replace("target", what): tuple(
-            what if part == "target" else part for part in path
-        )
-        for old, path in _MEMBERS[kind].items()
-    }
+def type_of(name: str) -> Type:
+    """The type of the field that an annotation stands for."""
+    field = load().field(DEFINITION, FIELDS[name])
+    assert field is not None
+    return field.type
 
 
-def metrics_to_v1(metrics: Sequence[Mapping[str, Any]], what: str) -> list[Object]:
-    out = []
-    for metric in metrics:
-        new: Object = {"type": metric.get("type", "")}
-        for kind in _MEMBERS:
-            if (source := metric.get(kind)) is not None:
-                found = {old: common.dig(source, *path) for old, path in _members(kind, what).items()}
-                new[kind] = {old: value for old, value in found.items() if value is not None}
-                if kind == "object":
-                    new[kind].setdefault(f"{what}Value", "0")
-        out.append(new)
-    return out
+def drop_reserved(scaler: AnyObject) -> None:
+    """v2 never has these annotations. Upstream: `DropRoundTripHorizontalPodAutoscalerAnnotations`."""
+    metadata = objects.meta(scaler)
+    others = {key: text for key, text in metadata.pop("annotations", {}).items() if key not in _RESERVED}
+    if others:
+        metadata["annotations"] = others
 
 
-def metrics_to_v2(metrics: Sequence[Mapping[str, Any]], what: str) -> list[Object]:
-    out = []
-    for metric in metrics:
-        new: Object = {"type": metric.get("type", "")}
-        for kind in _MEMBERS:
-            if (source := metric.get(kind)) is not None:
-                new[kind] = _source_to_v2(source, kind, what)
-        out.append(new)
-    return out
+# -- from v1 ------------------------------------------------------------------------------------------------
 
 
-def _source_to_v2(source: Mapping[str, Any], kind: str, what: str) -> Object:
-    new: Object = {what: {}}
-    for old, path in _members(kind, what).items():
-        value = source.get(old)
-        if value is None or (kind == "object" and path[-1] == "value" and value == "0"):
+def read(annotations: Mapping[str, str], name: str) -> Any:
+    """The field of v2 that an annotation holds. None if the annotation is absent or malformed."""
+    try:
+        value = orjson.loads(annotations.get(PREFIX + name, "null"))
+        if name in _SIDES and isinstance(value, list):
+            value = [_metric_to_v2(metric, _SIDES[name]) for metric in value]
+        return decode_ignoring_case(value, type_of(name))
+    except ValueError:
+        return None
+
+
+def _by_lower_name(struct: object) -> Object:
+    """The fields that are set. Raises Mismatch for a value that is no struct."""
+    if struct is None:
+        return {}
+    if not isinstance(struct, dict):
+        raise Mismatch("expected a JSON object")
+    return {name.lower(): value for name, value in struct.items() if value is not None}
+
+
+def _metric_to_v2(metric: object, side: Side) -> Object:
+    given = _by_lower_name(metric)
+    converted = {"type": given.get("type")}
+    for source_name in _SOURCES:
+        if source_name.lower() in given:
+            source = _by_lower_name(given[source_name.lower()])
+            converted[source_name] = _source_to_v2(source, source_name, side)
+    return converted
+
+
+def _source_to_v2(source: Object, source_name: str, side: Side) -> Object:
+    converted: Object = {side: {}}
+    for name, path in _paths_in_v2(source_name, side).items():
+        value = source.get(name.lower(), "0" if name in _ZERO_IF_ABSENT[source_name] else None)
+        if value is not None:
+            parent = converted.setdefault(path[0], {}) if len(path) > 1 else converted
+            parent[path[-1]] = value
+    if side == "target":
+        _set_target_type(converted["target"], source_name)
+    return converted
+
+
+def _set_target_type(target: Object, source_name: str) -> None:
+    """v1 has no type of target. It follows from the values that are set."""
+    if source_name == "object" and "averageValue" in target:
+        target["type"] = "AverageValue"
+        if target["value"] in ("0", 0):
+            del target["value"]
+    elif "averageUtilization" in target:
+        target["type"] = "Utilization"
+    else:
+        target["type"] = "Value" if "value" in target else "AverageValue"
+
+
+def _paths_in_v2(source_name: str, side: Side) -> dict[str, list[str]]:
+    fields = _SOURCES[source_name].items()
+    return {name.format(side=side): path.format(side=side).split(".") for name, path in fields}
+
+
+# -- to v1 --------------------------------------------------------------------------------------------------
+
+
+def write(name: str, value: Any) -> str:
+    """The text of the annotation for a field of v2."""
+    if name in _SIDES:
+        value = [_metric_to_v1(metric, _SIDES[name]) for metric in value]
+    elif name == "behavior":
+        value = {
+            "ScaleUp": _rules_to_v1(value.get("scaleUp")),
+            "ScaleDown": _rules_to_v1(value.get("scaleDown")),
+        }
+    return orjson.dumps(value).decode()
+
+
+def _metric_to_v1(metric: AnyObject, side: Side) -> Object:
+    converted = {"type": metric.get("type", "")}
+    for source_name in _SOURCES:
+        if source_name not in metric:
             continue
-        place = new
-        for part in path[:-1]:
-            place = place.setdefault(part, {})
-        place[path[-1]] = value
-    if what == "target":
-        new[what]["type"] = next((text for member, text in _TYPES.items() if member in new[what]), "")
-    return new
+        source = converted[source_name] = {}
+        for name, path in _paths_in_v2(source_name, side).items():
+            if (value := objects.dig(metric, source_name, *path)) is not None:
+                source[name] = value
+            elif name in _ZERO_IF_ABSENT[source_name]:
+                source[name] = "0"
+    return converted
 
 
-# -- behavior -----------------------------------------------------------------------------------------------
-
-
-def behavior_to_v1(behavior: Mapping[str, Any]) -> Object:
-    return {"ScaleUp": _rules(behavior.get("scaleUp")), "ScaleDown": _rules(behavior.get("scaleDown"))}
-
-
-def _rules(rules: Mapping[str, Any] | None) -> Object | None:
+def _rules_to_v1(rules: HPAScalingRules | None) -> Object | None:
     if rules is None:
         return None
     return {
@@ -102,22 +179,11 @@ def _rules(rules: Mapping[str, Any] | None) -> Object | None:
         "SelectPolicy": rules.get("selectPolicy"),
         "Policies": [
             {
-                "Type": item.get("type", ""),
-                "Value": item.get("value", 0),
-                "PeriodSeconds": item.get("periodSeconds", 0),
+                "Type": policy.get("type", ""),
+                "Value": policy.get("value", 0),
+                "PeriodSeconds": policy.get("periodSeconds", 0),
             }
-            for item in rules.get("policies") or ()
+            for policy in rules.get("policies", ())
         ],
         "Tolerance": rules.get("tolerance"),
-    }
-
-
-def behavior_to_v2(value: Any) -> Any:
-    """Convert the member names of v1's behavior to those of v2. Null members are dropped."""
-    if isinstance(value, list):
-        return [behavior_to_v2(item) for item in value]
-    if not isinstance(value, dict):
-        return value
-    return {
-        name[:1].lower() + name[1:]: behavior_to_v2(item) for name, item in value.items() if item is not None
     }

@@ -1,160 +1,117 @@
 """HorizontalPodAutoscalers of autoscaling/v1, which are stored as autoscaling/v2.
 
 v1 has only one metric, the utilization of the CPU. All other data are kept in annotations, so an object that
-is read and written as v1 loses nothing (pkg/apis/autoscaling/v1/conversion.go).
+is read and written as v1 loses nothing.
+
+v1 has no rules of its own. Each step of a write converts the object, and applies the step of v2. So an
+annotation that stands for a part of the spec cannot be changed through `status`.
+
+Upstream: `pkg/apis/autoscaling/v1/conversion.go`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TypeVar
 
-import orjson
+from apimachinery import objects
+from apimachinery.objects import AnyObject, Object
+from apimachinery.schema.encode import complete
+from apimachinery.scheme import Strategy
+from apiserver.kinds import autoscaling, autoscalingannotations
+from apiserver.kinds.autoscalingannotations import DEFINITION, FIELDS, PREFIX, Side
 
-from apimachinery import field
-from apimachinery.errors import Cause
-from apimachinery.kinds import common
-from apimachinery.kinds.common import column, spec_of, status_of
-from apimachinery.objects import Object
-from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import autoscaling, autoscalingannotations, workloads
-
-PREFIX = "autoscaling.alpha.kubernetes.io/"
-_SPEC = ("maxReplicas", "minReplicas", "scaleTargetRef")
-_STATUS = ("currentReplicas", "desiredReplicas", "lastScaleTime", "observedGeneration")
-_EXTRA = {
-    "metrics": ("spec", "metrics"),
-    "behavior": ("spec", "behavior"),
-    "conditions": ("status", "conditions"),
-    "current-metrics": ("status", "currentMetrics"),
+_Result = TypeVar("_Result")
+_IN_BOTH_VERSIONS = {
+    "spec": ("maxReplicas", "minReplicas", "scaleTargetRef"),
+    "status": ("currentReplicas", "desiredReplicas", "lastScaleTime", "observedGeneration"),
 }
+(_V2,) = autoscaling.KINDS
 
 
-def _as_it_is(value: Any) -> Any:
-    return value
+def _copy_shared_fields(scaler: Object, api_version: str) -> Object:
+    copy = {**scaler, "apiVersion": api_version, "metadata": dict(objects.meta(scaler))}
+    autoscalingannotations.drop_reserved(copy)
+    for part, names in _IN_BOTH_VERSIONS.items():
+        copy[part] = {name: value for name, value in scaler.get(part, {}).items() if name in names}
+    return copy
 
 
-_READ: dict[str, Callable[[Any], Any]] = {
-    "metrics": lambda value: autoscalingannotations.metrics_to_v2(value or (), "target"),
-    "behavior": autoscalingannotations.behavior_to_v2,
-    "current-metrics": lambda value: autoscalingannotations.metrics_to_v2(value or (), "current"),
-}
-
-
-def _is_cpu(metric: Any) -> bool:
-    resource = metric.get("resource") or {}
-    wanted = (resource.get("target") or resource.get("current") or {}).get("averageUtilization")
-    return metric.get("type") == "Resource" and resource.get("name") == "cpu" and wanted is not None
+def _cpu_utilization(metric: AnyObject, side: Side) -> int | None:
+    if metric.get("type") != "Resource" or objects.dig(metric, "resource", "name") != "cpu":
+        return None
+    percent: int | None = objects.dig(metric, "resource", side, "averageUtilization")
+    return percent
 
 
 def from_v2(scaler: Object) -> Object:
-    """Convert a stored object to autoscaling/v1."""
-    spec, status = spec_of(scaler), status_of(scaler)
-    out: Object = {**scaler, "apiVersion": "autoscaling/v1", "metadata": dict(scaler["metadata"])}
-    out["spec"] = {name: spec[name] for name in _SPEC if name in spec}
-    out["status"] = {"currentReplicas": 0, "desiredReplicas": 0}
-    out["status"].update({name: status[name] for name in _STATUS if name in status})
-    metrics, current = list(spec.get("metrics") or ()), list(status.get("currentMetrics") or ())
-    cpu = next((item for item in metrics if _is_cpu(item)), None)
-    if cpu is not None:
-        metrics.remove(cpu)
-        out["spec"]["targetCPUUtilizationPercentage"] = cpu["resource"]["target"]["averageUtilization"]
-    seen = next((item for item in current if _is_cpu(item)), None)
-    if seen is not None:
-        out["status"]["currentCPUUtilizationPercentage"] = seen["resource"]["current"]["averageUtilization"]
-    behavior = spec.get("behavior")
-    extra = {
-        "metrics": autoscalingannotations.metrics_to_v1(metrics, "target"),
-        "behavior": None if behavior is None else autoscalingannotations.behavior_to_v1(behavior),
-        "conditions": status.get("conditions"),
-        "current-metrics": autoscalingannotations.metrics_to_v1(current, "current"),
-    }
-    kept = {f"{PREFIX}{name}": orjson.dumps(value).decode() for name, value in extra.items() if value}
-    if kept:
-        out["metadata"]["annotations"] = {**(scaler["metadata"].get("annotations") or {}), **kept}
-    return out
+    converted = _copy_shared_fields(scaler, "autoscaling/v1")
+    converted["status"] = {"currentReplicas": 0, "desiredReplicas": 0} | converted["status"]
+    other_metrics = []
+    for metric in objects.spec(scaler).get("metrics", ()):
+        if (percent := _cpu_utilization(metric, "target")) is None:
+            other_metrics.append(metric)
+        else:
+            converted["spec"].setdefault("targetCPUUtilizationPercentage", percent)
+    for metric in objects.status(scaler).get("currentMetrics", ()):
+        if (percent := _cpu_utilization(metric, "current")) is not None:
+            converted["status"]["currentCPUUtilizationPercentage"] = percent
+    for name, path in FIELDS.items():
+        value = other_metrics if name == "metrics" else objects.dig(scaler, *path)
+        if value:
+            annotations = converted["metadata"].setdefault("annotations", {})
+            annotations[PREFIX + name] = autoscalingannotations.write(name, value)
+    return converted
 
 
 def to_v2(scaler: Object) -> Object:
-    """Convert an autoscaling/v1 object to the stored version."""
-    spec, status = spec_of(scaler), status_of(scaler)
-    out: Object = {**scaler, "apiVersion": "autoscaling/v2", "metadata": dict(scaler["metadata"])}
-    annotations = dict(scaler["metadata"].get("annotations") or {})
-    out["spec"] = {name: spec[name] for name in _SPEC if name in spec}
-    out["status"] = {name: status[name] for name in _STATUS if name in status}
-    if not out["status"].get("currentReplicas"):
-        out["status"].pop("currentReplicas", None)
-    for name, (part, member) in _EXTRA.items():
-        text = annotations.pop(PREFIX + name, None)
-        if text is not None:
-            out[part][member] = _READ.get(name, _as_it_is)(orjson.loads(text))
-    percent = spec.get("targetCPUUtilizationPercentage")
-    if percent is not None:
-        target = {"type": "Utilization", "averageUtilization": percent}
-        cpu = {"type": "Resource", "resource": {"name": "cpu", "target": target}}
-        out["spec"]["metrics"] = [cpu, *out["spec"].get("metrics", ())]
-    out["metadata"].pop("annotations", None)
-    if annotations:
-        out["metadata"]["annotations"] = annotations
-    return out
+    converted = _copy_shared_fields(scaler, "autoscaling/v2")
+    spec, status = converted["spec"], converted["status"]
+    if status.get("currentReplicas") == 0:  # only v1 writes this zero
+        del status["currentReplicas"]
+    for name, (part, field_name) in FIELDS.items():
+        if value := autoscalingannotations.read(objects.annotations_of(scaler), name):
+            converted[part][field_name] = value
+    if (percent := objects.spec(scaler).get("targetCPUUtilizationPercentage")) is not None:
+        spec.setdefault("metrics", []).append(autoscaling.cpu_metric(percent))
+    if (percent := objects.status(scaler).get("currentCPUUtilizationPercentage")) is not None:
+        resource = {"name": "cpu", "current": {"averageUtilization": percent}}
+        status.setdefault("currentMetrics", [{"type": "Resource", "resource": resource}])
+    return complete(DEFINITION, converted)
 
 
-def _default(scaler: Object) -> None:
-    spec = common.spec_for(scaler)
-    spec.setdefault("minReplicas", 1)
-    if f"{PREFIX}metrics" not in (scaler["metadata"].get("annotations") or {}):
-        spec.setdefault("targetCPUUtilizationPercentage", autoscaling.DEFAULT_CPU_PERCENT)
+def _reading_v2(step: Callable[..., _Result]) -> Callable[..., _Result]:
+    """A step of v2 that only reads, for objects of v1."""
+    return lambda *scalers: step(*map(to_v2, scalers))
 
 
-def _prepare_create(scaler: Object) -> None:
-    scaler["status"] = {"currentReplicas": 0, "desiredReplicas": 0}
+def _changing_v2(step: Callable[..., None]) -> Callable[..., None]:
+    """A step of v2 that changes its first object, for objects of v1."""
+
+    def change(scaler: Object, *others: Object) -> None:
+        converted = to_v2(scaler)
+        step(converted, *map(to_v2, others))
+        scaler.update(from_v2(converted))
+
+    return change
 
 
-def _validate(scaler: Object) -> Iterator[Cause]:
-    for name in _EXTRA:
-        text = (scaler["metadata"].get("annotations") or {}).get(PREFIX + name)
-        try:
-            orjson.loads(text or "null")
-        except orjson.JSONDecodeError:
-            yield field.invalid(f"metadata.annotations[{PREFIX}{name}]", text, "must be valid JSON")
-            return
-    yield from STORED.strategy.validate(to_v2(scaler))
-
-
-def _targets(scaler: Object) -> str:
-    wanted = spec_of(scaler).get("targetCPUUtilizationPercentage")
-    current = status_of(scaler).get("currentCPUUtilizationPercentage")
-    shown = common.UNKNOWN if current is None else f"{current}%"
-    return f"cpu: {shown}/{wanted}%" if wanted is not None else common.NONE
-
-
-STORED = autoscaling.KINDS[0]
 KINDS = (
-    Kind(
-        group="autoscaling",
+    replace(
+        _V2,
         version="v1",
-        kind=STORED.kind,
-        resource=STORED.resource,
-        namespaced=True,
-        short_names=STORED.short_names,
-        categories=STORED.categories,
-        subresources=("status",),
-        columns=(
-            common.NAME,
-            STORED.columns[1],
-            column("Targets", _targets),
-            *STORED.columns[3:],
-        ),
+        columns=tuple(replace(column, summary=to_v2) for column in _V2.columns),
         strategy=Strategy(
-            default=_default,
-            prepare_create=_prepare_create,
-            prepare_update=common.keep_status,
-            validate=_validate,
-            status_prepare_update=workloads.keep_spec_only,
+            default=_changing_v2(_V2.strategy.default),
+            prepare_create=_changing_v2(_V2.strategy.prepare_create),
+            prepare_update=_changing_v2(_V2.strategy.prepare_update),
+            validate=_reading_v2(_V2.strategy.validate),
+            status_prepare_update=_changing_v2(_V2.strategy.status_prepare_update),
+            status_validate_update=_reading_v2(_V2.strategy.status_validate_update),
             has_generation=False,
         ),
-        stored_version="autoscaling/v2",
         to_storage=to_v2,
-        from_storage=from_v2,
+        from_storage=lambda stored: from_v2(autoscaling.without_malformed_fields(stored)),
     ),
 )

@@ -6,11 +6,24 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from apimachinery import field, quantity
+from apimachinery.api import (
+    ContainerResourceMetricSource,
+    CrossVersionObjectReference,
+    ExternalMetricSource,
+    HorizontalPodAutoscalerSpec,
+    HPAScalingPolicy,
+    HPAScalingRules,
+    MetricSpec,
+    MetricTarget,
+    ObjectMetricSource,
+    PodsMetricSource,
+    ResourceMetricSource,
+)
 from apimachinery.errors import Cause
 from apimachinery.kinds import common, resourcenames
 from componentbase import features
 
-Spec = Mapping[str, Any]
+Source = ObjectMetricSource | ExternalMetricSource | PodsMetricSource | ResourceMetricSource
 
 _LONGEST_WINDOW, _LONGEST_PERIOD = 3600, 1800
 _SELECTIONS = ("Disabled", "Max", "Min")
@@ -18,7 +31,8 @@ _POLICIES = ("Percent", "Pods")
 _TARGETS = ("Utilization", "Value", "AverageValue")
 
 
-def validate_spec(spec: Spec) -> Iterator[Cause]:
+def validate_spec(spec: HorizontalPodAutoscalerSpec) -> Iterator[Cause]:
+    """Upstream: `validateHorizontalPodAutoscalerSpec`."""
     least, most = spec.get("minReplicas"), spec.get("maxReplicas", 0)
     if least is not None and least < 1:
         bound = 0 if features.enabled("HPAScaleToZero") else 1
@@ -30,7 +44,11 @@ def validate_spec(spec: Spec) -> Iterator[Cause]:
         yield field.invalid("spec.maxReplicas", most, "must be greater than or equal to 1")
     if least is not None and most < least:
         yield field.invalid("spec.maxReplicas", most, "must be greater than or equal to `minReplicas`")
-    yield from _reference(spec.get("scaleTargetRef") or {}, "spec.scaleTargetRef", grouped=True)
+    target = spec.get("scaleTargetRef") or {}
+    # No other kind of the core group can be scaled.
+    yield from _reference(
+        target, "spec.scaleTargetRef", grouped=target.get("kind") != "ReplicationController"
+    )
     metrics = spec.get("metrics") or ()
     for at, metric in enumerate(metrics):
         yield from _metric(metric, f"spec.metrics[{at}]")
@@ -42,8 +60,11 @@ def validate_spec(spec: Spec) -> Iterator[Cause]:
             yield from _scaling(rules, f"spec.behavior.{direction}")
 
 
-def _reference(reference: Spec, path: str, *, grouped: bool) -> Iterator[Cause]:
-    """A reference to another object. With `grouped`, its apiVersion must name a group."""
+def _reference(reference: CrossVersionObjectReference, path: str, *, grouped: bool) -> Iterator[Cause]:
+    """A reference to another object. With `grouped`, its apiVersion must name a group.
+
+    Upstream: `ValidateCrossVersionObjectReference`.
+    """
     for name in ("kind", "name"):
         if not reference.get(name):
             yield field.required(f"{path}.{name}")
@@ -53,14 +74,15 @@ def _reference(reference: Spec, path: str, *, grouped: bool) -> Iterator[Cause]:
     if version.count("/") > 1:
         detail = f"unexpected GroupVersion string: {version}"
         yield field.invalid(f"{path}.apiVersion", version, detail)
-    elif grouped and not version.partition("/")[1]:
+    elif grouped and not version.rpartition("/")[0]:
         yield field.invalid(f"{path}.apiVersion", version, "apiVersion must specify API group")
 
 
 # -- behavior -----------------------------------------------------------------------------------------------
 
 
-def _scaling(rules: Spec, path: str) -> Iterator[Cause]:
+def _scaling(rules: HPAScalingRules, path: str) -> Iterator[Cause]:
+    """Upstream: `validateScalingRules`."""
     window, here = rules.get("stabilizationWindowSeconds"), f"{path}.stabilizationWindowSeconds"
     if window is not None and window < 0:
         yield field.invalid(here, window, "must be greater than or equal to zero")
@@ -78,7 +100,8 @@ def _scaling(rules: Spec, path: str) -> Iterator[Cause]:
         yield field.invalid(f"{path}.tolerance", tolerance, "must be greater than or equal to 0")
 
 
-def _policy(policy: Spec, path: str) -> Iterator[Cause]:
+def _policy(policy: HPAScalingPolicy, path: str) -> Iterator[Cause]:
+    """Upstream: `validateScalingPolicy`."""
     if policy.get("type") not in _POLICIES:
         yield field.not_supported(f"{path}.type", policy.get("type", ""), _POLICIES)
     for name in ("value", "periodSeconds"):
@@ -92,9 +115,11 @@ def _policy(policy: Spec, path: str) -> Iterator[Cause]:
 # -- metrics ------------------------------------------------------------------------------------------------
 
 
-def _metric(metric: Spec, path: str) -> Iterator[Cause]:
+def _metric(metric: MetricSpec, path: str) -> Iterator[Cause]:
     """Validate a metric. It needs exactly the source that its type names; if there are several,
     only the first is checked.
+
+    Upstream: `validateMetricSpec`.
     """
     kind = metric.get("type", "")
     if not kind:
@@ -103,7 +128,7 @@ def _metric(metric: Spec, path: str) -> Iterator[Cause]:
         yield field.not_supported(f"{path}.type", kind, sorted(SOURCES))
     given = [member for member in _CHECKS if metric.get(member) is not None]
     for member in given[:1]:
-        source, here = metric[member], f"{path}.{member}"
+        source, here = common.dig(metric, member), f"{path}.{member}"
         yield from _target(source.get("target") or {}, f"{here}.target")
         yield from _CHECKS[member](source, here)
     expected = SOURCES.get(kind, "")
@@ -114,7 +139,8 @@ def _metric(metric: Spec, path: str) -> Iterator[Cause]:
             yield field.forbidden(f"{path}.{member}", "must populate the given metric source only")
 
 
-def _target(target: Spec, path: str) -> Iterator[Cause]:
+def _target(target: MetricTarget, path: str) -> Iterator[Cause]:
+    """Upstream: `validateMetricTarget`."""
     kind = target.get("type", "")
     if not kind:
         yield field.required(f"{path}.type", "must specify a metric target type")
@@ -128,7 +154,7 @@ def _target(target: Spec, path: str) -> Iterator[Cause]:
         yield field.invalid(f"{path}.averageUtilization", utilization, "must be greater than 0")
 
 
-def _one_of(source: Spec, path: str, names: Sequence[str], needed: str, both: str = "") -> Iterator[Cause]:
+def _one_of(source: Source, path: str, names: Sequence[str], needed: str, both: str = "") -> Iterator[Cause]:
     """Check the target. It needs one of `names`. With `both` as message, several are refused."""
     target = source.get("target") or {}
     given = [name for name in names if target.get(name) is not None]
@@ -138,7 +164,10 @@ def _one_of(source: Spec, path: str, names: Sequence[str], needed: str, both: st
         yield field.forbidden(f"{path}.target.{names[1]}", both)
 
 
-def _named(source: Spec, path: str) -> Iterator[Cause]:
+def _named(
+    source: ObjectMetricSource | ExternalMetricSource | PodsMetricSource, path: str
+) -> Iterator[Cause]:
+    """Upstream: `validateMetricIdentifier`."""
     name = (source.get("metric") or {}).get("name")
     if not name:
         yield field.required(f"{path}.metric.name", "must specify a metric name")
@@ -146,7 +175,8 @@ def _named(source: Spec, path: str) -> Iterator[Cause]:
         yield from common.path_segment(f"{path}.metric.name", name)
 
 
-def _object(source: Spec, path: str) -> Iterator[Cause]:
+def _object(source: ObjectMetricSource, path: str) -> Iterator[Cause]:
+    """Upstream: `validateObjectSource`."""
     yield from _reference(source.get("describedObject") or {}, f"{path}.describedObject", grouped=False)
     yield from _named(source, path)
     yield from _one_of(
@@ -154,19 +184,22 @@ def _object(source: Spec, path: str) -> Iterator[Cause]:
     )
 
 
-def _external(source: Spec, path: str) -> Iterator[Cause]:
+def _external(source: ExternalMetricSource, path: str) -> Iterator[Cause]:
+    """Upstream: `validateExternalSource`."""
     yield from _named(source, path)
     needed = "must set either a target value for metric or a per-pod target"
     both = "may not set both a target value for metric and a per-pod target"
     yield from _one_of(source, path, ("averageValue", "value"), needed, both)
 
 
-def _pods(source: Spec, path: str) -> Iterator[Cause]:
+def _pods(source: PodsMetricSource, path: str) -> Iterator[Cause]:
+    """Upstream: `validatePodsSource`."""
     yield from _named(source, path)
     yield from _one_of(source, path, ("averageValue",), "must specify a positive target averageValue")
 
 
-def _resource(source: Spec, path: str) -> Iterator[Cause]:
+def _resource(source: ResourceMetricSource, path: str) -> Iterator[Cause]:
+    """Upstream: `validateResourceSource`."""
     if not source.get("name"):
         yield field.required(f"{path}.name", "must specify a resource name")
     needed = "must set either a target raw value or a target utilization"
@@ -174,7 +207,8 @@ def _resource(source: Spec, path: str) -> Iterator[Cause]:
     yield from _one_of(source, path, ("averageUtilization", "averageValue"), needed, both)
 
 
-def _container(source: Spec, path: str) -> Iterator[Cause]:
+def _container(source: ContainerResourceMetricSource, path: str) -> Iterator[Cause]:
+    """Upstream: `validateContainerResourceSource`."""
     yield from _resource(source, path)
     if source.get("name"):
         yield from resourcenames.of_container(f"{path}.name", source["name"])
@@ -184,7 +218,7 @@ def _container(source: Spec, path: str) -> Iterator[Cause]:
         yield from common.label(f"{path}.container", source["container"])
 
 
-_CHECKS: Mapping[str, Callable[[Spec, str], Iterator[Cause]]] = {
+_CHECKS: Mapping[str, Callable[[Any, str], Iterator[Cause]]] = {
     "object": _object,
     "external": _external,
     "pods": _pods,

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
-from apimachinery.kinds import common, resourcenames
+from apimachinery.kinds import checks, common, resourcenames
 from apimachinery.kinds.common import NONE, UNKNOWN, column, spec_of, status_of
+from apimachinery.kinds.jsonannotations import decode_annotation, decode_ignoring_case
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import ipchecks
@@ -16,12 +18,16 @@ from apiserver.kinds import ipchecks
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 ROLE_PREFIX = "node-role.kubernetes.io/"
 ROLE_LABEL = "kubernetes.io/role"
+_TAINTS_ANNOTATION = "scheduler.alpha.kubernetes.io/taints"
+_AVOID_PODS_ANNOTATION = "scheduler.alpha.kubernetes.io/preferAvoidPods"
+_FEATURE_NAME = re.compile(r"[A-Z][a-zA-Z0-9]*(/[a-zA-Z][a-zA-Z0-9]*)*")
 
 
 def _prepare_create(node: Object) -> None:
     """A new node keeps its status, because kubelets register with it."""
-    node.setdefault("spec", {})
-    node.setdefault("status", {})
+    # These two fields belong to the kubelet's dynamic configuration, which Kubernetes has removed.
+    node.setdefault("spec", {}).pop("configSource", None)
+    node.setdefault("status", {}).pop("config", None)
 
 
 def _default(node: Object) -> None:
@@ -38,30 +44,76 @@ def _default(node: Object) -> None:
 
 
 def _validate(node: Object) -> Iterator[Cause]:
-    yield from _taints(node)
+    yield from _annotations(node)
+    yield from _taints(spec_of(node).get("taints") or (), "metadata.taints")
     yield from _resources(node)
+    swap_capacity = common.dig(node, "status", "nodeInfo", "swap", "capacity")
+    yield from checks.positive("metadata.nodeSwapStatus.capacity", swap_capacity)
+    yield from _declared_features(node)
     cidrs = spec_of(node).get("podCIDRs") or []
     for at, cidr in enumerate(cidrs):
         yield from ipchecks.cidr(f"spec.podCIDRs[{at}]", cidr)
     families = [found[1].version for cidr in cidrs if (found := ipchecks.parse_cidr(cidr))]
     if len(families) > len(set(families)):
         yield field.invalid("spec.podCIDRs", cidrs, "may specify no more than one CIDR for each IP family")
-    duplicates = field.duplicate_indexes(cidrs)
-    for at, cidr in enumerate(cidrs):
-        if at in duplicates:
-            yield field.duplicate(f"spec.podCIDRs[{at}]", cidr)
 
 
-def _taints(node: Object) -> Iterator[Cause]:
+def _annotations(node: Object) -> Iterator[Cause]:
+    """Nothing reads these two annotations any more, but Kubernetes still validates them."""
+    path = "metadata.annotations"
+    if text := o.annotations_of(node).get(_TAINTS_ANNOTATION):
+        try:
+            taints = decode_annotation(text, ["array", ["ref", "io.k8s.api.core.v1.Taint"]])
+        except ValueError as error:
+            yield field.invalid(path, _TAINTS_ANNOTATION, str(error))
+        else:
+            yield from _taints(taints or (), f"{path}.{_TAINTS_ANNOTATION}")
+    if text := o.annotations_of(node).get(_AVOID_PODS_ANNOTATION):
+        yield from _avoided_pods(text, path)
+
+
+def _avoided_pods(text: str, path: str) -> Iterator[Cause]:
+    try:
+        document = decode_annotation(text, ["map", "any"]) or {}
+        entries = decode_ignoring_case(document.get("preferAvoidPods"), ["array", ["map", "any"]])
+    except ValueError as error:
+        yield field.invalid(f"{path}.AvoidPods", _AVOID_PODS_ANNOTATION, str(error))
+        return
+    for at, entry in enumerate(entries or ()):
+        here = f"{path}.{_AVOID_PODS_ANNOTATION}[{at}].PodSignature"
+        owner = common.dig(entry, "podSignature", "podController")
+        if owner is None:
+            yield field.required(here)
+        elif common.dig(owner, "controller") is not True:
+            yield field.invalid(f"{here}.PodController.Controller", False, "must point to a controller")
+
+
+def _declared_features(node: Object) -> Iterator[Cause]:
+    previous = None
+    for at, name in enumerate(status_of(node).get("declaredFeatures") or ()):
+        path = f"status.declaredFeatures[{at}]"
+        if len(name) > meta.NAME_LIMIT or not _FEATURE_NAME.fullmatch(name):
+            detail = (
+                f"must have the form MyFeature or MyFeature/part, and at most {meta.NAME_LIMIT} characters"
+            )
+            yield field.invalid(path, name, detail)
+        if name == previous:
+            yield field.duplicate(path, name)
+        elif previous is not None and name < previous:
+            yield field.invalid(path, name, "list must be sorted alphabetically")
+        previous = name
+
+
+def _taints(taints: Sequence[Object], path: str) -> Iterator[Cause]:
     seen: set[tuple[str, str]] = set()
-    for at, taint in enumerate(spec_of(node).get("taints") or ()):
-        yield from _taint(taint, f"metadata.taints[{at}]")
+    for at, taint in enumerate(taints):
+        yield from _taint(taint, f"{path}[{at}]")
         key = (taint.get("key", ""), taint.get("effect", ""))
         if key in seen:
             names = ("key", "value", "effect", "timeAdded")
             shown = {name[0].upper() + name[1:]: taint.get(name, "") for name in names}
             shown["TimeAdded"] = taint.get("timeAdded")
-            found = field.duplicate(f"metadata.taints[{at}]", shown)
+            found = field.duplicate(f"{path}[{at}]", shown)
             detail = f"{found.message}: taints must be unique by key and effect pair"
             yield Cause(found.reason, detail, found.field)
         seen.add(key)
@@ -85,13 +137,7 @@ def _resources(node: Object) -> Iterator[Cause]:
 
 
 def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
-    """The rules for updates of a node or of its status."""
     before, after = spec_of(old), spec_of(new)
-    addresses = status_of(new).get("addresses") or []
-    duplicates = field.duplicate_indexes(addresses)
-    for at, address in enumerate(addresses):
-        if at in duplicates:
-            yield field.duplicate(f"status.addresses[{at}]", address)
     if before.get("podCIDRs") and before["podCIDRs"] != after.get("podCIDRs"):
         detail = 'node updates may not change podCIDR except from "" to valid'
         yield field.forbidden("spec.podCIDRs", detail)
@@ -102,9 +148,13 @@ def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
         yield field.forbidden("spec.externalID", "may not be updated")
 
 
-def _validate_status(new: Object, old: Object) -> Iterator[Cause]:
+def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
+    yield from _annotations(new)
     yield from _resources(new)
-    yield from _validate_update(new, old)
+    yield from _declared_features(new)
+    addresses = status_of(new).get("addresses") or []
+    for at in sorted(field.duplicate_indexes(addresses)):
+        yield field.duplicate(f"status.addresses[{at}]", addresses[at])
 
 
 def _warnings(node: Object, _old: Object | None) -> Iterator[str]:
@@ -119,11 +169,14 @@ def _warnings(node: Object, _old: Object | None) -> Iterator[str]:
 
 def _prepare_update(new: Object, old: Object) -> None:
     common.keep_status(new, old)
-    new.setdefault("spec", {})
+    if "configSource" not in spec_of(old):
+        common.spec_for(new).pop("configSource", None)
 
 
 def _status_prepare(new: Object, old: Object) -> None:
     common.restore(new, old, "spec")
+    if "config" not in status_of(old):
+        status_of(new).pop("config", None)
 
 
 def _status(node: Object) -> str:
@@ -162,6 +215,12 @@ def _info(name: str) -> Callable[[Object], str]:
     return common.text("status", "nodeInfo", name, absent=UNKNOWN)
 
 
+def _kernel(node: Object) -> str:
+    version = _info("kernelVersion")(node)
+    architecture = common.dig(node, "status", "nodeInfo", "architecture")
+    return f"{version} ({architecture})" if architecture else version
+
+
 KINDS = (
     Kind(
         group="",
@@ -181,7 +240,7 @@ KINDS = (
             column("Internal-IP", _address("InternalIP"), wide=True),
             column("External-IP", _address("ExternalIP"), wide=True),
             column("OS-Image", _info("osImage"), wide=True),
-            column("Kernel-Version", _info("kernelVersion"), wide=True),
+            column("Kernel-Version", _kernel, wide=True),
             column("Container-Runtime", _info("containerRuntimeVersion"), wide=True),
         ),
         strategy=Strategy(
